@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -235,11 +236,26 @@ func (q *queue) inheritedTo(ctx context.Context, old archive.Inheritance, inLog 
 		history = history.Without(h.From, h.To)
 	}
 	r, found, err := history.Search(ctx, archive.ByPosition, int64(since))
-	switch {
-	case archive.IsDamage(err): // damage must not stop the copies
+	if found {
+		to = r.Offset
+	}
+	if err == nil && departed[len(departed)-1].LogStart > since {
+		to, err = beforeLastHoles(ctx, history, holes, to)
+	}
+	if archive.IsDamage(err) { // damage must not stop the copies
 		return from, nil
-	case found || err != nil:
-		return r.Offset, err
+	}
+	return to, err
+}
+
+// beforeLastHoles moves an offset back over the holes after which no record comes before it. The
+// two logs may have parted within such a hole, and a slave of the other may yet fill it.
+func beforeLastHoles(ctx context.Context, history archive.History, holes []archive.Gap, to message.QueueOffset) (message.QueueOffset, error) {
+	for _, h := range slices.Backward(holes) {
+		if _, found, err := history.Within(h.To, to).Search(ctx, archive.ByPosition, math.MinInt64); found || err != nil {
+			return to, err
+		}
+		to = min(to, h.From)
 	}
 	return to, nil
 }

@@ -60,7 +60,7 @@ func (s *Store) GiveUp(ctx context.Context, name string, confirm, continues bool
 		if !continues {
 			q.patrol.restart()
 		}
-		if err := q.findAllHoles(ctx, deadline); err != nil {
+		if err := q.findAllHoles(ctx, deadline, &list); err != nil {
 			return err
 		}
 		if q.patrol.before > 0 {
@@ -145,12 +145,14 @@ func (l *rangeList) addRemark(q *queue, why string) {
 }
 
 // findAllHoles repairs what can be repaired, and leaves the rest in q.holes. The caller holds q.work.
-func (q *queue) findAllHoles(ctx context.Context, deadline time.Time) error {
+func (q *queue) findAllHoles(ctx context.Context, deadline time.Time, list *rangeList) error {
 	if err := q.check(ctx); err != nil {
 		return err
 	}
 	// The other queues may be waiting for this very request. A hole that is not noted yet is not given up.
-	if err := q.reachLog(ctx); err != nil && err != errNotCompared {
+	if err := q.reachLog(ctx); err == errNotCompared {
+		list.addRemark(q, "it may lack more, which shows when the other queues have been compared with the log; run this again then")
+	} else if err != nil {
 		return err
 	}
 	for q.patrol.before > 0 && time.Now().Before(deadline) {

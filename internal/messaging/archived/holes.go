@@ -167,7 +167,7 @@ func (q *queue) repair(ctx context.Context) error {
 		}
 	}
 	closed := slices.DeleteFunc(v.state.Notes.Of(archive.Wanted), func(n archive.Note) bool { return overlaps(holes, n.From, n.To) })
-	q.changeView(func(v *view) { v.wanted = noOffset })
+	q.releaseWanted(v, holes)
 	if len(holes) > 0 {
 		q.s.fail(q.name, fmt.Errorf("the offsets %d to %d of %s are missing: %w", holes[0].From, holes[0].To-1, q, q.explain(holes[0].Err)))
 		q.doubted.Store(true) // a generation may have been put back
@@ -307,9 +307,15 @@ func (q *queue) helpMaster(ctx context.Context, v *view) error {
 	if err == nil {
 		err = q.refill(ctx, holes)
 	}
-	// The log stays while an old generation is absent that has to be filled.
-	if err == nil && !slices.ContainsFunc(v.history.Absences(), func(a archive.Gap) bool { return overlaps(holes, a.From, a.To) }) {
-		q.changeView(func(v *view) { v.wanted = noOffset })
+	if err == nil {
+		q.releaseWanted(v, holes)
 	}
 	return err
+}
+
+// releaseWanted lets the log go after a refill of holes. It stays while an old generation is absent that has to be filled.
+func (q *queue) releaseWanted(v *view, holes []archive.Gap) {
+	if !slices.ContainsFunc(v.history.Absences(), func(a archive.Gap) bool { return overlaps(holes, a.From, a.To) }) {
+		q.changeView(func(v *view) { v.wanted = noOffset })
+	}
 }

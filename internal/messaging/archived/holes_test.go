@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/archivewire"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -224,15 +225,18 @@ func TestMasterReportsNoLossThatASlaveMayMend(t *testing.T) {
 	})
 }
 
+func (r *rig) sendToOtherQueue() {
+	must(r.Put(background, &message.Message{Topic: "T", QueueID: 1, Body: []byte("m")}))
+}
+
 // Slaves look only for the notes of the newest generation.
 func TestMasterAsksItsSlavesInTheGenerationThatAnotherQueueBegins(t *testing.T) {
 	withRig(t, forADay, func(r *rig) {
-		sendToOtherQueue := func() { must(r.Put(background, &message.Message{Topic: "T", QueueID: 1, Body: []byte("m")})) }
-		sendToOtherQueue()
+		r.sendToOtherQueue()
 		r.archiveNumbers(0, 10)
 		earlier := r.copyOfDirectory()
 		earlier.hasReplicas = true
-		sendToOtherQueue()
+		r.sendToOtherQueue()
 		r.expireLog()
 		r.stop()
 
@@ -313,6 +317,80 @@ func TestSlaveKeepsWhatAnAbsentOldGenerationLacks(t *testing.T) {
 		putBack()
 		slave.expireLog()
 		r.want(numbers(0, 17))
+	})
+}
+
+func TestPromotedSlaveKeepsWhatAnAbsentOldGenerationLacks(t *testing.T) {
+	withInheritedHole(t, func(r *rig, startSlave func() *rig) {
+		putBack := r.takeAway(r.objects(r.generationIDs()[2] + "/"))
+		promoted := startSlave()
+		r.stop()
+		promoted.stop()
+		promoted.isSlave = false
+		promoted.open()
+		must(promoted.Own(background))
+		promoted.expireLog()
+		for range 100 { // before, during and after a repair
+			promoted.pass(holeInterval / 20)
+			must(promoted.Clean(background, store.CleanOptions{AnyHour: true}))
+			promoted.wantLogFrom(10)
+		}
+		putBack()
+		promoted.expireLog()
+		promoted.want(numbers(0, 17))
+	})
+}
+
+// A master has a hole from 10 to 14. Its successor has a log of its own from 12 on, and a full disk too.
+// A slave of the first master may fill the hole at any time, with messages that the successor never had.
+func TestHoleWhereTheLogsPartIsNotInherited(t *testing.T) {
+	for _, archivedTo := range []int{15, 17} {
+		withRig(t, forADay, func(r *rig) {
+			r.hasReplicas = true
+			r.sendToOtherQueue()
+			r.archiveNumbers(0, 10)
+			bucket := r.bucket.(*objectstest.Faulty)
+			away := bucket.Inject(objectstest.Rule{})
+			r.send(10, 12)
+			successor := r.copyOfDirectory()
+			r.send(12, 15)
+			r.cleanByForce()
+			away.Remove()
+			r.sendToOtherQueue() // so the successor needs a generation in both cases
+			r.expireLog()
+			r.archiveNumbers(15, archivedTo)
+			r.stop()
+
+			away = bucket.Inject(objectstest.Rule{})
+			successor.hasReplicas = true
+			successor.open()
+			successor.send(112, 120)
+			successor.cleanByForce()
+			away.Remove()
+			successor.pass(time.Minute)
+			if ids := successor.generationIDs(); len(ids) != 2 || len(r.objects(ids[0]+"/0/notes/wanted_10_20")) != 1 {
+				t.Errorf("the generations are %v, and the notes %q", ids, r.objects("notes/"))
+			}
+			successor.wantError(numbers(0, 10), successor.generationIDs()[0]+"/0/ has no segment with offset 10")
+		})
+	}
+}
+
+func TestGiveUpNamesAHoleThatWaitsForOtherQueues(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		r.hasReplicas = true
+		r.sendToOtherQueue()
+		r.archiveNumbers(0, 10)
+		away := r.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{})
+		r.send(10, 15)
+		r.cleanByForce()
+		away.Remove()
+		r.takeAway(r.objects("/1/first/"))
+		r.pass(10 * time.Second)
+		listed := must(r.GiveUp(background, "T", false, false))
+		if !slices.ContainsFunc(listed.Ranges, func(l archivewire.Range) bool { return l.QueueID == 0 }) {
+			t.Errorf("the list is %+v", listed)
+		}
 	})
 }
 
