@@ -396,14 +396,31 @@ func TestGiveUpNamesAHoleThatWaitsForOtherQueues(t *testing.T) {
 
 func TestHoleOfAnOldGenerationIsLostWhenNoSlaveHasIt(t *testing.T) {
 	withInheritedHole(t, func(r *rig, _ func() *rig) {
+		if n := r.unreadableOffsets(); n != 5 {
+			t.Errorf("the verifier misses %d offsets", n)
+		}
 		start, _ := r.Range()
 		r.NoteSlaveLog("slave", start)
 		r.pass(10 * time.Second)
 		r.want(numbers(0, 10), numbers(15, 17))
-		if lost := r.Status().Dropped; lost != 5 {
-			t.Errorf("%d messages count as lost", lost)
+		if lost, missed := r.Status().Dropped, r.unreadableOffsets(); lost != 5 || missed > 0 {
+			t.Errorf("%d messages count as lost, and the verifier still misses %d", lost, missed)
 		}
 	})
+}
+
+// unreadableOffsets counts what gantry archive verify reports as such.
+func (r *rig) unreadableOffsets() (n int64) {
+	for _, g := range must(archive.Survey(background, r.env.Objects, archive.Selection{})) {
+		for _, q := range g.Queues {
+			r.check(q.Verify(background, archive.Verification{Progress: func(_, _ int64) {}, Report: func(p archive.Problem) {
+				if p.Rule == archive.RuleUnreadable {
+					n += p.Offsets
+				}
+			}}))
+		}
+	}
+	return n
 }
 
 func TestMasterAsksItsSlavesAlsoBeforeATopicHasAnArchive(t *testing.T) {

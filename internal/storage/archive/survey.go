@@ -62,6 +62,7 @@ type Extent struct {
 	topic  string
 	noted  bool            // it has a begin note
 	listed []listedSegment // by rising start, and then level
+	next   []*Extent       // the queue in the generations that continue this one
 }
 
 type listedSegment struct {
@@ -102,7 +103,34 @@ func Survey(ctx context.Context, place objects.Store, only Selection) (all []*Su
 	slices.SortStableFunc(all, func(a, b *Surveyed) int {
 		return cmp.Or(cmp.Compare(a.Broker, b.Broker), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Created, b.Created))
 	})
-	return all, base.Parallel(ctx, surveysAtOnce, len(queues), func(_, i int) error { return queues[i].survey(ctx) })
+	err = base.Parallel(ctx, surveysAtOnce, len(queues), func(_, i int) error { return queues[i].survey(ctx) })
+	linkQueues(all)
+	return all, err
+}
+
+// linkQueues sets Extent.next. A queue that has only been begun does not count: a crash may have
+// kept the topic from naming its generation.
+func linkQueues(all []*Surveyed) {
+	byFolder := make(map[string]*Extent)
+	for _, g := range all {
+		older := g.Generation
+		older.ID = g.Follows
+		for _, e := range g.Queues {
+			if old := byFolder[older.Queue(e.ID).folder]; old != nil && e.Damage == nil && (e.End > e.Began || len(e.Notes.Of(Lost)) > 0) {
+				old.next = append(old.next, e)
+			}
+			byFolder[e.folder] = e
+		}
+	}
+}
+
+// isRead reports whether readers would look for some of these offsets here. A later generation may
+// have given them up, or have them itself.
+func (e *Extent) isRead(from, to message.QueueOffset) bool {
+	return len(e.next) == 0 || slices.ContainsFunc(e.next, func(next *Extent) bool {
+		left := History{{e.Queue, from, to}}.Extend(next.Queue, next.WithEnded()).Within(0, next.Began)
+		return slices.ContainsFunc(left, func(p Part) bool { return next.isRead(p.From, p.To) })
+	})
 }
 
 func subfolders(ctx context.Context, place objects.Store, parents []string, chosen func(part string) bool) (folders []string, err error) {

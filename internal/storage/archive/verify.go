@@ -41,7 +41,11 @@ type Verification struct {
 // records. It fails only if the objects cannot be reached.
 func (e *Extent) Verify(ctx context.Context, v Verification) error {
 	gap := func(g Gap) error {
-		v.Report(Problem{RuleUnreadable, int64(g.To - g.From), fmt.Errorf("offsets %d to %d: %w", g.From, g.To-1, g.Err)})
+		p := Problem{RuleUnreadable, int64(g.To - g.From), fmt.Errorf("offsets %d to %d: %w", g.From, g.To-1, g.Err)}
+		if !e.isRead(g.From, g.To) {
+			p.Rule, p.Err = RuleSkipped, fmt.Errorf("a later generation has replaced them or given them up: %w", p.Err)
+		}
+		v.Report(p)
 		return nil
 	}
 	used := make(map[string]bool)
