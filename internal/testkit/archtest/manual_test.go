@@ -120,7 +120,7 @@ func TestUserPagesNameNoTestOrSource(t *testing.T) {
 	}
 }
 
-// The README quotes the performance page, so a new measurement must be quoted anew.
+// The README quotes the reference, so a new measurement must be quoted anew.
 func TestHeadlineFiguresAreMeasured(t *testing.T) {
 	pages := manualPages(t, os.DirFS(root(t)))
 	top, _, _ := strings.Cut(pages["README.md"], "\n## ")
@@ -128,10 +128,10 @@ func TestHeadlineFiguresAreMeasured(t *testing.T) {
 	if len(figures) == 0 {
 		t.Error("the README has no figures before its first heading")
 	}
-	measured := measuredFigure.FindAllString(pages["docs/reference/performance.md"], -1)
+	measured := measuredFigure.FindAllString(pages["docs/reference/performance.md"]+pages["docs/reference/limits.md"], -1)
 	for _, figure := range figures {
 		if !slices.Contains(measured, figure) {
-			t.Errorf("the README says %s, which the performance page does not: quote its present figure", figure)
+			t.Errorf("the README says %s, which the pages on performance and limits do not: quote its present figure", figure)
 		}
 	}
 }
