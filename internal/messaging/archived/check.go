@@ -60,6 +60,9 @@ func (q *queue) check(ctx context.Context) (err error) {
 	if err := errors.Join(q.completeNotes(ctx, v.state), q.rewritePurge(ctx, v)); err != nil && !q.s.noteIfFull(err) {
 		return err
 	}
+	if err := q.removeInheritedStrangers(ctx, v); err != nil {
+		return err
+	}
 	if q.wasAbsent {
 		q.wasAbsent = false
 		q.s.forgetAbsences(q.name)

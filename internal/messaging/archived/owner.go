@@ -378,7 +378,10 @@ func (s *Store) Own(ctx context.Context) (rivals string, err error) {
 		return "", err
 	}
 	defer s.TopicsChanged()
-	return rivals, s.awaitOwner(ctx)
+	if err := s.awaitOwner(ctx); err != nil {
+		return rivals, err
+	}
+	return rivals, s.removeStrangers(ctx)
 }
 
 func (s *Store) dismissRivals(ctx context.Context) (names string, err error) {

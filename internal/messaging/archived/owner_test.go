@@ -95,6 +95,30 @@ func TestCopyThatIsStartedBesideItsOriginalErasesNothing(t *testing.T) {
 	})
 }
 
+// A restored broker and the offline tools know no claims, so all notes count for them.
+func TestOwnerRemovesTheNotesOfACopyBeforeItResponds(t *testing.T) {
+	for _, generations := range []int{1, 2} {
+		withRig(t, forADay, func(original *rig) {
+			original.archiveNumbers(0, 20)
+			original.stop()
+			twin := original.copyOfDirectory()
+			twin.open()
+			twin.check(twin.purge(Purge{}))
+			if generations == 2 {
+				twin.archiveNumbers(100, 105)
+			}
+			twin.stop()
+			original.open()
+			original.pass(time.Minute)
+			must(original.Own(background))
+			if ids, notes := original.generationIDs(), original.objects("notes/purged"); len(ids) != generations || len(notes) > 0 {
+				t.Errorf("the generations are %v, and the notes %q", ids, notes)
+			}
+			original.want(numbers(0, 20))
+		})
+	}
+}
+
 func TestOperatorCanNameTheOtherBrokerAfterAll(t *testing.T) {
 	withRig(t, forADay, func(a *rig) {
 		a.archiveNumbers(0, 10)
