@@ -64,6 +64,15 @@ func (s *subject) check(got entry) error {
 	return fmt.Errorf("change lost: %s is %v after%v", s.name, got, s.changes)
 }
 
+// mayHaveLostDeletion reports whether a subject was deleted, and an accepted loss may have undone that.
+func (g *group) mayHaveLostDeletion(name string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.ContainsFunc(g.subjects, func(s *subject) bool {
+		return s.name == name && s.isUnknown && slices.ContainsFunc(s.changes, func(c change) bool { return c.after == entry{} })
+	})
+}
+
 func (g *group) newSubject(kind *subjectKind) *subject {
 	s := &subject{name: fmt.Sprint(kind.name, "-", g.name, "-", g.lastID.Add(1)), kind: kind}
 	g.mu.Lock()
