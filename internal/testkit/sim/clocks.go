@@ -29,7 +29,11 @@ func wrongClock(most time.Duration) func(*nemesis, *host) {
 		n.impair(h, clock, func() func() {
 			n.count(h, "by", by)
 			h.setClock(by)
-			return func() { h.setClock(h.skew) }
+			return func() {
+				if h.setClock(h.skew); by > time.Hour {
+					n.expiredEarlyTo = max(n.expiredEarlyTo, h.logStart())
+				}
+			}
 		})
 	}
 }

@@ -116,11 +116,12 @@ func (n *nemesis) checkShrinking() {
 }
 
 // hasTimersThatItsMasterLacks reports whether a member keeps its log for a timer that is older than
-// the log of a member which joined with syncFromLastFile.
+// the log of a member which joined with syncFromLastFile, or whose clock was far ahead. The latter
+// has passed a cancelled timer without a record, and has deleted its file.
 func (n *nemesis) hasTimersThatItsMasterLacks(b *host) bool {
-	joins := n.ledger.Joins()
-	return len(joins) > 0 && slices.ContainsFunc(n.holdsOf(b), func(h lifetime.Hold) bool {
-		return h.Kind == lifetime.Timers && int64(h.From) < slices.Max(joins)
+	before := slices.Max(append(slices.Clone(n.ledger.Joins()), n.expiredEarlyTo))
+	return before > 0 && slices.ContainsFunc(n.holdsOf(b), func(h lifetime.Hold) bool {
+		return h.Kind == lifetime.Timers && int64(h.From) < before
 	})
 }
 

@@ -47,6 +47,7 @@ type group struct {
 	offsetsAtCleanings []remoting.ConsumerOffsets // at the start of each forced cleaning
 	givenUp            []string                   // the topics that the operator has given up for a lost object
 	hasGivenUp         bool
+	expiredEarlyTo     int64    // the highest start of a log whose broker's clock has just been far ahead
 	undone             []string // the topics in which an accepted loss may have undone a purge, or the record of a loss
 	hasSkippedIndex    bool     // a member has run without an index, so the indexes may differ
 
