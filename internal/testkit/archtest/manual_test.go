@@ -128,10 +128,12 @@ func TestHeadlineFiguresAreMeasured(t *testing.T) {
 	if len(figures) == 0 {
 		t.Error("the README has no figures before its first heading")
 	}
-	measured := measuredFigure.FindAllString(pages["docs/reference/performance.md"]+pages["docs/reference/limits.md"], -1)
+	_, memory, _ := strings.Cut(pages["docs/reference/limits.md"], "\n## Memory\n") // the rest of that page is not measured
+	memory, _, _ = strings.Cut(memory, "\n## ")
+	measured := measuredFigure.FindAllString(pages["docs/reference/performance.md"]+memory, -1)
 	for _, figure := range figures {
 		if !slices.Contains(measured, figure) {
-			t.Errorf("the README says %s, which the pages on performance and limits do not: quote its present figure", figure)
+			t.Errorf("the README says %s, which neither the performance page nor the table of memory does: quote its present figure", figure)
 		}
 	}
 }
