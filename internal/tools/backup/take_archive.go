@@ -7,7 +7,6 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
@@ -42,14 +41,15 @@ func (w *taker) readHoldings(ctx context.Context, s *store.Store) []archive.Hold
 		w.note(fmt.Errorf("no archived message is copied: %w", err))
 	}
 	location, claims := w.archiveOf(s.Options().FS, s.Dir()), archived.ClaimsOf(s.Options().FS, s.Dir())
+	mark, _ := readRestoredMark(s.Options().FS, s.Dir()) // the snapshot fails with this error
 	for i := range all {
 		h := &all[i]
 		h.Lineage, err = findLineage(ctx, location, h.Topic, h.IDs)
 		if err != nil {
 			w.note(fmt.Errorf("topic %s: %w", h.Topic, err))
 		}
-		if n := len(h.Lineage); n > 0 && !strings.HasPrefix(h.IDs, metadata.ArchiveIDSeparator) { // what a copy of this store has purged does not count
-			h.Lineage[n-1].Claims = claims
+		for j := range h.Lineage { // what a copy of this store has purged does not count
+			h.Lineage[j].Claims, h.Lineage[j].RestoredAt = claims, mark.RestoredAt
 		}
 		for _, info := range s.TopicQueues(h.Topic) {
 			held := archive.HeldQueue{ID: info.QueueID, InLog: info.MinOffset, LogEnd: info.MaxOffset}

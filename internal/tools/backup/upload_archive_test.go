@@ -542,3 +542,18 @@ func TestRestoredArchiveEndsBeforeAGapThatIsInTheLog(t *testing.T) {
 		}
 	}
 }
+
+func TestPurgeOfACopyInAnOldGenerationDoesNotCount(t *testing.T) {
+	k := keep(newSource(t), "DELETE")
+	k.send("a=1 b=2")
+	k.leaveLog()
+	must(t, k.queue.AddNote(t.Context(), archive.Note{Kind: archive.Purged, From: 2, To: 2, Claim: archive.NewID()}))
+	k.writeTable("archive.json", fmt.Sprintf(`{"claims":[%q]}`, archive.NewID()))
+	next := k.generation
+	next.ID = archive.NewID()
+	must(t, next.Create(t.Context(), 2)) // its queue has not begun
+	k.setAttributes("DELETE", next.ID+":"+k.generation.ID)
+	if held := k.holdings(nil)[0].Queues[0]; !held.Known || held.First != 0 || held.End != 2 {
+		t.Errorf("the archive has %+v, want the offsets 0 to 2", held)
+	}
+}
