@@ -265,7 +265,7 @@ func (s *Store) deleteLineage(ctx context.Context, d deletion) error {
 		isRead = isRead || slices.ContainsFunc(others, func(other deletion) bool {
 			return !other.Begun && (other.ID == id || other.Config != nil && metadata.NamesArchive(other.Config, id))
 		})
-		if errors.Is(err, archive.ErrMissing) || err == nil && id != d.ID && (isRead || found.Created < g.RestoredAt || found.Group != s.group()) {
+		if errors.Is(err, archive.ErrMissing) || err == nil && id != d.ID && (isRead || !s.hasCreated(g, found)) {
 			continue
 		}
 		if err == nil {

@@ -196,7 +196,7 @@ func (q *queue) sweep(ctx context.Context, state archive.State) (err error) {
 func (q *queue) sweepInherited(ctx context.Context, state archive.State) error {
 	for _, g := range q.inherited {
 		d, err := g.Describe(ctx)
-		if archive.IsDamage(err) || err == nil && (d.Group != q.s.group() || d.Created < g.RestoredAt) {
+		if archive.IsDamage(err) || err == nil && !q.s.hasCreated(g, d) {
 			continue
 		}
 		old := g.Queue(q.id)

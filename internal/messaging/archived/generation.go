@@ -21,6 +21,11 @@ func (s *Store) generation(topic, id string) archive.Generation {
 	return archive.Generation{Objects: s.env.Objects, Broker: settings.BrokerName.Of(s.env.Settings()), Topic: topic, ID: id, Claims: s.ledger, RestoredAt: restoredAt}
 }
 
+// hasCreated reports whether a generation with that description is this group's, and not its original's.
+func (s *Store) hasCreated(g archive.Generation, d archive.Description) bool {
+	return d.Group == s.group() && d.Created >= g.RestoredAt
+}
+
 // findGeneration keeps an archive that is not there from being taken for an empty one.
 func (t *topic) findGeneration(ctx context.Context) (*archive.Description, error) {
 	if d := t.description.Load(); d != nil {

@@ -103,6 +103,11 @@ func (t *topic) describeAgain(ctx context.Context, confirm bool, list *rangeList
 		return false, err
 	}
 	t.description.Store(nil)
+	if t.s.env.IsShared { // a restored broker finds the group's claims by its name
+		if _, err := t.own.Adopt(ctx, t.s.group()); err != nil {
+			return false, err
+		}
+	}
 	return true, t.own.Create(ctx, max(t.s.env.Now(), restoredAt+1))
 }
 

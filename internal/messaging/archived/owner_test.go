@@ -95,7 +95,7 @@ func TestCopyThatIsStartedBesideItsOriginalErasesNothing(t *testing.T) {
 	})
 }
 
-// A restored broker and the offline tools know no claims, so all notes count for them.
+// The tools that read an archive without its store know no claims, so all notes count for them.
 func TestOwnerRemovesTheNotesOfACopyBeforeItResponds(t *testing.T) {
 	for _, generations := range []int{1, 2} {
 		withRig(t, forADay, func(original *rig) {
@@ -281,11 +281,69 @@ func TestCopyWithoutItsLedgerMeetsTheOriginal(t *testing.T) {
 	})
 }
 
+// restoredCopy returns a directory as a restore with a shared archive leaves it.
+func (r *rig) restoredCopy() *rig {
+	restored := r.copyOfDirectory()
+	r.check(restored.disk.Remove("/store/" + ledgerFile))
+	r.check(vfs.WriteFileAtomic(restored.disk, "/store/"+restoredFile, fmt.Appendf(nil, `{"restoredAt":%d}`, time.Now().UnixMilli())))
+	return restored
+}
+
+func TestPurgeOfACopyHidesNothingFromARestoredBroker(t *testing.T) {
+	for _, state := range []string{"disputed", "dismissed", "with a damaged claim", "with a new description"} {
+		t.Run(state, func(t *testing.T) {
+			withRig(t, forADay, func(original *rig) {
+				original.archiveNumbers(0, 20)
+				if state == "with a new description" {
+					original.takeAway(original.objects("topic.json"))
+					original.restart()
+					must(original.GiveUp(background, "T", true, false))
+					original.pass(time.Second)
+				}
+				original.stop()
+				restored, twin := original.restoredCopy(), original.copyOfDirectory()
+				twin.open()
+				twin.check(twin.purge(Purge{}))
+				twin.stop()
+				original.open()
+				original.pass(time.Minute)
+				switch state {
+				case "dismissed": // and its notes are still there
+					must(original.dismissRivals(background))
+				case "with a damaged claim":
+					name := original.objects(original.standing().claim)[0]
+					original.check(original.bucket.Delete(background, name))
+					original.check(original.bucket.Create(background, name, []byte("?")))
+				}
+				original.stop()
+				restored.open()
+				restored.pass(time.Minute)
+				restored.want(numbers(0, 20))
+				if len(original.objects("notes/purged")) == 0 {
+					t.Error("the restored broker has deleted a note in its original's archive")
+				}
+			})
+		})
+	}
+}
+
+func TestPurgeOfTheOriginalCountsForARestoredBroker(t *testing.T) {
+	withRig(t, forADay, func(original *rig) {
+		original.archiveNumbers(0, 20)
+		restored := original.restoredCopy()
+		original.check(original.purge(Purge{}))
+		original.restart()
+		original.pass(time.Minute)
+		restored.open()
+		restored.pass(time.Minute)
+		restored.want()
+	})
+}
+
 func TestRestoredBrokerNoticesThatItsOriginalCompacts(t *testing.T) {
 	withRig(t, compaction, func(r *rig) {
 		r.archiveNumbers(0, 10)
-		twin := r.copyOfDirectory()
-		twin.check(vfs.WriteFileAtomic(twin.disk, "/store/"+restoredFile, fmt.Appendf(nil, `{"restoredAt":%d}`, time.Now().UnixMilli())))
+		twin := r.restoredCopy()
 		twin.open()
 		twin.pass(20 * time.Second)
 		for _, key := range numbers(0, 5) {

@@ -9,9 +9,9 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/archive"
 )
 
-// The notes of other writers do not count for this group. But a broker that is restored with a shared
-// archive knows no claims, and neither do the offline tools. For them a copy's purge would hide
-// messages, so the owner removes such notes. repair does that in the newest generation.
+// The notes of other writers do not count for this group. But the tools that read an archive without its
+// store know no claims. For them a copy's purge would hide messages, so the owner removes such notes.
+// repair does that in the newest generation.
 
 // removeStrangers does it for all queues at once. It leaves a damaged queue to the passes, which report it.
 func (s *Store) removeStrangers(ctx context.Context) error {
@@ -48,7 +48,7 @@ func (q *queue) removeInheritedStrangers(ctx context.Context, v *view) error {
 			continue
 		}
 		d, err := g.Describe(ctx)
-		if err == nil && d.Group == q.s.group() {
+		if err == nil && q.s.hasCreated(g, d) {
 			err = g.Queue(q.id).DeleteNotes(ctx, notes)
 		}
 		if ignoreDamage(err) != nil {

@@ -36,7 +36,7 @@ type Generation struct {
 	// Claims decides whose notes count. With nil, all do.
 	Claims Claims
 	// RestoredAt is when the reader was restored from a back-up, or 0. An older generation is its
-	// original's, whose claims it does not know, so all notes count there.
+	// original's, and the register decides whose notes count there.
 	RestoredAt int64
 }
 

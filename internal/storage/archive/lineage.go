@@ -74,11 +74,16 @@ func (g Generation) queueState(ctx context.Context, queueID int32) (_ State, bor
 		return State{}, false, err
 	}
 	if borrowed = d.Created < g.RestoredAt; borrowed {
-		g.Claims = nil
+		if g.Claims, err = g.undisputedClaims(ctx, d); err != nil {
+			return State{}, true, err
+		}
 	}
 	q := g.Queue(queueID)
 	for again := true; ; again = false { // the queue may begin between the two requests
 		state, err := q.State(ctx)
+		if borrowed {
+			state = state.withHarmlessStrangers()
+		}
 		if err != nil || state.Begun {
 			return state, borrowed, err
 		}

@@ -1,0 +1,84 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/objects"
+)
+
+// A restored broker may read the generations of its original, but its ledger has none of their claims.
+// If it counted all notes there, the purge of a stray copy would hide messages that the original still
+// has. So it asks the register: a note hides messages only if it does so for every master whose claim stands.
+
+type claimSet map[string]bool
+
+func (c claimSet) Has(id string) bool { return c[id] }
+
+// undisputedClaims returns the claims that all masters of the generation's group have in common,
+// or nil if no claim stands.
+func (g Generation) undisputedClaims(ctx context.Context, d Description) (_ Claims, err error) {
+	if d.Group == "" {
+		if d.Group, err = g.Adopt(ctx, ""); d.Group == "" {
+			return nil, err
+		}
+	}
+	for o, err := range g.Objects.List(ctx, objects.Escape(g.Broker)+"/"+claimsFolder, "") {
+		if err != nil {
+			return nil, err
+		}
+		// A group that was restored itself has the time of that after its name.
+		if name, isFolder := strings.CutSuffix(o.Name, "/"); isFolder && strings.HasPrefix(name, d.Group) {
+			register := Register{g.Objects, g.Broker, name}
+			claims, err := register.commonClaims(ctx)
+			for attempt := 1; errors.Is(err, errClaimsChange) && attempt < readAttempts; attempt++ {
+				claims, err = register.commonClaims(ctx)
+			}
+			if claims != nil || err != nil {
+				return claims, err
+			}
+		}
+	}
+	return nil, nil
+}
+
+// commonClaims returns the claims that each standing claim is or lists as earlier, or nil if none stands.
+func (r Register) commonClaims(ctx context.Context) (Claims, error) {
+	var common claimSet
+	standing, _, err := r.List(ctx)
+	if err != nil || len(standing) == 0 {
+		return nil, err
+	}
+	for _, id := range standing {
+		c, err := r.Read(ctx, id)
+		switch {
+		case errors.Is(err, objects.ErrNotFound):
+			return nil, errClaimsChange
+		case errors.Is(err, base.ErrCorrupt): // its earlier claims are unknown, so their notes hide nothing
+			c = Claim{}
+		case err != nil:
+			return nil, err
+		}
+		shared := make(claimSet)
+		for _, id := range append(c.Earlier, id) {
+			shared[id] = common == nil || common[id]
+		}
+		common = shared
+	}
+	return common, nil
+}
+
+// errClaimsChange is no damage: a new master has withdrawn a claim between two requests.
+var errClaimsChange = errors.New("the original broker is renewing its claim on the archive; try again")
+
+// withHarmlessStrangers returns the state in which the notes of all writers count that hide no message.
+func (s State) withHarmlessStrangers() State {
+	harmless := s.Strangers.Of(Restored, Wanted, Overtaken, Accepted)
+	s = s.Without(harmless)
+	for _, n := range harmless {
+		s = s.With(n)
+	}
+	return s
+}
