@@ -100,20 +100,10 @@ func (n *nemesis) undoSlip(h *host) {
 	})
 	if slip == "reserve.time" { // nothing is archived meanwhile, so it is noticed before the log expires
 		n.eventually(tools, func() error { return n.operator.updateTopic(master(), name, queues, longTopic.attributes) })
-		n.startClients()
-		return
+	} else {
+		n.restoreTopic(name, slip)
 	}
-	n.pause(5 * time.Second)
-	n.restartMaster()
-	var restored archivewire.Restored
-	err := n.operator.exchangeWithin(time.Minute, master(), remoting.NewRequest(remoting.ReqRestoreTopic, &remoting.ArchiveRequest{Topic: name}), &restored)
-	if err != nil && (slip == "deleteTopic" || !strings.Contains(err.Error(), "nothing to bring back")) {
-		n.must(tools, fmt.Errorf("restoreTopic: %w", err))
-	}
-	n.note("the operator restores", name, restored)
-	n.excuse(name, restored.Gaps)
-	n.restartMaster()
-	time.Sleep(11 * time.Second) // a slave's readers see it after ten seconds
+	time.Sleep(11 * time.Second) // the master brings messages back in its next pass, and a slave's readers see that after ten seconds
 	for q := range queues {
 		n.eventually(model.Keeping, func() error {
 			began := time.Now()
@@ -122,6 +112,20 @@ func (n *nemesis) undoSlip(h *host) {
 		})
 	}
 	n.startClients()
+}
+
+// restoreTopic undoes a purge or a deletion, between two possible restarts.
+func (n *nemesis) restoreTopic(name, slip string) {
+	n.pause(5 * time.Second)
+	n.restartMaster()
+	var restored archivewire.Restored
+	err := n.operator.exchangeWithin(time.Minute, n.master.Addr, remoting.NewRequest(remoting.ReqRestoreTopic, &remoting.ArchiveRequest{Topic: name}), &restored)
+	if err != nil && (slip == "deleteTopic" || !strings.Contains(err.Error(), "nothing to bring back")) {
+		n.must(tools, fmt.Errorf("restoreTopic: %w", err))
+	}
+	n.note("the operator restores", name, restored)
+	n.excuse(name, restored.Gaps)
+	n.restartMaster()
 }
 
 // restartMaster does so half of the time. Under controllers that is a fail-over.
