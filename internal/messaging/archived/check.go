@@ -28,7 +28,7 @@ func (q *queue) check(ctx context.Context) (err error) {
 	switch {
 	case err != nil:
 		return err
-	case v.state.End > end || v.foreign:
+	case v.state.End > end || v.foreign || q.contradictsCommon(v.state, end):
 		if !q.diverged.Swap(true) {
 			q.s.env.Log.Warn("the archive has other messages than this log, which has lost its last messages or gone back in time; the topic begins a new generation",
 				"topic", q.name, "queueID", q.id, "archiveEnd", v.state.End, "queueEnd", end)

@@ -85,7 +85,7 @@ func (q *queue) flushedBefore(to message.QueueOffset) func(*message.Header) bool
 }
 
 // reachLog moves the end of the archive to the first message of the log, so that copies can go on.
-// The offsets in between come from a Java broker's compaction log, or else they are a hole.
+// The offsets in between come from an old generation or a Java broker's compaction log, or else they are a hole.
 func (q *queue) reachLog(ctx context.Context) error {
 	inLog, _, err := q.s.Store.QueueRange(q.name, q.id)
 	v := q.view.Load()
@@ -97,6 +97,10 @@ func (q *queue) reachLog(ctx context.Context) error {
 	if !q.continuesLog() {
 		return errNotCompared
 	}
+	if err := q.copyCommon(ctx, inLog); err != nil {
+		return err
+	}
+	v = q.view.Load()
 	if seal := v.state.Seal; v.hasJava && (seal.Time == 0 || seal.Position < 0) {
 		to := inLog
 		if departed := q.departures(); len(departed) > 0 {

@@ -180,6 +180,9 @@ func (p *pass) sweep(ctx context.Context, queues []*queue) {
 }
 
 func (q *queue) sweep(ctx context.Context, state archive.State) (err error) {
+	if _, awaited := q.awaitedCommon(state); awaited { // the old generations may have the only copy
+		return q.archive.Sweep(ctx, state.Kept)
+	}
 	if state.Kept > q.swept.Kept {
 		err = errors.Join(q.archive.Sweep(ctx, state.Kept), q.sweepInherited(ctx, state))
 	}

@@ -176,13 +176,23 @@ func (t *topic) lineage() archive.Lineage {
 // beginIn begins the queue in a generation that follows all that the topic names.
 func (q *queue) beginIn(ctx context.Context, g archive.Generation) error {
 	inLog, _, err := q.s.Store.QueueRange(q.name, q.id)
-	if err != nil || inLog == 0 {
+	if err != nil {
 		return err
 	}
 	lineage, next := q.lineage(), g.Queue(q.id)
 	old, err := lineage.Inherit(ctx, q.id)
 	if err != nil {
 		return err
+	}
+	common, err := q.findCommon(ctx, old, inLog)
+	if common.To > 0 {
+		err = next.AddNote(ctx, common)
+	}
+	if err != nil || inLog == 0 && common.To == 0 {
+		return err
+	}
+	if inLog == 0 {
+		return next.Begin(ctx, archive.Mark{})
 	}
 	mark := archive.Mark{Began: inLog}
 	switch hasJava, err := q.hasJavaLog(); {

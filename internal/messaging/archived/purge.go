@@ -99,7 +99,7 @@ func (q *queue) purgedTo(ctx context.Context, v *view, p Purge) (message.QueueOf
 	if err != nil || to > inLog || p.Before == math.MaxInt64 || allIsOlder {
 		return to, err
 	}
-	if v.hasJava && v.state.End < inLog {
+	if _, awaited := q.awaitedCommon(v.state); (v.hasJava || awaited) && v.state.End < inLog {
 		return 0, errNotCopied
 	}
 	to, _, err = q.endOfOlder(ctx, q.historyOf(v, v.state.WithEnded()).Within(0, inLog), p.Before, q.s.SearchTimes())

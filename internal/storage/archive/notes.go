@@ -42,6 +42,8 @@ const (
 	Lost Kind = "lost"
 	// CompactedTo says that records before To may have replaced older values of their keys.
 	CompactedTo Kind = "compacted"
+	// Common says that the old generations have the same messages before To as this one's log.
+	Common Kind = "common"
 	// Overtaken says that the old generations were compacted by records which this log lacks, so
 	// keys may have no value. Reading them is an error until a note says Accepted.
 	Overtaken Kind = "overtaken"

@@ -1,0 +1,137 @@
+package archived
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"math"
+
+	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/message"
+)
+
+// A new generation copies the whole log again, also the part that the old ones have. A slave may
+// have let that part go. If it takes over before the copy is done, those messages are in the archive,
+// but no reader would get them. So the generation notes up to where the old ones agree with its log,
+// and such a master copies from them.
+
+// findCommon returns that note for a generation that begins with the log, or one without offsets.
+func (q *queue) findCommon(ctx context.Context, old archive.Inheritance, inLog message.QueueOffset) (n archive.Note, _ error) {
+	_, end, _ := q.s.Store.QueueRange(q.name, q.id)
+	if !old.Known || old.Borrowed {
+		return n, nil
+	}
+	h := old.History.Within(inLog, min(old.End, end))
+	if since, unchecked := q.uncheckedFrom(); unchecked { // the logs part there, as a rule
+		r, found, err := h.Search(ctx, archive.ByPosition, int64(since))
+		if err != nil {
+			return n, ignoreDamage(err)
+		}
+		if found {
+			h = h.Within(0, r.Offset)
+		}
+	}
+	last, found, err := h.Last(ctx)
+	if !found {
+		return n, ignoreDamage(err)
+	}
+	header, err := message.ParseHeader(last.Bytes)
+	if seal := q.sealAt(last.Offset); err == nil && seal == (archive.Seal{Offset: last.Offset, Position: header.PhysicalOffset, Time: header.StoreTimestamp}) {
+		n = archive.Note{Kind: archive.Common, From: inLog, To: last.Next(), Seal: seal}
+	}
+	return n, nil
+}
+
+// awaitedCommon returns the note while the generation has yet to copy some of its offsets.
+func (q *queue) awaitedCommon(state archive.State) (archive.Note, bool) {
+	for _, n := range state.Notes.Of(archive.Common) {
+		if q.copies && n.To > state.End {
+			return n, true
+		}
+	}
+	return archive.Note{}, false
+}
+
+// contradictsCommon reports whether this log has parted from the old generations earlier than the note says.
+func (q *queue) contradictsCommon(state archive.State, logEnd message.QueueOffset) bool {
+	n, awaited := q.awaitedCommon(state)
+	return awaited && (n.To > logEnd || !q.logHas(n.Seal))
+}
+
+// copyCommon copies from the old generations what lies between the end of the archive and the log.
+// It stops at the first offset that they lack. The caller holds q.work, and has checked the queue.
+func (q *queue) copyCommon(ctx context.Context, inLog message.QueueOffset) error {
+	state := q.view.Load().state
+	n, awaited := q.awaitedCommon(state)
+	// What this broker has never had, or has lost uncopied, may be other messages than the note means.
+	to := min(n.To, inLog)
+	if departed := q.departures(); len(departed) > 0 {
+		to = min(to, departed[0].From)
+	}
+	if leftOut := q.s.env.LeftOut(q.name, q.id); leftOut.From < leftOut.To {
+		to = min(to, leftOut.From)
+	}
+	if !awaited || to <= state.End {
+		return nil
+	}
+	old, err := q.inherited.Inherit(ctx, q.id)
+	if err != nil {
+		return err
+	}
+	if ok, err := q.continueCompaction(ctx, old, state, to); !ok {
+		return ignoreDamage(err)
+	}
+	next := state.End
+	_, err = q.write(ctx, q.archive.NewWriter(state, q.s.env.Limits), recordsUntilGap(ctx, old.History.Within(next, to), &next), math.MaxInt, q.flush, &next)
+	if err == nil && next > state.End {
+		q.s.env.Log.Info("messages that the log lacks are copied from the old generation", "topic", q.name, "queueID", q.id, "queueOffset", state.End, "messages", next-state.End)
+	}
+	return err
+}
+
+// continueCompaction reports whether the old generations' records before an offset give each key its
+// value. It then notes in this generation how far they were compacted.
+func (q *queue) continueCompaction(ctx context.Context, old archive.Inheritance, state archive.State, to message.QueueOffset) (ok bool, _ error) {
+	if !q.compacts || len(q.inherited) == 0 {
+		return true, nil
+	}
+	if overtaken, err := q.isOvertaken(ctx, q.inherited, old, to, true); overtaken || err != nil {
+		return false, err
+	}
+	g := q.inherited[len(q.inherited)-1]
+	last, err := g.Queue(q.id).LastCompacted(ctx, old.States[g.ID])
+	switch {
+	case err != nil || last.Time == 0:
+		return err == nil, err
+	case state.End > state.Began && last.Offset >= state.End && state.Seal.Time < q.s.env.Now()-q.s.Tuning().Reserved.Milliseconds():
+		return false, nil // a value that is copied already may have lost the message that deletes it
+	}
+	err = q.archive.AddNote(ctx, archive.Note{Kind: archive.CompactedTo, To: last.Offset + 1, Seal: last})
+	return err == nil, err
+}
+
+// recordsUntilGap yields the records from *next on, and moves *next past the offsets that it has covered.
+func recordsUntilGap(ctx context.Context, h archive.History, next *message.QueueOffset) iter.Seq2[archive.Record, error] {
+	return func(yield func(archive.Record, error) bool) {
+		errStop := errors.New("stop")
+		take := func(r archive.Record) error {
+			if !yield(r, nil) {
+				return errStop
+			}
+			*next = r.Next()
+			return nil
+		}
+		for _, p := range h {
+			if p.From != *next {
+				return
+			}
+			if err := p.Read(ctx, take, func(archive.Gap) error { return errStop }); err != nil {
+				if err != errStop && !archive.IsDamage(err) {
+					yield(archive.Record{}, err)
+				}
+				return
+			}
+			*next = max(*next, p.To)
+		}
+	}
+}

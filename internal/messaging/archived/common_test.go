@@ -1,0 +1,78 @@
+package archived
+
+import (
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/vfs"
+)
+
+// takeTablesOf gives a stopped broker the topics and the ledger of another, as a slave copies them.
+func (r *rig) takeTablesOf(other *rig) {
+	for _, name := range []string{"/store/config/topics.json", "/store/" + ledgerFile} {
+		r.check(vfs.WriteFileAtomic(r.disk, name, must(vfs.ReadFile(other.disk, name, 1<<20))))
+	}
+}
+
+// withUncopiedGeneration runs f after a master with the offsets 0 to 9 has begun a second generation,
+// and has gone before it has copied them. The first generation has them, and a message that was lost.
+// short has let them go from its log, and lagging has only the first five.
+func withUncopiedGeneration(t *testing.T, f func(short, lagging *rig)) {
+	withRig(t, forADay, func(r *rig) {
+		r.send(0, 5)
+		r.pass(5 * time.Second)
+		r.stop()
+		lagging := r.copyOfDirectory()
+		r.open()
+		r.send(5, 10)
+		r.stop()
+		long := r.copyOfDirectory()
+		r.open()
+		r.expireLog()
+		r.stop()
+		short := r.copyOfDirectory()
+		r.open()
+		r.put("T", "lost", "lost")
+		r.expireLog()
+		r.stop()
+
+		long.takeTablesOf(r)
+		refused := r.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create, Name: ".seg"})
+		long.open()
+		long.send(100, 102)
+		if long.pass(5 * time.Second); len(long.generationIDs()) != 2 {
+			t.Fatalf("the generations are %v: %+v", long.generationIDs(), long.Status())
+		}
+		if notes := long.objects("notes/common_0_10_"); len(notes) != 1 {
+			t.Fatalf("the notes are %q", long.objects("notes/"))
+		}
+		long.stop()
+		refused.Remove()
+		short.takeTablesOf(long)
+		lagging.takeTablesOf(long)
+		f(short, lagging)
+	})
+}
+
+func TestMasterWithAShortLogCopiesFromTheOldGeneration(t *testing.T) {
+	withUncopiedGeneration(t, func(short, _ *rig) {
+		short.open()
+		short.archiveNumbers(10, 15)
+		short.want(numbers(0, 15))
+		if s := short.Status(); s.Dropped > 0 || len(s.Holes) > 0 || len(short.generationIDs()) != 2 {
+			t.Errorf("the status is %+v, with the generations %v", s, short.generationIDs())
+		}
+	})
+}
+
+func TestMasterWhoseLogHasPartedEarlierBeginsAnotherGeneration(t *testing.T) {
+	withUncopiedGeneration(t, func(_, lagging *rig) {
+		lagging.open()
+		lagging.archiveNumbers(200, 210)
+		lagging.want(numbers(0, 5), numbers(200, 210))
+		if ids := lagging.generationIDs(); len(ids) != 3 {
+			t.Errorf("the generations are %v", ids)
+		}
+	})
+}
