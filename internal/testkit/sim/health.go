@@ -140,7 +140,7 @@ func (g *group) awaitHealth() (master *host) {
 
 // resetOffsetsBeyondEnds is the doctor's remedy for what consumers that were ahead have committed.
 func (g *group) resetOffsetsBeyondEnds() error {
-	addr := g.operator.master()
+	addr := g.master.Addr // the route may still name the former master, whose offsets lag
 	var offsets remoting.ConsumerOffsets
 	err := g.operator.ask(addr, remoting.ReqGetAllConsumerOffset, nil, "", &offsets)
 	for key, byQueue := range offsets.OffsetTable {
