@@ -76,3 +76,35 @@ func TestMasterWhoseLogHasPartedEarlierBeginsAnotherGeneration(t *testing.T) {
 		}
 	})
 }
+
+func TestOldGenerationIsSweptOnlyUpToTheMarkUntilItIsCopiedAgain(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		r.archiveNumbers(0, 10)
+		r.pass(time.Minute)
+		between := time.Now().UnixMilli()
+		r.send(10, 20)
+		r.stop()
+		long := r.copyOfDirectory()
+		r.open()
+		r.expireLog()
+		r.put("T", "lost", "lost")
+		r.expireLog()
+		r.stop()
+		long.takeTablesOf(r)
+		long.open() // its log file is open, so it copies nothing yet
+		long.pass(time.Minute)
+		old := long.generationIDs()[1] + "/0/99"
+		before := len(long.objects(old))
+		long.check(long.purge(Purge{Before: between, Erase: true}))
+		long.pass(2 * time.Minute)
+		if left := long.objects(old); len(left) != before-1 || before != 3 {
+			t.Errorf("of %d segments, the old generation keeps %q", before, left)
+		}
+		long.expireLog()
+		long.pass(2 * time.Minute)
+		if left := long.objects(old); len(left) > 0 {
+			t.Errorf("after the copy, the old generation keeps %q", left)
+		}
+		long.want(numbers(10, 20))
+	})
+}

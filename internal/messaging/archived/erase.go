@@ -180,10 +180,9 @@ func (p *pass) sweep(ctx context.Context, queues []*queue) {
 }
 
 func (q *queue) sweep(ctx context.Context, state archive.State) (err error) {
-	if _, awaited := q.awaitedCommon(state); awaited { // the old generations may have the only copy
-		return q.archive.Sweep(ctx, state.Kept)
-	}
-	if state.Kept > q.swept.Kept {
+	_, awaited := q.awaitedCommon(state)
+	_, wasAwaited := q.awaitedCommon(q.swept)
+	if state.Kept > q.swept.Kept || state.Kept > 0 && wasAwaited && !awaited {
 		err = errors.Join(q.archive.Sweep(ctx, state.Kept), q.sweepInherited(ctx, state))
 	}
 	if err == nil && state.End > q.swept.End {
@@ -208,7 +207,8 @@ func (q *queue) sweepInherited(ctx context.Context, state archive.State) error {
 			continue
 		}
 		first := min(state.Kept, found.End)
-		if state.Kept >= state.Began { // the rest is of a log that was lost
+		// The rest is of a log that was lost. But until it is copied again, a slave may have no other source.
+		if _, awaited := q.awaitedCommon(state); state.Kept >= state.Began && !awaited {
 			first = found.End
 		}
 		if err == nil && first > found.Kept {
