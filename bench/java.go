@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/cli/bench"
 )
@@ -81,9 +82,25 @@ func javaBroker(version string, loads ...[]load) action {
 		broker := r.java(ctx, "java-"+version, "2g", "org.apache.rocketmq.broker.BrokerStartup", "-c", conf)
 		return withJavaServer(names, func() error {
 			return withJavaServer(broker, func() error {
+				if err := r.awaitJavaRoute(ctx); err != nil {
+					return err
+				}
 				return r.loadBroker(ctx, "Java "+version, bench.Server{NameServer: javaNameServer, PID: broker.Process.Pid}, slices.Concat(loads...))
 			})
 		})
+	}
+}
+
+// awaitJavaRoute waits until the broker has registered. It says that it is ready also if that has failed.
+func (r *runner) awaitJavaRoute(ctx context.Context) error {
+	for began := time.Now(); ; time.Sleep(time.Second) {
+		out, err := exec.CommandContext(ctx, r.gantry, "admin", "topicRoute", "-n", javaNameServer, "-t", "TBW102").CombinedOutput()
+		if err == nil {
+			return nil
+		}
+		if ctx.Err() != nil || time.Since(began) > time.Minute {
+			return fmt.Errorf("the Java broker has not registered: %w: %s", err, out)
+		}
 	}
 }
 
