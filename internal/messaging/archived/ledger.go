@@ -56,6 +56,8 @@ type groupLedger struct {
 	RestoredAt int64  `json:"restoredAt,omitempty"`
 	// Claims has the ids of the group's claims, the newest last.
 	Claims []string `json:"claims,omitempty"`
+	// Original has the claims that the ledger had when the directory was restored.
+	Original []string `json:"original,omitempty"`
 	// Ran counts the ms in which a master has run while ended messages waited to be erased.
 	Ran int64 `json:"ran,omitempty"`
 	// Purges has the last purge of each queue, by generation and queue id.
@@ -111,6 +113,15 @@ func ClaimsOf(fsys vfs.FS, dir string) archive.Claims {
 func (l *ledger) Has(claim string) (known bool) {
 	l.use(func(c *ledgerContent) { known = slices.Contains(c.Claims, claim) })
 	return known
+}
+
+// IsLater implements archive.Claims. Until its first claim, a restored broker has the original's in Claims.
+func (l *ledger) IsLater(claim string) (is bool) {
+	l.use(func(c *ledgerContent) {
+		hadClaims := len(c.Original) > 0 || c.RestoredAt == 0 && len(c.Claims) > 0
+		is = hadClaims && !slices.Contains(c.Original, claim) && !slices.Contains(c.Claims, claim)
+	})
+	return is
 }
 
 // use lets f read and change the content. Changes are durable after the next save.

@@ -9,17 +9,33 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/objects"
 )
 
-// A restored broker may read the generations of its original, but its ledger has none of their claims.
-// If it counted all notes there, the purge of a stray copy would hide messages that the original still
-// has. So it asks the register: a note hides messages only if it does so for every master whose claim stands.
+// A restored broker may read the generations of its original, which goes on making claims. If it counted
+// all notes there, the purge of a stray copy would hide messages that the original still has. So it asks
+// the register: a note hides messages only if it does so for every master whose claim stands.
+//
+// While the original is down, its copy is the only such master. So a purge also needs a claim that the back-up knew.
 
 type claimSet map[string]bool
 
-func (c claimSet) Has(id string) bool { return c[id] }
+// A borrower is a restored broker as the reader of its original's notes. Either field may be nil.
+type borrower struct {
+	own        Claims
+	undisputed claimSet
+}
+
+func (b *borrower) trusts(n Note) bool {
+	switch {
+	case n.Kind == Restored || n.Kind == Wanted || n.Kind == Overtaken || n.Kind == Accepted: // they hide no message
+		return true
+	case n.Kind == Purged && b.own != nil && b.own.IsLater(n.Claim):
+		return false
+	}
+	return b.undisputed == nil || b.undisputed[n.Claim]
+}
 
 // undisputedClaims returns the claims that all masters of the generation's group have in common,
 // or nil if no claim stands.
-func (g Generation) undisputedClaims(ctx context.Context, d Description) (_ Claims, err error) {
+func (g Generation) undisputedClaims(ctx context.Context, d Description) (_ claimSet, err error) {
 	if d.Group == "" {
 		if d.Group, err = g.Adopt(ctx, ""); d.Group == "" {
 			return nil, err
@@ -45,7 +61,7 @@ func (g Generation) undisputedClaims(ctx context.Context, d Description) (_ Clai
 }
 
 // commonClaims returns the claims that each standing claim is or lists as earlier, or nil if none stands.
-func (r Register) commonClaims(ctx context.Context) (Claims, error) {
+func (r Register) commonClaims(ctx context.Context) (claimSet, error) {
 	var common claimSet
 	standing, _, err := r.List(ctx)
 	if err != nil || len(standing) == 0 {
@@ -72,13 +88,3 @@ func (r Register) commonClaims(ctx context.Context) (Claims, error) {
 
 // errClaimsChange is no damage: a new master has withdrawn a claim between two requests.
 var errClaimsChange = errors.New("the original broker is renewing its claim on the archive; try again")
-
-// withHarmlessStrangers returns the state in which the notes of all writers count that hide no message.
-func (s State) withHarmlessStrangers() State {
-	harmless := s.Strangers.Of(Restored, Wanted, Overtaken, Accepted)
-	s = s.Without(harmless)
-	for _, n := range harmless {
-		s = s.With(n)
-	}
-	return s
-}

@@ -17,8 +17,14 @@ const (
 	dismissedSuffix = ".dismissed"
 )
 
-// Claims is the set of claims that the masters of a replica group have made.
-type Claims interface{ Has(id string) bool }
+// Claims is what a replica group knows of the claims on an archive.
+type Claims interface {
+	// Has reports whether one of its masters has made a claim.
+	Has(id string) bool
+	// IsLater reports whether a claim is newer than the back-up from which the group was restored.
+	// It is false if the back-up had no claims.
+	IsLater(id string) bool
+}
 
 // A Claim says that a master writes the archive of its replica group. Each start and each promotion
 // draws a new one, so two copies of a directory have different claims from their first write on.

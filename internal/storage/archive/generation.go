@@ -119,7 +119,7 @@ func (g Generation) Adopt(ctx context.Context, group string) (string, error) {
 // Queue returns one of the generation's queues, which may not have begun.
 func (g Generation) Queue(id int32) Queue {
 	folder := strconv.Itoa(int(id)) + "/"
-	return Queue{objects: g.Objects, folder: g.Folder() + folder, place: checksum([]byte(g.ID + "/" + folder)), claims: g.Claims}
+	return Queue{objects: g.Objects, folder: g.Folder() + folder, place: checksum([]byte(g.ID + "/" + folder)), reader: owner{g.Claims}}
 }
 
 // Delete deletes the generation. After an error it can be called again.

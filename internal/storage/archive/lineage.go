@@ -73,17 +73,16 @@ func (g Generation) queueState(ctx context.Context, queueID int32) (_ State, bor
 	if err != nil {
 		return State{}, false, err
 	}
+	q := g.Queue(queueID)
 	if borrowed = d.Created < g.RestoredAt; borrowed {
-		if g.Claims, err = g.undisputedClaims(ctx, d); err != nil {
+		undisputed, err := g.undisputedClaims(ctx, d)
+		if err != nil {
 			return State{}, true, err
 		}
+		q.reader = &borrower{g.Claims, undisputed}
 	}
-	q := g.Queue(queueID)
 	for again := true; ; again = false { // the queue may begin between the two requests
 		state, err := q.State(ctx)
-		if borrowed {
-			state = state.withHarmlessStrangers()
-		}
 		if err != nil || state.Begun {
 			return state, borrowed, err
 		}

@@ -122,9 +122,17 @@ func (q Queue) notes(ctx context.Context) (all Notes, err error) {
 	return all, nil
 }
 
+// A noteReader decides on the notes that have a claim.
+type noteReader interface{ trusts(Note) bool }
+
+// An owner reads the notes in a generation of its own group. Without claims, it trusts all.
+type owner struct{ claims Claims }
+
+func (o owner) trusts(n Note) bool { return o.claims == nil || o.claims.Has(n.Claim) }
+
 // counts reports whether a note is of the group that reads. What compaction has done is true for all.
 func (q Queue) counts(n Note) bool {
-	return n.Claim == "" || n.Kind == CompactedTo || q.claims == nil || q.claims.Has(n.Claim)
+	return n.Claim == "" || n.Kind == CompactedTo || q.reader == nil || q.reader.trusts(n)
 }
 
 // AddNote creates a note.

@@ -16,7 +16,7 @@ type Queue struct {
 	objects objects.Store
 	folder  string
 	place   uint32
-	claims  Claims
+	reader  noteReader
 }
 
 func (q Queue) describe(name string) string { return q.objects.String() + "/" + q.folder + name }
