@@ -58,11 +58,10 @@ func (q *queue) contradictsCommon(state archive.State, logEnd message.QueueOffse
 	return awaited && (n.To > logEnd || !q.logHas(n.Seal))
 }
 
-// copyCommon copies from the old generations what lies between the end of the archive and the log.
-// It stops at the first offset that they lack. The caller holds q.work, and has checked the queue.
-func (q *queue) copyCommon(ctx context.Context, inLog message.QueueOffset) error {
-	state := q.view.Load().state
-	n, awaited := q.awaitedCommon(state)
+// commonEnd returns the offset before which messages that the log lacks are to be copied from the old
+// generations. There are none unless it is after state.End.
+func (q *queue) commonEnd(state archive.State, inLog message.QueueOffset) message.QueueOffset {
+	n, _ := q.awaitedCommon(state)
 	// What this broker has never had, or has lost uncopied, may be other messages than the note means.
 	to := min(n.To, inLog)
 	if departed := q.departures(); len(departed) > 0 {
@@ -71,7 +70,25 @@ func (q *queue) copyCommon(ctx context.Context, inLog message.QueueOffset) error
 	if leftOut := q.s.env.LeftOut(q.name, q.id); leftOut.From < leftOut.To {
 		to = min(to, leftOut.From)
 	}
-	if !awaited || to <= state.End {
+	return to
+}
+
+// withCommon returns a history that also has those messages.
+func (q *queue) withCommon(ctx context.Context, h archive.History, state archive.State, inLog message.QueueOffset) (archive.History, error) {
+	to := q.commonEnd(state, inLog)
+	if to <= state.End {
+		return h, nil
+	}
+	old, err := q.inherited.Inherit(ctx, q.id)
+	return append(h, old.History.Within(state.End, to)...), err
+}
+
+// copyCommon copies from the old generations what lies between the end of the archive and the log.
+// It stops at the first offset that they lack. The caller holds q.work, and has checked the queue.
+func (q *queue) copyCommon(ctx context.Context, inLog message.QueueOffset) error {
+	state := q.view.Load().state
+	to := q.commonEnd(state, inLog)
+	if to <= state.End {
 		return nil
 	}
 	old, err := q.inherited.Inherit(ctx, q.id)

@@ -1,9 +1,11 @@
 package archived
 
 import (
+	"errors"
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
@@ -17,13 +19,13 @@ func (r *rig) takeTablesOf(other *rig) {
 
 // withUncopiedGeneration runs f after a master with the offsets 0 to 9 has begun a second generation,
 // and has gone before it has copied them. The first generation has them, and a message that was lost.
-// short has let them go from its log, and lagging has only the first five.
-func withUncopiedGeneration(t *testing.T, f func(short, lagging *rig)) {
+// short has let them go from its log, and lagging has only the first five, which are from before middle.
+func withUncopiedGeneration(t *testing.T, f func(short, lagging *rig, middle int64)) {
 	withRig(t, forADay, func(r *rig) {
 		r.send(0, 5)
 		r.pass(5 * time.Second)
 		r.stop()
-		lagging := r.copyOfDirectory()
+		lagging, middle := r.copyOfDirectory(), time.Now().UnixMilli()
 		r.open()
 		r.send(5, 10)
 		r.stop()
@@ -51,12 +53,12 @@ func withUncopiedGeneration(t *testing.T, f func(short, lagging *rig)) {
 		refused.Remove()
 		short.takeTablesOf(long)
 		lagging.takeTablesOf(long)
-		f(short, lagging)
+		f(short, lagging, middle)
 	})
 }
 
 func TestMasterWithAShortLogCopiesFromTheOldGeneration(t *testing.T) {
-	withUncopiedGeneration(t, func(short, _ *rig) {
+	withUncopiedGeneration(t, func(short, _ *rig, _ int64) {
 		short.open()
 		short.archiveNumbers(10, 15)
 		short.want(numbers(0, 15))
@@ -66,8 +68,34 @@ func TestMasterWithAShortLogCopiesFromTheOldGeneration(t *testing.T) {
 	})
 }
 
+func TestPurgeByTimeMissesNoMessageThatIsStillToBeCopied(t *testing.T) {
+	for name, isFull := range map[string]bool{"with room": false, "full": true} {
+		t.Run(name, func(t *testing.T) {
+			withUncopiedGeneration(t, func(short, _ *rig, middle int64) {
+				refused := short.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create, Name: ".seg"})
+				short.open()
+				short.pass(20 * time.Second)
+				if isFull {
+					short.noteIfFull(base.ErrDiskFull)
+					short.check(short.purge(Purge{Before: middle}))
+				} else if err := short.purge(Purge{Before: middle}); !errors.Is(err, errNotCopied) {
+					short.t.Errorf("a purge that could not be undone ends with %v", err)
+				}
+				refused.Remove()
+				if short.pass(2 * time.Minute); !isFull {
+					short.check(short.purge(Purge{Before: middle}))
+				}
+				short.want(numbers(5, 10))
+				short.restart()
+				short.archiveNumbers(10, 15)
+				short.want(numbers(5, 15))
+			})
+		})
+	}
+}
+
 func TestMasterWhoseLogHasPartedEarlierBeginsAnotherGeneration(t *testing.T) {
-	withUncopiedGeneration(t, func(_, lagging *rig) {
+	withUncopiedGeneration(t, func(_, lagging *rig, _ int64) {
 		lagging.open()
 		lagging.archiveNumbers(200, 210)
 		lagging.want(numbers(0, 5), numbers(200, 210))

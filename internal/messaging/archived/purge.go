@@ -99,11 +99,16 @@ func (q *queue) purgedTo(ctx context.Context, v *view, p Purge) (message.QueueOf
 	if err != nil || to > inLog || p.Before == math.MaxInt64 || allIsOlder {
 		return to, err
 	}
-	// A full archive cannot finish its copy from the old generations, and needs the purge for room.
+	// What is not copied yet could not be brought back. But a full archive cannot finish its copy from
+	// the old generations, and needs the purge for room.
 	if _, awaited := q.awaitedCommon(v.state); (v.hasJava || awaited && !q.s.isFull()) && v.state.End < inLog {
 		return 0, errNotCopied
 	}
-	to, _, err = q.endOfOlder(ctx, q.historyOf(v, v.state.WithEnded()).Within(0, inLog), p.Before, q.s.SearchTimes())
+	h, err := q.withCommon(ctx, q.historyOf(v, v.state.WithEnded()).Within(0, inLog), v.state, inLog)
+	if err != nil {
+		return 0, err
+	}
+	to, _, err = q.endOfOlder(ctx, h, p.Before, q.s.SearchTimes())
 	return to, err
 }
 
