@@ -165,6 +165,64 @@ func TestRestoredBrokerSharesTheArchiveAndLeavesItAlone(t *testing.T) {
 	})
 }
 
+// While the original is down, nothing tells its copy from a directory that has moved.
+func TestPurgeOfTheOnlyOwnerHidesNothingFromARestoredBroker(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		disk := memfs.New()
+		restoreShared := func(backupDir, out string) {
+			copies := backup.New(objects.Dir(disk, backupDir), 0)
+			copies.Archive = objects.Dir(disk, "/archive")
+			if _, err := copies.Restore(t.Context(), backup.RestoreOptions{Out: out, ShareArchive: true, Store: store.Options{FS: disk}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		stop := func(r *rig) {
+			if err := r.b.Shutdown(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		purge := func(r *rig, before int64) {
+			if _, err := r.b.ops.PurgeTopic(t.Context(), "T", before, false); err != nil {
+				t.Fatal(err)
+			}
+		}
+		wantFromSecond := func(r *rig, want string) {
+			t.Helper()
+			r.wantWhole(t, "T", "") // a read at the purged offset gets nothing
+			if got := strings.Join(r.Bodies("T", 0, 1), " "); got != want {
+				t.Errorf("%s has %q, want %q", r.b.opts.Dir, got, want)
+			}
+		}
+		r := startWithShortLog(t, disk, "/store", "backupLocation=/backup", "archiveLocation=/archive")
+		r.createWith("T", "+reserve.time=1000")
+		r.Send("T", 0, "purged")
+		r.outliveTheLog(t)
+		between := time.Now().UnixMilli()
+		r.Send("T", 0, "kept")
+		r.outliveTheLog(t)
+		purge(r, between)
+		time.Sleep(10 * time.Second)
+		stop(r)
+
+		twin := startWithShortLog(t, disk, "/store", "archiveLocation=/archive")
+		time.Sleep(time.Minute)
+		purge(twin, math.MaxInt64)
+		wantFromSecond(twin, "")
+		stop(twin)
+
+		restoreShared("/backup", "/restored")
+		back := startWithShortLog(t, disk, "/restored", "backupLocation=/second", "archiveLocation=/archive")
+		back.Send("T", 0, "new")
+		back.outliveTheLog(t)
+		wantFromSecond(back, "kept new")
+		stop(back)
+
+		restoreShared("/second", "/third")
+		wantFromSecond(startWithShortLog(t, disk, "/third", "archiveLocation=/archive"), "kept new")
+	})
+}
+
 func TestBackupHasWhatRestoreTopicHasBroughtBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 )
 
 func (s *Store) generation(topic, id string) archive.Generation {
-	restoredAt, _ := s.restoredAt() // prepare reports the error, and nothing is written then
-	return archive.Generation{Objects: s.env.Objects, Broker: settings.BrokerName.Of(s.env.Settings()), Topic: topic, ID: id, Claims: s.ledger, RestoredAt: restoredAt}
+	restore, _ := s.restore() // prepare reports the error, and nothing is written then
+	return archive.Generation{Objects: s.env.Objects, Broker: settings.BrokerName.Of(s.env.Settings()), Topic: topic, ID: id, Claims: s.ledger, Restore: restore}
 }
 
 // hasCreated reports whether a generation with that description is this group's, and not its original's.

@@ -56,8 +56,6 @@ type groupLedger struct {
 	RestoredAt int64  `json:"restoredAt,omitempty"`
 	// Claims has the ids of the group's claims, the newest last.
 	Claims []string `json:"claims,omitempty"`
-	// Original has the claims that the ledger had when the directory was restored.
-	Original []string `json:"original,omitempty"`
 	// Ran counts the ms in which a master has run while ended messages waited to be erased.
 	Ran int64 `json:"ran,omitempty"`
 	// Purges has the last purge of each queue, by generation and queue id.
@@ -115,13 +113,10 @@ func (l *ledger) Has(claim string) (known bool) {
 	return known
 }
 
-// IsLater implements archive.Claims. Until its first claim, a restored broker has the original's in Claims.
-func (l *ledger) IsLater(claim string) (is bool) {
-	l.use(func(c *ledgerContent) {
-		hadClaims := len(c.Original) > 0 || c.RestoredAt == 0 && len(c.Claims) > 0
-		is = hadClaims && !slices.Contains(c.Original, claim) && !slices.Contains(c.Claims, claim)
-	})
-	return is
+// IDs implements archive.Claims.
+func (l *ledger) IDs() (ids []string) {
+	l.use(func(c *ledgerContent) { ids = slices.Clone(c.Claims) })
+	return ids
 }
 
 // use lets f read and change the content. Changes are durable after the next save.
@@ -206,17 +201,20 @@ func (c *ledgerContent) noteObsolete(claim string) {
 	c.Member.Obsolete[claim] = c.register()
 }
 
-// restoredAt returns when the directory was restored from a back-up, in ms, or 0.
-func (s *Store) restoredAt() (ms int64, err error) {
+// restore returns how the directory was restored from a back-up, or the zero value.
+func (s *Store) restore() (r archive.Restore, err error) {
 	if known := s.restored.Load(); known != nil {
 		return *known, nil
 	}
-	type content struct {
-		RestoredAt int64 `json:"restoredAt"`
-	}
-	_, _, err = javajson.Load(s.fs, filepath.Join(s.Dir(), restoredFile), func(c content) { ms = c.RestoredAt })
+	_, _, err = javajson.Load(s.fs, filepath.Join(s.Dir(), restoredFile), func(c archive.Restore) { r = c })
 	if err == nil {
-		s.restored.Store(&ms)
+		s.restored.Store(new(r))
 	}
-	return ms, err
+	return r, err
+}
+
+// restoredAt returns when that was, in ms, or 0.
+func (s *Store) restoredAt() (ms int64, err error) {
+	r, err := s.restore()
+	return r.RestoredAt, err
 }

@@ -219,9 +219,6 @@ func (s *Store) register(ctx context.Context) (_ archive.Register, isNew bool, e
 		return archive.Register{}, false, err
 	}
 	s.ledger.use(func(c *ledgerContent) {
-		if c.RestoredAt != restoredAt {
-			c.Original = newestClaims(slices.Concat(c.Original, c.Claims))
-		}
 		c.Group, c.RestoredAt, c.Claims = group, restoredAt, nil
 		name = c.register()
 	})
@@ -281,7 +278,9 @@ func (s *Store) group() (name string) {
 func (s *Store) claim(ctx context.Context, register archive.Register, st *standing) error {
 	if st.claim == "" || st.isMade {
 		id := archive.NewID()
-		if err := s.publishLedger(ctx, func(c *ledgerContent) { c.Claims = newestClaims(append(slices.Clone(c.Claims), id)) }); err != nil {
+		if err := s.publishLedger(ctx, func(c *ledgerContent) {
+			c.Claims = append(slices.Clone(c.Claims[max(len(c.Claims)+1-maxClaims, 0):]), id)
+		}); err != nil {
 			s.ledger.use(func(c *ledgerContent) {
 				c.Claims = slices.DeleteFunc(c.Claims, func(other string) bool { return other == id })
 			})
@@ -298,8 +297,6 @@ func (s *Store) claim(ctx context.Context, register archive.Register, st *standi
 	s.ledger.use(func(l *ledgerContent) { c.Earlier = slices.Clone(l.Claims[:max(slices.Index(l.Claims, st.claim), 0)]) })
 	return register.Add(ctx, c)
 }
-
-func newestClaims(ids []string) []string { return ids[max(len(ids)-maxClaims, 0):] }
 
 // errAwaitsSlaves delays the first write of a master. It is no failure of the archive.
 var errAwaitsSlaves = errors.New("the archive is not written until the slaves know this master's claim; try again")

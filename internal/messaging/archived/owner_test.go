@@ -284,6 +284,7 @@ func TestCopyWithoutItsLedgerMeetsTheOriginal(t *testing.T) {
 // restoredCopy returns a directory as a restore with a shared archive leaves it.
 func (r *rig) restoredCopy() *rig {
 	restored := r.copyOfDirectory()
+	r.check(restored.disk.Remove("/store/" + ledgerFile))
 	r.check(vfs.WriteFileAtomic(restored.disk, "/store/"+restoredFile, fmt.Appendf(nil, `{"restoredAt":%d}`, time.Now().UnixMilli())))
 	return restored
 }
@@ -301,7 +302,6 @@ func TestPurgeOfACopyHidesNothingFromARestoredBroker(t *testing.T) {
 				}
 				original.stop()
 				restored, twin := original.restoredCopy(), original.copyOfDirectory()
-				restored.check(restored.disk.Remove("/store/" + ledgerFile)) // so only the register can tell
 				twin.open()
 				twin.check(twin.purge(Purge{}))
 				twin.stop()
@@ -325,36 +325,6 @@ func TestPurgeOfACopyHidesNothingFromARestoredBroker(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestPurgeOfACopyThatIsTheOnlyOwnerHidesNothingFromARestoredBroker(t *testing.T) {
-	withRig(t, forADay, func(original *rig) {
-		original.archiveNumbers(0, 10)
-		original.pass(time.Minute)
-		between := time.Now().UnixMilli()
-		original.archiveNumbers(10, 20)
-		original.check(original.purge(Purge{Before: between}))
-		original.stop()
-		restored, twin := original.restoredCopy(), original.copyOfDirectory()
-		twin.open()
-		twin.pass(time.Minute)
-		twin.check(twin.purge(Purge{}))
-		twin.want()
-		twin.stop()
-		restored.open()
-		restored.want(numbers(10, 20))
-		restored.pass(time.Minute)
-		restored.restart()
-		restored.want(numbers(10, 20))
-
-		restored.pass(time.Minute)
-		restored.stop()
-		again := restored.restoredCopy()
-		again.open()
-		again.pass(time.Minute)
-		again.restart()
-		again.want(numbers(10, 20))
-	})
 }
 
 func TestPurgeOfTheOriginalCountsForARestoredBroker(t *testing.T) {

@@ -115,7 +115,7 @@ type Store struct {
 	searches base.Semaphore
 	listed   topicList
 	clock    lifetime.ClockWatch
-	restored atomic.Pointer[int64] // see restoredAt
+	restored atomic.Pointer[archive.Restore] // see restore
 
 	failures  base.RefusalLog
 	errors    atomic.Int64

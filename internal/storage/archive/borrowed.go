@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -17,9 +18,17 @@ import (
 
 type claimSet map[string]bool
 
-// A borrower is a restored broker as the reader of its original's notes. Either field may be nil.
+// Restore says how a store was restored from a back-up. It is a part of config/restored.json.
+type Restore struct {
+	// RestoredAt is the time in ms, or 0 for a store that was not restored.
+	RestoredAt int64 `json:"restoredAt"`
+	// KnownClaims are those that the back-up knew. A back-up of an earlier release has none.
+	KnownClaims []string `json:"claims,omitempty"`
+}
+
+// A borrower is a restored broker as the reader of its original's notes. An empty field excludes no claim.
 type borrower struct {
-	own        Claims
+	known      []string
 	undisputed claimSet
 }
 
@@ -27,7 +36,7 @@ func (b *borrower) trusts(n Note) bool {
 	switch {
 	case n.Kind == Restored || n.Kind == Wanted || n.Kind == Overtaken || n.Kind == Accepted: // they hide no message
 		return true
-	case n.Kind == Purged && b.own != nil && b.own.IsLater(n.Claim):
+	case n.Kind == Purged && len(b.known) > 0 && !slices.Contains(b.known, n.Claim):
 		return false
 	}
 	return b.undisputed == nil || b.undisputed[n.Claim]

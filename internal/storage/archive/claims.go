@@ -17,13 +17,11 @@ const (
 	dismissedSuffix = ".dismissed"
 )
 
-// Claims is what a replica group knows of the claims on an archive.
+// Claims is the set of claims that the masters of a replica group have made.
 type Claims interface {
-	// Has reports whether one of its masters has made a claim.
 	Has(id string) bool
-	// IsLater reports whether a claim is newer than the back-up from which the group was restored.
-	// It is false if the back-up had no claims.
-	IsLater(id string) bool
+	// IDs returns a new list of them, the newest last.
+	IDs() []string
 }
 
 // A Claim says that a master writes the archive of its replica group. Each start and each promotion

@@ -35,9 +35,9 @@ type Generation struct {
 	ID            string
 	// Claims decides whose notes count. With nil, all do.
 	Claims Claims
-	// RestoredAt is when the reader was restored from a back-up, or 0. An older generation is its
-	// original's, and the register decides whose notes count there.
-	RestoredAt int64
+	// Restore is that of the reader. A generation from before it is the original's, and there
+	// Claims does not decide; see borrower.
+	Restore
 }
 
 // Description is the content of a generation's topic.json.

@@ -79,7 +79,7 @@ func (g Generation) queueState(ctx context.Context, queueID int32) (_ State, bor
 		if err != nil {
 			return State{}, true, err
 		}
-		q.reader = &borrower{g.Claims, undisputed}
+		q.reader = &borrower{g.KnownClaims, undisputed}
 	}
 	for again := true; ; again = false { // the queue may begin between the two requests
 		state, err := q.State(ctx)

@@ -23,6 +23,8 @@ const catalogFile = "archivedQueues.json"
 type catalog struct {
 	Broker string                  `json:"broker"`
 	Topics map[string]catalogTopic `json:"topics"`
+	// Claims are those that the broker's group had made on its archive.
+	Claims []string `json:"claims,omitempty"`
 }
 
 type catalogTopic struct {

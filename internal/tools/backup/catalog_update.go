@@ -117,7 +117,8 @@ func (c *archiveUploader) updateCatalog(m *draft, snapshot archiveSnapshot, dueB
 	}
 	c.due = nil
 	maps.DeleteFunc(c.paused, func(_ queueKey, until time.Time) bool { return !time.Now().Before(until) })
-	next := catalog{c.catalog.Broker, make(map[string]catalogTopic)}
+	next := catalog{Broker: c.catalog.Broker, Topics: make(map[string]catalogTopic)}
+	var claims archive.Claims
 	for _, h := range snapshot.holdings {
 		t := catalogTopic{h.IDs, h.Compacts, make(map[int32]catalogQueue)}
 		for _, held := range h.Queues {
@@ -125,8 +126,11 @@ func (c *archiveUploader) updateCatalog(m *draft, snapshot archiveSnapshot, dueB
 		}
 		next.Topics[h.Topic] = t
 		if len(h.Lineage) > 0 {
-			next.Broker = h.Lineage[0].Broker
+			next.Broker, claims = h.Lineage[0].Broker, h.Lineage[0].Claims
 		}
+	}
+	if claims != nil {
+		next.Claims = claims.IDs()
 	}
 	c.setCatalog(next)
 	if len(next.Topics) > 0 {

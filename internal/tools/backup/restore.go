@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -136,6 +137,7 @@ type restore struct {
 	brokerName   string
 	shareArchive bool
 	restoredAt   int64
+	claims       []string // of the catalog
 	newTopics    []string // their entries are from a later restore point, and all their messages are in the log
 }
 
@@ -173,8 +175,21 @@ func (r *restore) writeTable(name string, content []byte, private bool) error {
 	return vfs.WriteFileAtomic(fsys, filepath.Join(r.dir, configDir, name), content)
 }
 
+// maxKnownClaims keeps the mark small enough for a master to send it to its slaves.
+const maxKnownClaims = 2048
+
 func (r *restore) mark(context.Context) error {
-	content, err := json.Marshal(restoredMark{r.restoredAt, r.LogEnd, fmt.Sprintf("%s-%d", r.Tables.ID, r.LogEnd)})
+	mark := restoredMark{archive.Restore{RestoredAt: r.restoredAt}, r.LogEnd, fmt.Sprintf("%s-%d", r.Tables.ID, r.LogEnd)}
+	if len(r.Shared) > 0 {
+		// The original may have been restored itself, and read the generations of a third broker.
+		earlier, err := readRestoredMark(r.fs, r.dir)
+		if err != nil {
+			return err
+		}
+		known := append(slices.DeleteFunc(earlier.KnownClaims, func(id string) bool { return slices.Contains(r.claims, id) }), r.claims...)
+		mark.KnownClaims = known[max(len(known)-maxKnownClaims, 0):]
+	}
+	content, err := json.Marshal(mark)
 	if err != nil {
 		return err
 	}

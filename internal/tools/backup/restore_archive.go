@@ -29,6 +29,7 @@ func (r *restore) writeArchive(ctx context.Context) error {
 	if err != nil && len(cat.Topics) > 0 { // otherwise the verification judges the file
 		return err
 	}
+	r.claims = cat.Claims
 	location, broker := r.archiveOf(r.fs, r.dir), cmp.Or(r.brokerName, cat.Broker)
 	progress := r.meter("restoring archived messages", 0, "bytes")
 	ids, lostTopics := make(map[string]string), r.lostTables[topicsFile]

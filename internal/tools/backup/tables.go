@@ -15,6 +15,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
+	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/queueends"
 	"github.com/gantrymq/gantry/internal/storage/removals"
@@ -44,8 +45,8 @@ var (
 
 // restoredMark is the content of restoredFile.
 type restoredMark struct {
-	RestoredAt int64 `json:"restoredAt"`
-	LogEnd     int64 `json:"logEnd"`
+	archive.Restore
+	LogEnd int64 `json:"logEnd"`
 	// ID is the same in all stores that were restored to one moment of one back-up.
 	ID string `json:"id"`
 }

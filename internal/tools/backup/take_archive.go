@@ -49,7 +49,7 @@ func (w *taker) readHoldings(ctx context.Context, s *store.Store) []archive.Hold
 			w.note(fmt.Errorf("topic %s: %w", h.Topic, err))
 		}
 		for j := range h.Lineage { // what a copy of this store has purged does not count
-			h.Lineage[j].Claims, h.Lineage[j].RestoredAt = claims, mark.RestoredAt
+			h.Lineage[j].Claims, h.Lineage[j].Restore = claims, mark.Restore
 		}
 		for _, info := range s.TopicQueues(h.Topic) {
 			held := archive.HeldQueue{ID: info.QueueID, InLog: info.MinOffset, LogEnd: info.MaxOffset}
