@@ -73,14 +73,21 @@ func (q *queue) commonEnd(state archive.State, inLog message.QueueOffset) messag
 	return to
 }
 
-// withCommon returns a history that also has those messages.
-func (q *queue) withCommon(ctx context.Context, h archive.History, state archive.State, inLog message.QueueOffset) (archive.History, error) {
-	to := q.commonEnd(state, inLog)
-	if to <= state.End {
-		return h, nil
+// uncopiedCommon returns those messages, up to the first offset that the old generations skip.
+func (q *queue) uncopiedCommon(ctx context.Context, state archive.State) (h archive.History, _ error) {
+	inLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
+	next, to := state.End, q.commonEnd(state, inLog)
+	if to <= next {
+		return nil, nil
 	}
 	old, err := q.inherited.Inherit(ctx, q.id)
-	return append(h, old.History.Within(state.End, to)...), err
+	for _, p := range old.History.Within(next, to) {
+		if p.From != next {
+			break
+		}
+		h, next = append(h, p), p.To
+	}
+	return h, err
 }
 
 // copyCommon copies from the old generations what lies between the end of the archive and the log.

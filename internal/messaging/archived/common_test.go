@@ -77,6 +77,9 @@ func TestPurgeByTimeMissesNoMessageThatIsStillToBeCopied(t *testing.T) {
 				short.pass(20 * time.Second)
 				if isFull {
 					short.noteIfFull(base.ErrDiskFull)
+					if n := must(short.PurgeArchive(background, Purge{Topic: "T", Before: middle, DryRun: true})); n != 5 {
+						short.t.Errorf("a dry run counts %d messages", n)
+					}
 					short.check(short.purge(Purge{Before: middle}))
 				} else if err := short.purge(Purge{Before: middle}); !errors.Is(err, errNotCopied) {
 					short.t.Errorf("a purge that could not be undone ends with %v", err)

@@ -55,15 +55,20 @@ func (q *queue) purge(ctx context.Context, p Purge, rescueUntil time.Time) (mess
 	if err := q.check(ctx); err != nil {
 		return 0, err
 	}
-	v := q.view.Load()
-	to, err := q.purgedTo(ctx, v, p)
+	v, isFull := q.view.Load(), q.s.isFull()
+	uncopied, err := q.uncopiedCommon(ctx, v.state)
 	if err != nil {
 		return 0, err
 	}
-	e := q.onlyArchived(v, to)
-	messages = int64(e.To - e.From)
+	to, err := q.purgedTo(ctx, v, uncopied, p, isFull)
+	if err != nil {
+		return 0, err
+	}
+	e, inOld := q.onlyArchived(v, to), store.Expiry{Topic: q.name, QueueID: q.id, Purged: true}
+	inOld.From, inOld.To = uncopied.Within(0, to).Range()
+	messages = int64(e.To - e.From + inOld.To - inOld.From)
 	n := archive.Note{Kind: archive.Purged, To: to, Ran: q.s.ran()}
-	if p.Erase || q.s.isFull() {
+	if p.Erase || isFull {
 		n.Ran = archive.Erased
 	}
 	// A message that has only expired may come back by itself, so it needs this note too.
@@ -83,6 +88,9 @@ func (q *queue) purge(ctx context.Context, p Purge, rescueUntil time.Time) (mess
 	if err := q.makingRoom(ctx, to, func() error { return q.end(ctx, n) }); err != nil {
 		return 0, err
 	}
+	if inOld.From < inOld.To {
+		q.s.env.Expired([]store.Expiry{inOld})
+	}
 	q.rememberPurge(q.view.Load().state)
 	if err := q.erase(ctx); err != nil || n.Ran != archive.Erased {
 		return messages, err
@@ -90,8 +98,8 @@ func (q *queue) purge(ctx context.Context, p Purge, rescueUntil time.Time) (mess
 	return messages, q.archive.Sweep(ctx, q.view.Load().state.Kept) // the purge of the log may need the room
 }
 
-// purgedTo returns the offset of the first message that a purge keeps.
-func (q *queue) purgedTo(ctx context.Context, v *view, p Purge) (message.QueueOffset, error) {
+// purgedTo returns the offset of the first message that a purge keeps. uncopied is the result of uncopiedCommon.
+func (q *queue) purgedTo(ctx context.Context, v *view, uncopied archive.History, p Purge, isFull bool) (message.QueueOffset, error) {
 	inLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
 	to, _, err := q.s.Store.OffsetByTime(q.name, q.id, p.Before, store.Lower)
 	// What an earlier purge has taken from the log may be young. That matters if it is back, or is to be erased.
@@ -101,13 +109,10 @@ func (q *queue) purgedTo(ctx context.Context, v *view, p Purge) (message.QueueOf
 	}
 	// What is not copied yet could not be brought back. But a full archive cannot finish its copy from
 	// the old generations, and needs the purge for room.
-	if _, awaited := q.awaitedCommon(v.state); (v.hasJava || awaited && !q.s.isFull()) && v.state.End < inLog {
+	if _, awaited := q.awaitedCommon(v.state); (v.hasJava || awaited && !isFull) && v.state.End < inLog {
 		return 0, errNotCopied
 	}
-	h, err := q.withCommon(ctx, q.historyOf(v, v.state.WithEnded()).Within(0, inLog), v.state, inLog)
-	if err != nil {
-		return 0, err
-	}
+	h := append(q.historyOf(v, v.state.WithEnded()).Within(0, inLog), uncopied...)
 	to, _, err = q.endOfOlder(ctx, h, p.Before, q.s.SearchTimes())
 	return to, err
 }
