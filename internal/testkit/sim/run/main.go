@@ -109,6 +109,7 @@ type source struct {
 	first    uint64
 	known    []sim.Known
 	mutation string
+	features string // see featuresOf
 	file     string
 	fixed    *sim.Plan // that of the file
 	keep     []int     // nil: all steps

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/sim"
 )
 
 // A change of the product must not leave a mutation behind until the long checks run.
@@ -15,6 +16,24 @@ func TestMutationsApply(t *testing.T) {
 	}
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestFeaturesOfAMutationAreThoseOfItsScenario(t *testing.T) {
+	for name, features := range featuresOf {
+		if scenario, err := readPlan("../scenarios/" + name + ".txt"); err != nil || !hasFeatures(scenario, features) || !slices.Contains(mutationNames(), name) {
+			t.Errorf("%s is no mutation with a scenario that has %q: %v", name, features, err)
+		}
+		const seeds = 1000
+		fit := 0
+		for seed := range uint64(seeds) {
+			if hasFeatures(sim.Draw(seed, nil), features) {
+				fit++
+			}
+		}
+		if t.Logf("%s: %d of %d seeds", name, fit, seeds); fit == 0 || fit == seeds {
+			t.Errorf("%d of %d seeds have %q", fit, seeds, features)
+		}
 	}
 }
 

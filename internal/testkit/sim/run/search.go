@@ -17,7 +17,7 @@ type trial struct {
 	result
 }
 
-// trials runs the plans of consecutive seeds, some at a time, and yields them in order. limit, unless
+// trials runs the plans of the seeds of a source, some at a time, and yields them in order. limit, unless
 // it is 0, is the number of seeds.
 func (s *simulator) trials(from source, limit int) iter.Seq[trial] {
 	run := s.run
@@ -25,6 +25,8 @@ func (s *simulator) trials(from source, limit int) iter.Seq[trial] {
 		run = s.runTwice
 	}
 	return func(yield func(trial) bool) {
+		nextSeed, stop := iter.Pull(from.seeds())
+		defer stop()
 		var running []chan trial
 		defer func() {
 			for _, done := range running {
@@ -33,7 +35,8 @@ func (s *simulator) trials(from source, limit int) iter.Seq[trial] {
 		}()
 		for started := 0; ; {
 			for ; len(running) < *jobs && (limit == 0 || started < limit); started++ {
-				seed, done := from.first+uint64(started), make(chan trial, 1)
+				seed, _ := nextSeed()
+				done := make(chan trial, 1)
 				running = append(running, done)
 				go func() { done <- trial{seed, run(from.plan(seed), from.mutation)} }()
 			}

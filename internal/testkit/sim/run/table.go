@@ -31,7 +31,7 @@ func table(s *simulator, flags source) error {
 	fmt.Printf("Seeds from %d.\n\n| fault | CPU until it is found | seed | broken promise |\n|---|--:|--:|---|\n", flags.first)
 	var errs []error
 	for _, name := range names {
-		from, isKnown := source{first: flags.first, mutation: name}, !slices.Contains(mutationNames(), name)
+		from, isKnown := source{first: flags.first, mutation: name, features: featuresOf[name]}, !slices.Contains(mutationNames(), name)
 		if isKnown {
 			from.mutation, from.known = "", []sim.Known{sim.Known(name)}
 		}

@@ -1,0 +1,50 @@
+package main
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim"
+)
+
+const (
+	controlled = "two-brokers|three-brokers|two-groups"
+	replicated = "pair|" + controlled
+)
+
+// featuresOf says what a plan needs to show a mutation: shapes, traits, workloads and faults, with bars
+// between alternatives. The table passes over the other seeds. If it spent its time on them, luck
+// would decide whether it meets a plan that can fail.
+var featuresOf = map[string]string{
+	"undone-deletion-loses-queue-end": controlled + " spare-topics topic-made-again isolated",
+	"no-checkpoint-before-retention":  "log-rolls-on crashed|power-cut",
+	"unflushed-half-message-is-lost":  "sync-flush transactions disk-slow",
+	"no-rounds-during-hand-over":      "three-brokers switched-beside-hung-slave",
+	"check-blocks-change-of-role":     replicated + " transactions restarted",
+	"older-users-replace-newer":       replicated + " users users-lost",
+	"compaction-ahead-of-slave":       "pair archive async compaction promoted",
+	"archive-deleted-ahead-of-slaves": replicated + " archive topic-made-again",
+	"archive-ahead-of-async-set":      controlled + " archive async topic-made-again",
+}
+
+func hasFeatures(p *sim.Plan, features string) bool {
+	has := func(name string) bool {
+		return string(p.Shape) == name || slices.Contains(p.Traits, sim.Trait(name)) || slices.Contains(p.Workloads, name) ||
+			slices.ContainsFunc(p.Steps, func(s sim.Step) bool { return s.Fault == name })
+	}
+	for alternatives := range strings.FieldsSeq(features) {
+		if !slices.ContainsFunc(strings.Split(alternatives, "|"), has) {
+			return false
+		}
+	}
+	return true
+}
+
+// seeds yields those from the first on whose plans have the features.
+func (s source) seeds() iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		for seed := s.first; !hasFeatures(s.plan(seed), s.features) || yield(seed); seed++ {
+		}
+	}
+}
