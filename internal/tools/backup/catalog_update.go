@@ -117,7 +117,7 @@ func (c *archiveUploader) updateCatalog(m *draft, snapshot archiveSnapshot, dueB
 	}
 	c.due = nil
 	maps.DeleteFunc(c.paused, func(_ queueKey, until time.Time) bool { return !time.Now().Before(until) })
-	next := catalog{Broker: c.catalog.Broker, Topics: make(map[string]catalogTopic)}
+	next := catalog{Broker: c.catalog.Broker, Claims: c.catalog.Claims, Topics: make(map[string]catalogTopic)}
 	var claims archive.Claims
 	for _, h := range snapshot.holdings {
 		t := catalogTopic{h.IDs, h.Compacts, make(map[int32]catalogQueue)}
