@@ -73,7 +73,7 @@ func (q *queue) commonEnd(state archive.State, inLog message.QueueOffset) messag
 	return to
 }
 
-// uncopiedCommon returns those messages, up to the first offset that the old generations skip.
+// uncopiedCommon returns those messages, up to the first offset that the old generations lack.
 func (q *queue) uncopiedCommon(ctx context.Context, state archive.State) (h archive.History, _ error) {
 	inLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
 	next, to := state.End, q.commonEnd(state, inLog)
@@ -81,13 +81,20 @@ func (q *queue) uncopiedCommon(ctx context.Context, state archive.State) (h arch
 		return nil, nil
 	}
 	old, err := q.inherited.Inherit(ctx, q.id)
+	if err != nil {
+		return nil, err
+	}
+	holes, err := findHoles(ctx, old.History, []archive.Gap{{From: next, To: to}})
+	if len(holes) > 0 {
+		to = holes[0].From
+	}
 	for _, p := range old.History.Within(next, to) {
 		if p.From != next {
 			break
 		}
 		h, next = append(h, p), p.To
 	}
-	return h, err
+	return h, ignoreDamage(err)
 }
 
 // copyCommon copies from the old generations what lies between the end of the archive and the log.
@@ -127,7 +134,7 @@ func (q *queue) continueCompaction(ctx context.Context, old archive.Inheritance,
 	switch {
 	case err != nil || last.Time == 0:
 		return err == nil, err
-	case state.End > state.Began && last.Offset >= state.End && state.Seal.Time < q.s.env.Now()-q.s.Tuning().Reserved.Milliseconds():
+	case state.End > max(state.Began, state.First) && last.Offset >= state.End && state.Seal.Time < q.s.env.Now()-q.s.Tuning().Reserved.Milliseconds():
 		return false, nil // a value that is copied already may have lost the message that deletes it
 	}
 	err = q.archive.AddNote(ctx, archive.Note{Kind: archive.CompactedTo, To: last.Offset + 1, Seal: last})

@@ -20,8 +20,8 @@ func (r *rig) takeTablesOf(other *rig) {
 // withUncopiedGeneration runs f after a master with the offsets 0 to 9 has begun a second generation,
 // and has gone before it has copied them. The first generation has them, and a message that was lost.
 // short has let them go from its log, and lagging has only the first five, which are from before middle.
-func withUncopiedGeneration(t *testing.T, f func(short, lagging *rig, middle int64)) {
-	withRig(t, forADay, func(r *rig) {
+func withUncopiedGeneration(t *testing.T, attributes string, f func(short, lagging *rig, middle int64)) {
+	withRig(t, attributes, func(r *rig) {
 		r.send(0, 5)
 		r.pass(5 * time.Second)
 		r.stop()
@@ -34,10 +34,12 @@ func withUncopiedGeneration(t *testing.T, f func(short, lagging *rig, middle int
 		r.expireLog()
 		r.stop()
 		short := r.copyOfDirectory()
+		uncompacted := r.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create, Name: "compacted_"})
 		r.open()
 		r.put("T", "lost", "lost")
 		r.expireLog()
 		r.stop()
+		uncompacted.Remove()
 
 		long.takeTablesOf(r)
 		refused := r.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create, Name: ".seg"})
@@ -58,7 +60,7 @@ func withUncopiedGeneration(t *testing.T, f func(short, lagging *rig, middle int
 }
 
 func TestMasterWithAShortLogCopiesFromTheOldGeneration(t *testing.T) {
-	withUncopiedGeneration(t, func(short, _ *rig, _ int64) {
+	withUncopiedGeneration(t, forADay, func(short, _ *rig, _ int64) {
 		short.open()
 		short.archiveNumbers(10, 15)
 		short.want(numbers(0, 15))
@@ -69,9 +71,10 @@ func TestMasterWithAShortLogCopiesFromTheOldGeneration(t *testing.T) {
 }
 
 func TestPurgeByTimeMissesNoMessageThatIsStillToBeCopied(t *testing.T) {
-	for name, isFull := range map[string]bool{"with room": false, "full": true} {
+	for name, attributes := range map[string]string{"with room": forADay, "full": forADay, "full and compacted": compaction} {
 		t.Run(name, func(t *testing.T) {
-			withUncopiedGeneration(t, func(short, _ *rig, middle int64) {
+			withUncopiedGeneration(t, attributes, func(short, _ *rig, middle int64) {
+				isFull := name != "with room"
 				refused := short.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create, Name: ".seg"})
 				short.open()
 				short.pass(20 * time.Second)
@@ -97,8 +100,21 @@ func TestPurgeByTimeMissesNoMessageThatIsStillToBeCopied(t *testing.T) {
 	}
 }
 
+func TestHoleInTheOldGenerationStopsNoPurgeOfAFullArchive(t *testing.T) {
+	withUncopiedGeneration(t, forADay, func(short, _ *rig, middle int64) {
+		// The note that asks the slaves is refused, so the copy stays unfinished.
+		short.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create, Name: "wanted"})
+		short.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create, Name: ".seg"})
+		short.open()
+		short.takeAway(short.objects(short.generationIDs()[1] + "/0/9999999999999999999.seg"))
+		short.pass(20 * time.Second)
+		short.noteIfFull(base.ErrDiskFull)
+		short.check(short.purge(Purge{Before: middle}))
+	})
+}
+
 func TestMasterWhoseLogHasPartedEarlierBeginsAnotherGeneration(t *testing.T) {
-	withUncopiedGeneration(t, func(_, lagging *rig, _ int64) {
+	withUncopiedGeneration(t, forADay, func(_, lagging *rig, _ int64) {
 		lagging.open()
 		lagging.archiveNumbers(200, 210)
 		lagging.want(numbers(0, 5), numbers(200, 210))
