@@ -41,11 +41,11 @@ var runElsewhere = map[string]string{
 	"operating/replica-groups.md#Replace a controller":            "interop/cluster/operator_test.go",
 	"operating/replica-groups.md#Turn a lone broker into a group": "interop/cluster/operator_test.go",
 	"operating/upgrading.md#A replica group":                      "interop/cluster/operator_test.go",
+	"reference/performance.md#Repeat it":                          "interop/cluster/pages_test.go",
 	"reference/go.md#The store in a program":                      "interop/cluster/pages_test.go",
 }
 
 // commandPages returns the text of the pages in these directories of the manual, by their names.
-// The page on performance is left out: its commands are the measurements themselves.
 func commandPages(t *testing.T, dirs ...string) map[string]string {
 	docs, pages := os.DirFS(manual.Dir(t)), make(map[string]string)
 	for _, dir := range dirs {
@@ -58,7 +58,6 @@ func commandPages(t *testing.T, dirs ...string) map[string]string {
 			pages[name] = string(text)
 		}
 	}
-	delete(pages, "reference/performance.md")
 	return pages
 }
 

@@ -44,6 +44,12 @@ func TestPageOfControllers(t *testing.T) {
 	r.follow(t, r.commands)
 }
 
+func TestPageOfPerformance(t *testing.T) {
+	r := newReader(t, "reference/performance.md#Repeat it")
+	r.check(os.Symlink(gantryBinary(t), filepath.Join(r.bin, "gantry")))
+	r.follow(t, r.commands)
+}
+
 func TestPageOfGoLibrary(t *testing.T) {
 	r := newReader(t, "reference/go.md#The store in a program")
 	r.installs[0] = strings.Replace(r.installs[0], "PATH/OF/THE/CLONE", filepath.Dir(manual.Dir(t)), 1)

@@ -21,7 +21,7 @@ var (
 	fencedCode   = regexp.MustCompile("(?ms)^ *```.*?^ *```")
 	notInAnchor  = regexp.MustCompile(`[^\pL\pN _-]`)
 
-	measuredFigure = regexp.MustCompile(`[\d.]+ (µs|ms|[kM]/s|MiB)`)
+	measuredFigure = regexp.MustCompile(`[\d.]+ (µs|ms|s\b|[kM]/s|MiB)`)
 
 	// insideName matches a test, a benchmark, a command that runs one, a Go source file, or a directory of sources.
 	insideName = regexp.MustCompile(`\b(Test|Benchmark|Fuzz)[A-Z]\w+|\bgo test .*-(run|bench|tags)\b|\.ci/\w+|\b\w+\.go\b|\b(internal|interop|testdata)/\w+`)
