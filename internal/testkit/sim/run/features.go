@@ -13,7 +13,7 @@ const (
 	replicated = "pair|" + controlled
 )
 
-// featuresOf says what a plan needs to show a mutation: shapes, traits, workloads and faults, with bars
+// featuresOf has some features of a mutation's scenario: shapes, traits, workloads and faults, with bars
 // between alternatives. The table passes over the other seeds. If it spent its time on them, luck
 // would decide whether it meets a plan that can fail.
 var featuresOf = map[string]string{
