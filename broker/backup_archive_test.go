@@ -1,8 +1,11 @@
 package broker
 
 import (
+	"bytes"
 	"errors"
+	"log/slog"
 	"math"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -18,7 +21,11 @@ import (
 
 // startWithShortLog starts a broker whose messages soon leave the log. Each setting is NAME=VALUE.
 func startWithShortLog(t *testing.T, disk vfs.FS, dir string, settings ...string) *rig {
-	return startRig(t, func(o *Options) {
+	return startRig(t, withShortLog(t, disk, dir, settings...))
+}
+
+func withShortLog(t *testing.T, disk vfs.FS, dir string, settings ...string) func(*Options) {
+	return func(o *Options) {
 		o.Dir, o.Logger = dir, nil
 		o.FS, o.Store.CommitLogFileSize, o.Store.Reserved, o.Store.CleanInterval = disk, 4096, time.Second, -1
 		for _, setting := range append(settings, "compactionScheduleInternal=1000") {
@@ -27,7 +34,7 @@ func startWithShortLog(t *testing.T, disk vfs.FS, dir string, settings ...string
 				t.Fatal(err)
 			}
 		}
-	})
+	}
 }
 
 // outliveTheLog returns when all messages so far have left the log, and a back-up has seen that.
@@ -165,28 +172,78 @@ func TestRestoredBrokerSharesTheArchiveAndLeavesItAlone(t *testing.T) {
 	})
 }
 
+func restoreShared(t *testing.T, disk vfs.FS, backupDir, out string) {
+	t.Helper()
+	copies := backup.New(objects.Dir(disk, backupDir), 0)
+	copies.Archive = objects.Dir(disk, "/archive")
+	if _, err := copies.Restore(t.Context(), backup.RestoreOptions{Out: out, ShareArchive: true, Store: store.Options{FS: disk}}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (r *rig) purgeBefore(t *testing.T, ms int64) {
+	t.Helper()
+	if _, err := r.b.ops.PurgeTopic(t.Context(), "T", ms, false); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestRestoredBrokerReportsWhatEndsInTheSharedArchive(t *testing.T) {
+	t.Parallel()
+	for how, undoTime := range map[string]string{"purged": "24", "erased": "0"} {
+		t.Run(how, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { testRestoredBrokerReportsWhatEnds(t, "archiveUndoTime="+undoTime) })
+		})
+	}
+}
+
+func testRestoredBrokerReportsWhatEnds(t *testing.T, undoTime string) {
+	disk := memfs.New()
+	r := startWithShortLog(t, disk, "/store", "backupLocation=/backup", "archiveLocation=/archive", undoTime)
+	r.createWith("T", "+reserve.time=1000")
+	r.OK(remoting.ReqUpdateAndCreateSubscriptionGroup, nil, []byte(`{"groupName":"G"}`))
+	r.b.offsets.Commit("G", "T", 0, 0)
+	var after []int64
+	for _, text := range []string{"0", "1", "2", "3", "4"} {
+		r.Send("T", 0, text)
+		r.outliveTheLog(t)
+		after = append(after, time.Now().UnixMilli())
+	}
+	purgeThrough := func(offset int) {
+		r.purgeBefore(t, after[offset])
+		time.Sleep(time.Minute)
+	}
+	// wantReport runs the restored broker for a minute.
+	wantReport := func(first int64, warning string, unread int64) {
+		t.Helper()
+		var log bytes.Buffer
+		back := startRig(t, withShortLog(t, disk, "/restored", "archiveLocation=/archive"), func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		time.Sleep(time.Minute)
+		got, counts := back.Bodies("T", 0, first), back.b.ops.UnreadExpired()
+		stopBroker(t, back.b)
+		var counted int64
+		for _, c := range counts {
+			counted += c.Messages
+		}
+		warned := strings.Join(regexp.MustCompile(`original's archive.*`).FindAllString(log.String(), -1), "\n")
+		if len(got) != int(5-first) || counted != unread || (warned == "") != (warning == "") || strings.Contains(warned, "\n") || !strings.HasSuffix(warned, warning) {
+			t.Fatalf("read %v from %d, counted %d and warned of %q; want %d and %q", got, first, counted, warned, unread, warning)
+		}
+	}
+	purgeThrough(0)
+	restoreShared(t, disk, "/backup", "/restored")
+	purgeThrough(2)
+	wantReport(3, "topic=T queueID=0 queueOffset=1 messages=2", 2)
+	wantReport(3, "", 0)
+	purgeThrough(3)
+	wantReport(4, "topic=T queueID=0 queueOffset=3 messages=1", 1)
+}
+
 // While the original is down, nothing tells its copy from a directory that has moved.
 func TestPurgeOfTheOnlyOwnerHidesNothingFromARestoredBroker(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New()
-		restoreShared := func(backupDir, out string) {
-			copies := backup.New(objects.Dir(disk, backupDir), 0)
-			copies.Archive = objects.Dir(disk, "/archive")
-			if _, err := copies.Restore(t.Context(), backup.RestoreOptions{Out: out, ShareArchive: true, Store: store.Options{FS: disk}}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		stop := func(r *rig) {
-			if err := r.b.Shutdown(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-		}
-		purge := func(r *rig, before int64) {
-			if _, err := r.b.ops.PurgeTopic(t.Context(), "T", before, false); err != nil {
-				t.Fatal(err)
-			}
-		}
 		wantFromSecond := func(r *rig, want string) {
 			t.Helper()
 			r.wantWhole(t, "T", "") // a read at the purged offset gets nothing
@@ -201,24 +258,24 @@ func TestPurgeOfTheOnlyOwnerHidesNothingFromARestoredBroker(t *testing.T) {
 		between := time.Now().UnixMilli()
 		r.Send("T", 0, "kept")
 		r.outliveTheLog(t)
-		purge(r, between)
+		r.purgeBefore(t, between)
 		time.Sleep(10 * time.Second)
-		stop(r)
+		stopBroker(t, r.b)
 
 		twin := startWithShortLog(t, disk, "/store", "archiveLocation=/archive")
 		time.Sleep(time.Minute)
-		purge(twin, math.MaxInt64)
+		twin.purgeBefore(t, math.MaxInt64)
 		wantFromSecond(twin, "")
-		stop(twin)
+		stopBroker(t, twin.b)
 
-		restoreShared("/backup", "/restored")
+		restoreShared(t, disk, "/backup", "/restored")
 		back := startWithShortLog(t, disk, "/restored", "backupLocation=/second", "archiveLocation=/archive")
 		back.Send("T", 0, "new")
 		back.outliveTheLog(t)
 		wantFromSecond(back, "kept new")
-		stop(back)
+		stopBroker(t, back.b)
 
-		restoreShared("/second", "/third")
+		restoreShared(t, disk, "/second", "/third")
 		wantFromSecond(startWithShortLog(t, disk, "/third", "archiveLocation=/archive"), "kept new")
 	})
 }

@@ -63,6 +63,7 @@ func (q *queue) check(ctx context.Context) (err error) {
 	if err := q.removeInheritedStrangers(ctx, v); err != nil {
 		return err
 	}
+	q.reportWithdrawn(v.old, v.old.Withdrawn.InheritedBy(v.state))
 	if q.wasAbsent {
 		q.wasAbsent = false
 		q.s.forgetAbsences(q.name)

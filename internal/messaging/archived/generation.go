@@ -184,6 +184,7 @@ func (q *queue) beginIn(ctx context.Context, g archive.Generation) error {
 	if err != nil {
 		return err
 	}
+	q.reportWithdrawn(old, old.Withdrawn.Within(0, inLog)) // after the new mark, they would look ended by this broker
 	common, err := q.findCommon(ctx, old, inLog)
 	if common.To > 0 {
 		err = next.AddNote(ctx, common)

@@ -60,6 +60,8 @@ type groupLedger struct {
 	Ran int64 `json:"ran,omitempty"`
 	// Purges has the last purge of each queue, by generation and queue id.
 	Purges map[string]map[int32]archive.Note `json:"purges,omitempty"`
+	// Withdrawn has the offsets that the original's archive is known to skip, by topic and queue id.
+	Withdrawn map[string]map[int32][]offsetRange `json:"withdrawn,omitempty"`
 	// Calls counts the times at which a master has asked its slaves to look at the archive.
 	Calls int64 `json:"calls,omitempty"`
 }

@@ -50,6 +50,7 @@ type rig struct {
 	isSlave     bool
 	slaveLags   atomic.Bool // so compaction leaves all of the log alone
 	stop        func()
+	log         *slog.Logger
 }
 
 var background = context.Background()
@@ -79,7 +80,7 @@ func withRig(t *testing.T, attributes string, f func(*rig)) {
 }
 
 func newRig(t *testing.T, disk *memfs.FS, bucket objects.Store) *rig {
-	r := &rig{t: t, disk: disk, fs: disk, bucket: bucket, stop: func() {}}
+	r := &rig{t: t, disk: disk, fs: disk, bucket: bucket, stop: func() {}, log: slog.New(slog.DiscardHandler)}
 	r.values.Store(new(settings.Values))
 	r.set("compactionScheduleInternal", "1000")
 	r.set("archiveUndoTime", "1")
@@ -91,7 +92,7 @@ func (r *rig) set(name, value string) { r.values.Store(must(r.values.Load().With
 
 func (r *rig) open() {
 	var opened atomic.Pointer[Store]
-	log := slog.New(slog.DiscardHandler)
+	log := r.log
 	now := func() int64 { return time.Now().Add(time.Duration(r.ahead.Load())).UnixMilli() }
 	options := store.Options{
 		FS: r.fs, Now: now, CommitLogFileSize: 16 << 10, ConsumeQueueFileSize: 2000, IndexSlots: 100, IndexEntries: 400, Reserved: logTime, DeleteBatch: 100,

@@ -30,7 +30,16 @@ func (h History) Extend(q Queue, s State) History {
 	if from := max(s.First, s.Began); from < s.End {
 		h = append(h, Part{q, from, s.End})
 	}
-	for _, n := range s.Notes {
+	return h.withoutSkipped(s.Notes)
+}
+
+// InheritedBy returns the part of h that is read through a following generation with that state.
+func (h History) InheritedBy(s State) History {
+	return h.Within(s.First, s.Began).withoutSkipped(s.Notes)
+}
+
+func (h History) withoutSkipped(notes Notes) History {
+	for _, n := range notes {
 		if n.skips() {
 			h = h.Without(n.From, n.To)
 		}

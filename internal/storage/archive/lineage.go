@@ -20,6 +20,8 @@ type Inheritance struct {
 	First, End message.QueueOffset
 	// Borrowed says that this generation is of the broker from which the reader was restored.
 	Borrowed bool
+	// Withdrawn has the offsets that the generations of that broker skip, unless the reader's own have ended them too.
+	Withdrawn History
 	// States has the state of each generation in which the queue has begun, by id.
 	States map[string]State
 }
@@ -38,13 +40,19 @@ func (l Lineage) Inherit(ctx context.Context, queueID int32) (in Inheritance, er
 		}
 		switch {
 		case IsDamage(err):
-			in.History, in.Known = History{q.Absent(0, highestOffset, err)}, false
+			in.History, in.Withdrawn, in.Known = History{q.Absent(0, highestOffset, err)}, nil, false
 		case err != nil:
 			return Inheritance{}, err
 		case state.Begun:
 			in.Known, in.First, in.End, in.States[g.ID] = true, state.First, state.End, state
 			in.Borrowed, state.End = borrowed, highestOffset
-			in.History = in.History.Extend(q, state)
+			in.History, in.Withdrawn = in.History.Extend(q, state), in.Withdrawn.InheritedBy(state)
+			if borrowed {
+				in.Withdrawn = History{{q, 0, highestOffset}}
+				for _, p := range in.History {
+					in.Withdrawn = in.Withdrawn.Without(p.From, p.To)
+				}
+			}
 		}
 	}
 	return in, nil

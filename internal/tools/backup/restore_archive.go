@@ -12,11 +12,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/message"
 )
 
 // writeArchive gives each archived topic a generation of its own, or says why it has none.
@@ -68,7 +70,19 @@ func (r *restore) writeArchive(ctx context.Context) error {
 			r.noteHole(fmt.Sprintf("topic %s: its archived messages are not restored, because its entry in %s is lost", name, topicsFile))
 		}
 	}
-	return cmp.Or(r.removeStaleGenerations(filepath.Join(r.dir, archive.DefaultDir), slices.Collect(maps.Values(ids)), 2), r.setArchiveIDs(ids))
+	return cmp.Or(r.removeStaleGenerations(filepath.Join(r.dir, archive.DefaultDir), slices.Collect(maps.Values(ids)), 2), r.setArchiveIDs(ids), r.noteShared(cat))
+}
+
+// noteShared lets the broker tell what has ended in the original's archive since the moment.
+func (r *restore) noteShared(cat catalog) error {
+	firsts := make(map[string]map[int32]message.QueueOffset)
+	for _, topic := range r.Shared {
+		firsts[topic] = make(map[int32]message.QueueOffset)
+		for id, q := range cat.Topics[topic].Queues {
+			firsts[topic][id] = q.First
+		}
+	}
+	return archived.NoteShared(r.fs, r.dir, firsts)
 }
 
 func (r *restore) readCatalog(ctx context.Context) (catalog, error) {

@@ -1,0 +1,76 @@
+package archived
+
+import (
+	"bytes"
+	"log/slog"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestWarningsOfWhatTheOriginalHasEnded(t *testing.T) {
+	expireWhileStopped := func(original, restored *rig) {
+		restored.stop()
+		original.update("T", "+reserve.time=1")
+		original.pass(150 * time.Minute)
+		restored.open()
+	}
+	tests := map[string]struct {
+		happen   func(original, restored *rig)
+		left     []string
+		warnings string
+	}{
+		"an erasure under a running broker": {func(original, restored *rig) {
+			original.check(original.purge(Purge{Erase: true}))
+			original.pass(time.Minute)
+			_, _ = restored.drain() // it misses the segments
+		}, nil, "queueOffset=0 messages=20"},
+		"an erasure after a second generation": {func(original, restored *rig) {
+			restored.fork()
+			original.check(original.purge(Purge{Erase: true}))
+			restored.restart()
+		}, nil, "queueOffset=0 messages=20"},
+		"offsets that are given up": {func(original, restored *rig) {
+			original.takeAway(original.objects(".seg")[:1])
+			original.pass(time.Minute)
+			must(original.GiveUp(background, "T", true, false))
+			restored.restart()
+		}, numbers(0, 10), "queueOffset=10 messages=10"},
+		"a shorter reserve.time": {func(original, restored *rig) {
+			expireWhileStopped(original, restored)
+		}, nil, "queueOffset=0 messages=20"},
+		"the same reserve.time": {func(original, restored *rig) {
+			restored.update("T", "+reserve.time=1")
+			expireWhileStopped(original, restored)
+		}, nil, ""},
+		"a purge by both": {func(original, restored *rig) {
+			restored.check(restored.purge(Purge{}))
+			original.check(original.purge(Purge{}))
+			restored.restart()
+		}, nil, ""},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, forADay, func(original *rig) {
+				original.archiveNumbers(0, 20)
+				var log bytes.Buffer
+				restored := original.restoredCopy()
+				restored.log = slog.New(slog.NewTextHandler(&log, nil))
+				restored.open()
+				restored.pass(time.Minute)
+				test.happen(original, restored)
+				restored.pass(time.Minute)
+				restored.want(test.left)
+				restored.stop()
+				var got []string
+				for _, match := range regexp.MustCompile(`original's archive.* queueID=0 (.*)`).FindAllStringSubmatch(log.String(), -1) {
+					got = append(got, match[1])
+				}
+				if strings.Join(got, ", ") != test.warnings {
+					t.Errorf("the warnings are %q, want %q", got, test.warnings)
+				}
+			})
+		})
+	}
+}
