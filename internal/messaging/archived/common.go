@@ -73,28 +73,31 @@ func (q *queue) commonEnd(state archive.State, inLog message.QueueOffset) messag
 	return to
 }
 
-// uncopiedCommon returns those messages, up to the first offset that the old generations lack.
-func (q *queue) uncopiedCommon(ctx context.Context, state archive.State) (h archive.History, _ error) {
+// uncopiedCommon returns what the old generations have of those messages.
+func (q *queue) uncopiedCommon(ctx context.Context, state archive.State) (archive.History, error) {
 	inLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
-	next, to := state.End, q.commonEnd(state, inLog)
-	if to <= next {
+	to := q.commonEnd(state, inLog)
+	if to <= state.End {
 		return nil, nil
 	}
 	old, err := q.inherited.Inherit(ctx, q.id)
-	if err != nil {
-		return nil, err
+	return old.History.Within(state.End, to), err
+}
+
+// withAbsences returns uncopied from an offset on, with an absent part for each range that it lacks.
+// A slave may still have those messages, so a purge by time must not take them for older than they are.
+func (q *queue) withAbsences(ctx context.Context, uncopied archive.History, from message.QueueOffset) (h archive.History, _ error) {
+	holes, _, err := uncopied.FindHoles(ctx, math.MaxInt)
+	for _, hole := range holes {
+		uncopied = uncopied.Without(hole.From, hole.To)
 	}
-	holes, err := findHoles(ctx, old.History, []archive.Gap{{From: next, To: to}})
-	if len(holes) > 0 {
-		to = holes[0].From
-	}
-	for _, p := range old.History.Within(next, to) {
-		if p.From != next {
-			break
+	for _, p := range uncopied {
+		if from < p.From {
+			h = append(h, q.archive.Absent(from, p.From, archive.ErrMissing))
 		}
-		h, next = append(h, p), p.To
+		h, from = append(h, p), p.To
 	}
-	return h, ignoreDamage(err)
+	return h, err
 }
 
 // copyCommon copies from the old generations what lies between the end of the archive and the log.

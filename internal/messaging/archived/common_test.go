@@ -23,7 +23,8 @@ func (r *rig) takeTablesOf(other *rig) {
 func withUncopiedGeneration(t *testing.T, attributes string, f func(short, lagging *rig, middle int64)) {
 	withRig(t, attributes, func(r *rig) {
 		r.send(0, 5)
-		r.pass(5 * time.Second)
+		r.closeLogFile()
+		r.pass(logTime)
 		r.stop()
 		lagging, middle := r.copyOfDirectory(), time.Now().UnixMilli()
 		r.open()
@@ -100,17 +101,24 @@ func TestPurgeByTimeMissesNoMessageThatIsStillToBeCopied(t *testing.T) {
 	}
 }
 
-func TestHoleInTheOldGenerationStopsNoPurgeOfAFullArchive(t *testing.T) {
-	withUncopiedGeneration(t, forADay, func(short, _ *rig, middle int64) {
-		// The note that asks the slaves is refused, so the copy stays unfinished.
-		short.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create, Name: "wanted"})
-		short.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create, Name: ".seg"})
-		short.open()
-		short.takeAway(short.objects(short.generationIDs()[1] + "/0/9999999999999999999.seg"))
-		short.pass(20 * time.Second)
-		short.noteIfFull(base.ErrDiskFull)
-		short.check(short.purge(Purge{Before: middle}))
-	})
+func TestPurgeOfAFullArchiveWithAHoleInTheOldGeneration(t *testing.T) {
+	// The hole has the offsets 0 to 4, whose age is unknown. The others are 10 ms apart.
+	for name, test := range map[string]struct{ afterMiddle, want int64 }{"before the rest": {-1, 0}, "within the rest": {25, 8}, "after the rest": {1 << 40, 10}} {
+		t.Run(name, func(t *testing.T) {
+			withUncopiedGeneration(t, forADay, func(short, _ *rig, middle int64) {
+				// The note that asks the slaves is refused, so the copy stays unfinished.
+				short.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create, Name: "wanted"})
+				short.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create, Name: ".seg"})
+				short.open()
+				short.takeAway(short.objects(short.generationIDs()[1] + "/0/9999999999999999999.seg"))
+				short.pass(20 * time.Second)
+				short.noteIfFull(base.ErrDiskFull)
+				if n, err := short.PurgeArchive(background, Purge{Topic: "T", Before: middle + test.afterMiddle}); n != test.want || err != nil {
+					t.Errorf("purged %d messages with %v, want %d", n, err, test.want)
+				}
+			})
+		})
+	}
 }
 
 func TestMasterWhoseLogHasPartedEarlierBeginsAnotherGeneration(t *testing.T) {

@@ -112,6 +112,9 @@ func (q *queue) purgedTo(ctx context.Context, v *view, uncopied archive.History,
 	if _, awaited := q.awaitedCommon(v.state); (v.hasJava || awaited && !isFull) && v.state.End < inLog {
 		return 0, errNotCopied
 	}
+	if uncopied, err = q.withAbsences(ctx, uncopied, v.state.End); err != nil {
+		return 0, err
+	}
 	h := append(q.historyOf(v, v.state.WithEnded()).Within(0, inLog), uncopied...)
 	to, _, err = q.endOfOlder(ctx, h, p.Before, q.s.SearchTimes())
 	return to, err
