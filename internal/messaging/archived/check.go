@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/message"
@@ -18,8 +17,7 @@ func (q *queue) check(ctx context.Context) (err error) {
 	defer cancel()
 	defer func() { q.wasAbsent = q.wasAbsent || archive.IsDamage(err) }()
 	v := q.currentView()
-	// The broker from which this one was restored goes on compacting its generation.
-	if v == nil || !q.checked || q.doubted.Load() || q.compacts && v.old.Borrowed && time.Since(v.readAt) > borrowedViewAge {
+	if v == nil || !q.checked || q.doubted.Load() || q.mayLagOriginal(v) {
 		if v, err = q.readView(ctx); err != nil {
 			return err
 		}
@@ -63,7 +61,6 @@ func (q *queue) check(ctx context.Context) (err error) {
 	if err := q.removeInheritedStrangers(ctx, v); err != nil {
 		return err
 	}
-	q.reportWithdrawn(v.old, v.old.Withdrawn.InheritedBy(v.state))
 	if q.wasAbsent {
 		q.wasAbsent = false
 		q.s.forgetAbsences(q.name)

@@ -166,6 +166,11 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 		// would keep its old values, even after the message that deletes their key has ended.
 		q.s.cache.ForgetOlder(q.archive, dueViewInterval)
 	}
+	if v.state.Begun { // before a reader can skip them
+		q.reportWithdrawn(v.old, v.old.Withdrawn.InheritedBy(v.state))
+	} else {
+		q.reportWithdrawn(v.old, v.old.Withdrawn.Within(0, inLog))
+	}
 	v.readAt = time.Now()
 	q.assertValid(v)
 	known, oldest := q.view.Swap(v), q.oldest

@@ -2,6 +2,7 @@ package archived
 
 import (
 	"slices"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -11,7 +12,7 @@ import (
 
 // A restored broker may read its original's archive, in which messages go on ending. Its readers skip
 // those too, although no rule of its own has ended them. So it reports them once, as it reports a purge.
-// The ledger has the offsets that need no further report. A restore notes those that had ended by its moment.
+// The ledger has the offsets that need no further report. A restore notes those before each queue's first offset.
 
 // An offsetRange is a first offset and an end.
 type offsetRange [2]message.QueueOffset
@@ -49,22 +50,35 @@ func (g *groupLedger) setWithdrawn(topic string, queueID int32, ranges []offsetR
 	g.Withdrawn[topic][queueID] = ranges
 }
 
-// reportWithdrawn reports what is new among withdrawn, which is the part of old.Withdrawn that this broker would read.
+// sharedViewAge is how long a master takes at most to notice what has ended in the original's archive.
+const sharedViewAge = 10 * time.Minute
+
+// mayLagOriginal reports whether a master has to read its view again. The original also goes on compacting.
+func (q *queue) mayLagOriginal(v *view) bool {
+	age := time.Since(v.readAt)
+	return v.old.AnyBorrowed && age > sharedViewAge || q.compacts && v.old.Borrowed && age > borrowedViewAge
+}
+
+// reportWithdrawn has a master report what is new among withdrawn, which is the part of old.Withdrawn that it would read.
 func (q *queue) reportWithdrawn(old archive.Inheritance, withdrawn archive.History) {
-	if !old.Known {
+	if !old.AnyBorrowed || !q.s.env.IsMaster() {
 		return
 	}
-	var known, now []offsetRange
+	var now []offsetRange
 	for _, p := range withdrawn {
 		now = append(now, offsetRange{p.From, p.To})
 	}
-	q.s.ledger.use(func(c *ledgerContent) { known = c.Withdrawn[q.name][q.id] })
-	if slices.Equal(known, now) {
-		return
-	}
-	for _, r := range known {
-		withdrawn = withdrawn.Without(r[0], r[1])
-	}
+	q.s.ledger.use(func(c *ledgerContent) {
+		known := c.Withdrawn[q.name][q.id]
+		for _, r := range known {
+			withdrawn = withdrawn.Without(r[0], r[1])
+		}
+		// What an absent generation skips is not known, and must not be reported again when it is back.
+		if len(withdrawn) > 0 || len(old.History.Absences()) == 0 && !slices.Equal(known, now) {
+			c.setWithdrawn(q.name, q.id, now)
+			q.s.ledgerChanged.Store(true)
+		}
+	})
 	for _, p := range withdrawn {
 		q.s.env.Expired([]store.Expiry{{Topic: q.name, QueueID: q.id, From: p.From, To: p.To, Purged: true}})
 	}
@@ -74,9 +88,8 @@ func (q *queue) reportWithdrawn(old archive.Inheritance, withdrawn archive.Histo
 		}
 	}
 	for _, p := range withdrawn {
-		q.s.env.Log.Warn("readers skip messages that have ended in the original's archive; a restore without --share-archive brings them back",
+		q.s.env.Log.Warn("readers skip messages that have ended in the original's archive; a restore without --share-archive brings back those that the back-up has",
 			"topic", q.name, "queueID", q.id, "queueOffset", p.From, "messages", p.To-p.From)
+		q.s.wantsHelp.Store(true) // this takes the ledger to the slaves, which would report them again
 	}
-	q.s.ledger.use(func(c *ledgerContent) { c.setWithdrawn(q.name, q.id, now) })
-	q.s.ledgerChanged.Store(true)
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 )
 
 func TestWarningsOfWhatTheOriginalHasEnded(t *testing.T) {
@@ -16,6 +18,7 @@ func TestWarningsOfWhatTheOriginalHasEnded(t *testing.T) {
 		original.pass(150 * time.Minute)
 		restored.open()
 	}
+	var middle int64
 	tests := map[string]struct {
 		happen   func(original, restored *rig)
 		left     []string
@@ -26,6 +29,24 @@ func TestWarningsOfWhatTheOriginalHasEnded(t *testing.T) {
 			original.pass(time.Minute)
 			_, _ = restored.drain() // it misses the segments
 		}, nil, "queueOffset=0 messages=20"},
+		"a purge under a running broker": {func(original, restored *rig) {
+			original.check(original.purge(Purge{}))
+			restored.pass(sharedViewAge)
+		}, nil, "queueOffset=0 messages=20"},
+		"a purge under a broker that may not write": {func(original, restored *rig) {
+			restored.stop()
+			original.check(original.purge(Purge{}))
+			restored.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create})
+			restored.open()
+		}, nil, "queueOffset=0 messages=20"},
+		"a generation that is away for a while": {func(original, restored *rig) {
+			restored.fork()
+			original.check(original.purge(Purge{Before: middle}))
+			restored.restart()
+			putBack := restored.takeAway(original.objects(original.generationIDs()[0] + "/topic.json"))
+			restored.pass(time.Minute)
+			putBack()
+		}, numbers(10, 20), "queueOffset=0 messages=10"},
 		"an erasure after a second generation": {func(original, restored *rig) {
 			restored.fork()
 			original.check(original.purge(Purge{Erase: true}))
@@ -53,7 +74,9 @@ func TestWarningsOfWhatTheOriginalHasEnded(t *testing.T) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			withRig(t, forADay, func(original *rig) {
-				original.archiveNumbers(0, 20)
+				original.archiveNumbers(0, 10)
+				middle = time.Now().UnixMilli()
+				original.archiveNumbers(10, 20)
 				var log bytes.Buffer
 				restored := original.restoredCopy()
 				restored.log = slog.New(slog.NewTextHandler(&log, nil))

@@ -19,7 +19,8 @@ type Inheritance struct {
 	Known      bool
 	First, End message.QueueOffset
 	// Borrowed says that this generation is of the broker from which the reader was restored.
-	Borrowed bool
+	// AnyBorrowed says that one of the generations is.
+	Borrowed, AnyBorrowed bool
 	// Withdrawn has the offsets that the generations of that broker skip, unless the reader's own have ended them too.
 	Withdrawn History
 	// States has the state of each generation in which the queue has begun, by id.
@@ -48,7 +49,7 @@ func (l Lineage) Inherit(ctx context.Context, queueID int32) (in Inheritance, er
 			in.Borrowed, state.End = borrowed, highestOffset
 			in.History, in.Withdrawn = in.History.Extend(q, state), in.Withdrawn.InheritedBy(state)
 			if borrowed {
-				in.Withdrawn = History{{q, 0, highestOffset}}
+				in.AnyBorrowed, in.Withdrawn = true, History{{q, 0, highestOffset}}
 				for _, p := range in.History {
 					in.Withdrawn = in.Withdrawn.Without(p.From, p.To)
 				}
