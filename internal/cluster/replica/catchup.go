@@ -21,6 +21,9 @@ import (
 // server, or to catch up from a slave that responds.
 const returnTimeout = 10 * time.Second
 
+// lateAttempts is how many attempts to catch up may begin after returnTimeout.
+const lateAttempts = 3
+
 // discoveryTimeout is how long a master that may lack messages waits for a slave to
 // appear at the name servers if it knows of none. A name server that has restarted
 // together with the master knows no brokers yet, and a slave registers again within 2 s.
@@ -36,8 +39,8 @@ var (
 // repeats tryReturn for up to returnTimeout, but returns at once if the group has another
 // master, if a needed slave is down, or if a slave has a later history.
 //
-// Only an attempt that begins after that time is the last one. A slave that falls silent in the
-// middle of an attempt uses all of the time up, and the next attempt treats it as down.
+// A slave that falls silent in the middle of an attempt uses all of the time up. The next attempt
+// may treat it as down, or find it back and lose its connection. So lateAttempts follow that time.
 func (n *Node) returnAsMaster(ctx context.Context) error {
 	n.crashed = n.crashed || isEmpty(n.env.Log) // it may have lost its disk
 	if isEmpty(n.env.Log) && n.env.Config().Replicas > 1 {
@@ -48,13 +51,15 @@ func (n *Node) returnAsMaster(ctx context.Context) error {
 			return err
 		}
 	}
-	for {
-		late := time.Since(n.started) >= returnTimeout
+	for late := 0; ; {
+		if time.Since(n.started) >= returnTimeout {
+			late++
+		}
 		switch err := n.tryReturn(ctx); {
-		case late && errors.Is(err, errNoSlaveKnown):
+		case late > 0 && errors.Is(err, errNoSlaveKnown):
 			n.env.Logger.Warn("starting although the name servers do not respond; a slave that has more of the log will set it aside")
 			return nil
-		case late, err == nil, errors.Is(err, errDuplicateMaster), errors.Is(err, errSlaveAway), errors.Is(err, errLaterHistory):
+		case late == lateAttempts, err == nil, errors.Is(err, errDuplicateMaster), errors.Is(err, errSlaveAway), errors.Is(err, errLaterHistory):
 			return err
 		case !base.Sleep(ctx, maxRetry):
 			return ctx.Err()

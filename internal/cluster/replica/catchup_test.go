@@ -182,6 +182,29 @@ func TestMasterStartsAlthoughItsSlaveFallsSilent(t *testing.T) {
 	})
 }
 
+// The slave tells who it is, and then loses its connection, until it goes down for good.
+func TestLateMasterOutlastsALostConnection(t *testing.T) {
+	for losses, want := range map[int]error{1: nil, 100: io.EOF} {
+		synctest.Test(t, func(t *testing.T) {
+			lost := 0
+			env := testEnv(func(req *remoting.Command) (*remoting.Command, error) {
+				if req.Code == remoting.ReqGetBrokerRuntimeInfo {
+					lost++
+				} else if lost < losses {
+					return slaveWith(nil)(req)
+				}
+				return nil, io.EOF
+			})
+			env.Log = oneRecordLog{stalledLog{end: 100}}
+			n := fencedNode(env)
+			n.started, n.group.view.Members = time.Now().Add(-returnTimeout), map[int64]string{1: "192.0.2.2:1"}
+			if err := n.returnAsMaster(t.Context()); !errors.Is(err, want) || lost != min(losses, lateAttempts) {
+				t.Errorf("%v after %d lost connections, want %v", err, lost, want)
+			}
+		})
+	}
+}
+
 func TestSlaveWhoseLogBeginsAfterTheEndOfTheMasters(t *testing.T) {
 	first, second := Step{Run: "first", Version: 1}, Step{Run: "second", Version: 2}
 	promoted := versionContent{Version: 2, Run: "second", Lineage: Lineage{first, second}}
