@@ -256,3 +256,20 @@ func TestCloseWhileLocking(t *testing.T) {
 		}
 	})
 }
+
+func TestCloseUnlocksAQueueThatWasNotStarted(t *testing.T) {
+	bubble(t, func(t *testing.T, cl *cluster) {
+		a := cl.brokers["a"]
+		a.topic("T", 1)
+		cl.answer(addrA, remoting.ReqQueryConsumerOffset, always(remoting.CodeSystemError))
+		c := cl.client("c1")
+		defer c.Close()
+		cs := startConsumer(t, c, ConsumerOptions{Orderly: true, Handler: new(collector).handle})
+		time.Sleep(rebalanceAgain / 2)
+		cs.Close()
+		locks := len(cl.requests(addrA, remoting.ReqLockBatchMQ))
+		if holder := a.lockedBy("G", a.mq("T", 0)); holder != "" || locks == 0 {
+			t.Errorf("locked by %q after %d requests", holder, locks)
+		}
+	})
+}

@@ -155,9 +155,9 @@ func (cs *Consumer) take(work, handle context.Context, topic string, share []rem
 			left = append(left, mq)
 		}
 	}
-	// Close unlocks only started queues. A lock on another one stays valid for the
-	// next rebalance, if there is one.
-	if cs.opts.Orderly && len(left) > 0 && work.Err() != nil {
+	// Close unlocks only started queues, and may come before the next rebalance. The next
+	// member would then wait a minute for the others.
+	if cs.opts.Orderly && len(left) > 0 {
 		cs.unlock(context.WithoutCancel(work), left) // bounded by lockTimeout
 	}
 	return complete
