@@ -13,7 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/tools/backup"
 )
 
-// lastCopyPatience bounds how long a shutdown waits for the back-up.
+// lastCopyPatience bounds how long a shutdown waits for the back-up, apart from its wait for another writer.
 const lastCopyPatience = 3 * time.Second
 
 // openBackup checks the place of the continuous back-up, without touching it.

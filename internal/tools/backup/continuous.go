@@ -73,6 +73,9 @@ type Continuous struct {
 	stop   context.CancelFunc
 	finish chan struct{} // closed to ask for a last restore point
 	done   chan struct{}
+	// stopWaitEnd is when a master that stops waits no longer for another writer. It is set before finish is closed.
+	stopWaitEnd time.Time
+	waitsAtStop atomic.Bool
 }
 
 // NewContinuous returns a back-up that keeps the whole log until it has been started.
@@ -143,11 +146,21 @@ func (c *Continuous) Start(env Env) {
 }
 
 // Stop lets a master write a last restore point, and ends the work. It returns after patience at the
-// latest, even if a call to a file system hangs. No further restore point begins then.
+// latest, even if a call to a file system hangs. No further restore point begins then. A master that
+// waits for another writer gets up to maxStopWait more, as far as ctx has that time to spare.
 func (c *Continuous) Stop(ctx context.Context, patience time.Duration) (finished bool) {
+	wait := maxStopWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)-patience)
+	}
+	c.stopWaitEnd = time.Now().Add(wait)
 	close(c.finish)
 	defer c.stop()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	return c.endsWithin(ctx, patience) || c.waitsAtStop.Load() && c.endsWithin(ctx, wait)
+}
+
+func (c *Continuous) endsWithin(ctx context.Context, d time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
 	select {
 	case <-c.done:
@@ -184,9 +197,12 @@ type masterState struct {
 func (l *loop) run(ctx context.Context) {
 	for finishing := false; ; {
 		next := time.NewTimer(l.Interval())
-		if master, epoch := l.Role(); master {
-			l.report(ctx, l.addPoint(ctx, epoch, !finishing))
-		} else if !finishing {
+		switch master, epoch := l.Role(); {
+		case master && finishing:
+			l.report(ctx, l.addLastPoint(ctx, epoch))
+		case master:
+			l.report(ctx, l.addPoint(ctx, epoch, true))
+		case !finishing:
 			l.report(ctx, l.watch(ctx))
 		}
 		if finishing {

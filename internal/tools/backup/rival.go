@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // A copy or a snapshot of a broker's directory has the broker's name, settings and log. Without a
@@ -25,6 +27,9 @@ const (
 	// rivalPoints is how many new restore points show that another broker runs. A single one may
 	// be the late request of a process that was killed.
 	rivalPoints = 2
+	// maxStopWait is the longest stall for which a broker waits when it stops. It exceeds the
+	// default interval. Beyond it, the broker's last messages count for more than the doubt.
+	maxStopWait = 5 * time.Second
 )
 
 // errNotStalled is no failure: the newest restore point may be of this broker's last run.
@@ -58,10 +63,9 @@ func (l *loop) admit(ctx context.Context, log logFiles, ancestor *Point) error {
 			return err
 		}
 	}
-	interval := max(l.Interval(), minStalledInterval)
+	interval := l.stallInterval()
 	stalled := int(time.Since(r.seenAt).Round(interval) / interval)
-	// A broker that stops cannot wait, and its last messages count for more than the doubt.
-	needsNoWait := head.Writer == "" || head.Final || t.isStopping && r.points == 0
+	needsNoWait := head.Writer == "" || head.Final || t.isStopping && r.points == 0 && l.stopWait() <= 0
 	switch {
 	case r.isCopy && !l.InGroup:
 		return fmt.Errorf("another broker writes to %s, and this one's directory is a copy of that one's; give this broker a backupLocation of its own, or none, and restart it", t)
@@ -75,6 +79,32 @@ func (l *loop) admit(ctx context.Context, log logFiles, ancestor *Point) error {
 		return fmt.Errorf("another broker writes to %s; %s", t, rivalRemedy)
 	}
 	return errNotStalled
+}
+
+func (l *loop) stallInterval() time.Duration { return max(l.Interval(), minStalledInterval) }
+
+// stopWait returns how much longer a master that stops has to see the back-up stalled.
+func (l *loop) stopWait() time.Duration {
+	stall := min(stalledToContinue*l.stallInterval(), maxStopWait)
+	return min(stall-time.Since(l.master.rival.seenAt), time.Until(l.stopWaitEnd))
+}
+
+// addLastPoint adds the restore point of a master that stops. A broker that was killed and a copy
+// beside its original both find another writer's restore point. If the copy wrote at once, the
+// original would have to fork. So the master first waits for the back-up to stall.
+func (l *loop) addLastPoint(ctx context.Context, epoch int32) error {
+	err := l.addPoint(ctx, epoch, false)
+	if errors.Is(err, errNotStalled) && l.master.rival.points == 0 {
+		l.waitsAtStop.Store(true)
+		if !base.Sleep(ctx, l.stopWait()) {
+			return ctx.Err()
+		}
+		err = l.addPoint(ctx, epoch, false)
+	}
+	if errors.Is(err, errNotStalled) {
+		l.Log.Warn("another writer has just added a copy to the back-up, so this broker adds no last copy; the back-up may lack its last messages until the next start", "backup", l.backup.String())
+	}
+	return err
 }
 
 const rivalRemedy = "if one of the two runs on a copy of the other's directory, stop the copy or give it another backupLocation, and the original goes on by itself"

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -50,6 +51,31 @@ func TestCopyBesideItsOriginalWritesNoPoint(t *testing.T) {
 				if st := original.Status(); st.PruningHeld != (sinceStart == 0) || st.PruningHeld != (b.points()[0].Number == 1) || st.Failures+st.Breaks > 0 {
 					t.Errorf("the original has %+v", st)
 				}
+			})
+		})
+	}
+}
+
+func TestCopyThatStopsAtOnceWritesNoPoint(t *testing.T) {
+	for _, after := range []time.Duration{0, testInterval / 2, testInterval} {
+		t.Run(after.String(), func(t *testing.T) {
+			inBubble(t, func(t *testing.T, s *source, b *target) {
+				original := startMember(s, b, "C/a", 0)
+				s.put("T", 5)
+				intervals(2)
+				twin := startMember(s.twin(), b, "C/a", 0)
+				twin.put("T", 5)
+				time.Sleep(after)
+				if !twin.stop() {
+					t.Error("the stop has run out of time")
+				}
+				s.put("T", 3)
+				intervals(stalledToFork + 2)
+				b.wantPoint(0, s.contents())
+				if st := original.Status(); st.Failures+st.Breaks > 0 {
+					t.Errorf("the original has %+v", st)
+				}
+				twin.wantLogged("adds no last copy")
 			})
 		})
 	}
@@ -136,9 +162,31 @@ func TestRestartNeedsNoOperator(t *testing.T) {
 		}
 		m.kill()
 		s.put("T", 3)
-		startMember(s, b, "C/a", 0).stop()
+		began := time.Now()
+		if !startMember(s, b, "C/a", 0).stop() || time.Since(began) > maxStopWait {
+			t.Errorf("the last copy has taken %v", time.Since(began))
+		}
 		b.wantPoint(0, s.contents())
 	})
+}
+
+func TestLastPointAfterAKillFitsIntoAShortShutdown(t *testing.T) {
+	for _, limit := range []time.Duration{time.Second / 2, 3 * time.Second} {
+		t.Run(limit.String(), func(t *testing.T) {
+			inBubble(t, func(t *testing.T, s *source, b *target) {
+				startMember(s, b, "C/a", 0).kill()
+				s.put("T", 3)
+				m := startMember(s, b, "C/a", 0)
+				m.stop = func() bool { return true }
+				ctx, cancel := context.WithTimeout(t.Context(), limit)
+				defer cancel()
+				if !m.Stop(ctx, time.Second) {
+					t.Error("there was no last copy")
+				}
+				b.wantPoint(0, s.contents())
+			})
+		})
+	}
 }
 
 // keeping.md, row 11
