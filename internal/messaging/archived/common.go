@@ -88,10 +88,7 @@ func (q *queue) uncopiedCommon(ctx context.Context, state archive.State) (archiv
 // A slave may still have those messages, so a purge by time must not take them for older than they are.
 func (q *queue) withAbsences(ctx context.Context, uncopied archive.History, from message.QueueOffset) (h archive.History, _ error) {
 	holes, _, err := uncopied.FindHoles(ctx, math.MaxInt)
-	for _, hole := range holes {
-		uncopied = uncopied.Without(hole.From, hole.To)
-	}
-	for _, p := range uncopied {
+	for _, p := range uncopied.WithoutGaps(holes) {
 		if from < p.From {
 			h = append(h, q.archive.Absent(from, p.From, archive.ErrMissing))
 		}

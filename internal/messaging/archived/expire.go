@@ -82,9 +82,7 @@ func (q *queue) endOld(ctx context.Context, state archive.State) error {
 func (q *queue) endOfOlder(ctx context.Context, h archive.History, before int64, timeOf store.TimeOf) (to message.QueueOffset, nextTime int64, err error) {
 	holes := slices.Concat(q.knownHoles(), h.Absences())
 	first, to := h.Range()
-	for _, hole := range holes {
-		h = h.Without(hole.From, hole.To)
-	}
+	h = h.WithoutGaps(holes)
 	r, found, err := h.Search(ctx, archive.ByTimeOf(timeOf), before)
 	if err != nil {
 		return 0, 0, q.explain(err)

@@ -52,6 +52,14 @@ func (h History) Without(from, to message.QueueOffset) History {
 	return append(h.Within(0, from), h.Within(to, highestOffset)...)
 }
 
+// WithoutGaps is Without for each of gaps.
+func (h History) WithoutGaps(gaps []Gap) History {
+	for _, g := range gaps {
+		h = h.Without(g.From, g.To)
+	}
+	return h
+}
+
 // Within returns the history from one offset to before another.
 func (h History) Within(from, to message.QueueOffset) (within History) {
 	for _, p := range h {
