@@ -61,21 +61,8 @@ func (q *queue) firstUnsettled() (message.QueueOffset, bool) {
 // changeDepartures replaces them in memory.
 func (q *queue) changeDepartures(change func([]departure) []departure) {
 	q.s.ledger.use(func(c *ledgerContent) {
-		m := &c.Member
-		next := change(m.Departures[q.name][q.id])
-		if len(next) == 0 {
-			if delete(m.Departures[q.name], q.id); len(m.Departures[q.name]) == 0 {
-				delete(m.Departures, q.name)
-			}
-			return
-		}
-		if m.Departures == nil {
-			m.Departures = make(map[string]map[int32][]departure)
-		}
-		if m.Departures[q.name] == nil {
-			m.Departures[q.name] = make(map[int32][]departure)
-		}
-		m.Departures[q.name][q.id] = next
+		next := change(c.Member.Departures[q.name][q.id])
+		c.Member.Departures.put(q.name, q.id, next, len(next) > 0)
 	})
 	q.s.ledgerChanged.Store(true)
 }

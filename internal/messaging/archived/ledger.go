@@ -59,9 +59,9 @@ type groupLedger struct {
 	// Ran counts the ms in which a master has run while ended messages waited to be erased.
 	Ran int64 `json:"ran,omitempty"`
 	// Purges has the last purge of each queue, by generation and queue id.
-	Purges map[string]map[int32]archive.Note `json:"purges,omitempty"`
+	Purges byQueue[archive.Note] `json:"purges,omitempty"`
 	// Withdrawn has the offsets that the original's archive is known to skip, by topic and queue id.
-	Withdrawn map[string]map[int32][]offsetRange `json:"withdrawn,omitempty"`
+	Withdrawn byQueue[[]offsetRange] `json:"withdrawn,omitempty"`
 	// Calls counts the times at which a master has asked its slaves to look at the archive.
 	Calls int64 `json:"calls,omitempty"`
 }
@@ -77,7 +77,27 @@ type memberLedger struct {
 	// also across restarts, until the topic's queues have been compared with the archive.
 	Unchecked map[string]message.PhysicalOffset `json:"unchecked,omitempty"`
 	// Departures are by topic and queue id.
-	Departures map[string]map[int32][]departure `json:"departures,omitempty"`
+	Departures byQueue[[]departure] `json:"departures,omitempty"`
+}
+
+// byQueue has values by a topic or a generation, and by queue id.
+type byQueue[V any] map[string]map[int32]V
+
+// put sets the value of a queue if it is present, and otherwise deletes it.
+func (m *byQueue[V]) put(name string, queueID int32, v V, isPresent bool) {
+	if !isPresent {
+		if delete((*m)[name], queueID); len((*m)[name]) == 0 {
+			delete(*m, name)
+		}
+		return
+	}
+	if *m == nil {
+		*m = make(byQueue[V])
+	}
+	if (*m)[name] == nil {
+		(*m)[name] = make(map[int32]V)
+	}
+	(*m)[name][queueID] = v
 }
 
 // loadLedger returns an empty ledger beside an error.

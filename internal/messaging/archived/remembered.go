@@ -29,19 +29,7 @@ func (q *queue) rememberPurge(state archive.State) {
 			last = n
 		}
 	}
-	q.s.ledger.use(func(c *ledgerContent) {
-		if last.To == 0 {
-			delete(c.Purges[q.own.ID], q.id)
-			return
-		}
-		if c.Purges == nil {
-			c.Purges = make(map[string]map[int32]archive.Note)
-		}
-		if c.Purges[q.own.ID] == nil {
-			c.Purges[q.own.ID] = make(map[int32]archive.Note)
-		}
-		c.Purges[q.own.ID][q.id] = last
-	})
+	q.s.ledger.use(func(c *ledgerContent) { c.Purges.put(q.own.ID, q.id, last, last.To > 0) })
 	q.s.ledgerChanged.Store(true)
 }
 

@@ -113,6 +113,8 @@ type queue struct {
 	unconfirmed atomic.Bool
 
 	swept archive.State // only sweep uses it
+	// warnedAsSlave stands in for the ledger's Withdrawn, which a slave may not change. The ledger's lock guards it.
+	warnedAsSlave []offsetRange
 
 	// work guards these.
 	progress

@@ -27,27 +27,11 @@ func NoteShared(fsys vfs.FS, dir string, firsts map[string]map[int32]message.Que
 		for topic, queues := range firsts {
 			for id, first := range queues {
 				if first > 0 {
-					c.setWithdrawn(topic, id, []offsetRange{{0, first}})
+					c.Withdrawn.put(topic, id, []offsetRange{{0, first}}, true)
 				}
 			}
 		}
 	})
-}
-
-func (g *groupLedger) setWithdrawn(topic string, queueID int32, ranges []offsetRange) {
-	if len(ranges) == 0 {
-		if delete(g.Withdrawn[topic], queueID); len(g.Withdrawn[topic]) == 0 {
-			delete(g.Withdrawn, topic)
-		}
-		return
-	}
-	if g.Withdrawn == nil {
-		g.Withdrawn = make(map[string]map[int32][]offsetRange)
-	}
-	if g.Withdrawn[topic] == nil {
-		g.Withdrawn[topic] = make(map[int32][]offsetRange)
-	}
-	g.Withdrawn[topic][queueID] = ranges
 }
 
 // sharedViewAge is how long a master takes at most to notice what has ended in the original's archive.
@@ -59,28 +43,39 @@ func (q *queue) mayLagOriginal(v *view) bool {
 	return v.old.AnyBorrowed && age > sharedViewAge || q.compacts && v.old.Borrowed && age > borrowedViewAge
 }
 
-// reportWithdrawn has a master report what is new among withdrawn, which is the part of old.Withdrawn that it would read.
+// reportWithdrawn reports what is new among withdrawn, which is the part of old.Withdrawn that this broker would read.
+// A slave only warns. It cannot leave that to its master, which misses a purge that is undone before it looks.
 func (q *queue) reportWithdrawn(old archive.Inheritance, withdrawn archive.History) {
-	if !old.AnyBorrowed || !q.s.env.IsMaster() {
+	if !old.AnyBorrowed {
 		return
 	}
+	isMaster := q.s.env.IsMaster()
 	var now []offsetRange
 	for _, p := range withdrawn {
 		now = append(now, offsetRange{p.From, p.To})
 	}
 	q.s.ledger.use(func(c *ledgerContent) {
 		known := c.Withdrawn[q.name][q.id]
+		if !isMaster {
+			known = slices.Concat(known, q.warnedAsSlave)
+		}
 		for _, r := range known {
 			withdrawn = withdrawn.Without(r[0], r[1])
 		}
-		// What an absent generation skips is not known, and must not be reported again when it is back.
-		if len(withdrawn) > 0 || len(old.History.Absences()) == 0 && !slices.Equal(known, now) {
-			c.setWithdrawn(q.name, q.id, now)
+		switch {
+		case len(withdrawn) == 0 && len(old.History.Absences()) > 0:
+			// What an absent generation skips is not known, and must not be reported again when it is back.
+		case !isMaster:
+			q.warnedAsSlave = now
+		case !slices.Equal(known, now):
+			c.Withdrawn.put(q.name, q.id, now, len(now) > 0)
 			q.s.ledgerChanged.Store(true)
 		}
 	})
-	for _, p := range withdrawn {
-		q.s.env.Expired([]store.Expiry{{Topic: q.name, QueueID: q.id, From: p.From, To: p.To, Purged: true}})
+	if isMaster {
+		for _, p := range withdrawn {
+			q.s.env.Expired([]store.Expiry{{Topic: q.name, QueueID: q.id, From: p.From, To: p.To, Purged: true}})
+		}
 	}
 	for _, state := range old.States { // what is too old for this broker too needs no warning
 		for _, n := range slices.DeleteFunc(state.Notes.Of(archive.Expired), q.isPremature) {
@@ -90,6 +85,8 @@ func (q *queue) reportWithdrawn(old archive.Inheritance, withdrawn archive.Histo
 	for _, p := range withdrawn {
 		q.s.env.Log.Warn("readers skip messages that have ended in the original's archive; a restore without --share-archive brings back those that the back-up has",
 			"topic", q.name, "queueID", q.id, "queueOffset", p.From, "messages", p.To-p.From)
+	}
+	if isMaster && len(withdrawn) > 0 {
 		q.s.wantsHelp.Store(true) // this takes the ledger to the slaves, which would report them again
 	}
 }

@@ -86,14 +86,51 @@ func TestWarningsOfWhatTheOriginalHasEnded(t *testing.T) {
 				restored.pass(time.Minute)
 				restored.want(test.left)
 				restored.stop()
-				var got []string
-				for _, match := range regexp.MustCompile(`original's archive.* queueID=0 (.*)`).FindAllStringSubmatch(log.String(), -1) {
-					got = append(got, match[1])
-				}
-				if strings.Join(got, ", ") != test.warnings {
+				if got := warningsIn(&log); got != test.warnings {
 					t.Errorf("the warnings are %q, want %q", got, test.warnings)
 				}
 			})
 		})
 	}
+}
+
+// The master looks seldom, so it may miss a purge that is undone, and a reader at the slave may not.
+func TestSlaveWarnsOfWhatTheOriginalHasEnded(t *testing.T) {
+	withRig(t, forADay, func(original *rig) {
+		original.archiveNumbers(0, 20)
+		master := original.restoredCopy()
+		master.open()
+		master.pass(time.Minute)
+		var log bytes.Buffer
+		slave := master.copyOfDirectory()
+		slave.takeTablesOf(master)
+		slave.isSlave, slave.hasReplicas, slave.log = true, true, slog.New(slog.NewTextHandler(&log, nil))
+		slave.open()
+		_, digest := slave.Ledger()
+		for range 2 {
+			original.check(original.purge(Purge{}))
+			for range 2 {
+				slave.pass(2 * borrowedViewAge)
+				slave.want()
+			}
+			original.undo()
+			slave.pass(2 * borrowedViewAge)
+			slave.want(numbers(0, 20))
+		}
+		slave.stop()
+		if got, want := warningsIn(&log), "queueOffset=0 messages=20, queueOffset=0 messages=20"; got != want {
+			t.Errorf("the warnings are %q, want %q", got, want)
+		}
+		if _, now := slave.Ledger(); now != digest {
+			t.Error("the slave has changed its master's ledger")
+		}
+	})
+}
+
+func warningsIn(log *bytes.Buffer) string {
+	var got []string
+	for _, match := range regexp.MustCompile(`original's archive.* queueID=0 (.*)`).FindAllStringSubmatch(log.String(), -1) {
+		got = append(got, match[1])
+	}
+	return strings.Join(got, ", ")
 }
