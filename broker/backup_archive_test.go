@@ -318,3 +318,32 @@ func TestBackupHasWhatRestoreTopicHasBroughtBack(t *testing.T) {
 		}
 	})
 }
+
+// An empty member of a restored group may be the master first, and then knows of no restore.
+func TestSlaveOfARestoredMasterReadsTheSharedArchiveAsItsMaster(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		disk := memfs.New()
+		r := startWithShortLog(t, disk, "/store", "backupLocation=/backup", "archiveLocation=/archive")
+		r.createWith("T", "+reserve.time=1000")
+		r.Send("T", 0, "purged")
+		r.outliveTheLog(t)
+		restoreShared(t, disk, "/backup", "/restored")
+		start := func(dir string) *groupMember {
+			o := g.options(disk, asControlled+" archiveLocation=/archive")
+			o.Dir, o.Store.CommitLogFileSize = dir, 4096
+			return g.startWith(o)
+		}
+		empty, restored := start("/empty"), start("/restored")
+		empty.lead(2, 1)
+		empty.createWith("Early", "+reserve.time=1000")
+		restored.lead(1, 2)
+		empty.follow(2, restored)
+		restored.agree(1, 2)
+		time.Sleep(time.Minute)
+		empty.wantWhole(t, "T", "purged")
+		r.purgeBefore(t, time.Now().UnixMilli())
+		time.Sleep(time.Minute)
+		empty.wantWhole(t, "T", "")
+		empty.awaitLogged("original's archive")
+	})
+}

@@ -17,11 +17,8 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// Files below the store's directory.
-const (
-	ledgerFile   = "config/archive.json"
-	restoredFile = "config/restored.json"
-)
+// ledgerFile is below the store's directory.
+const ledgerFile = "config/archive.json"
 
 // A ledger is what a broker remembers about its archive outside of it.
 type ledger struct {
@@ -221,22 +218,4 @@ func (c *ledgerContent) noteObsolete(claim string) {
 		c.Member.Obsolete = make(map[string]string)
 	}
 	c.Member.Obsolete[claim] = c.register()
-}
-
-// restore returns how the directory was restored from a back-up, or the zero value.
-func (s *Store) restore() (r archive.Restore, err error) {
-	if known := s.restored.Load(); known != nil {
-		return *known, nil
-	}
-	_, _, err = javajson.Load(s.fs, filepath.Join(s.Dir(), restoredFile), func(c archive.Restore) { r = c })
-	if err == nil {
-		s.restored.Store(new(r))
-	}
-	return r, err
-}
-
-// restoredAt returns when that was, in ms, or 0.
-func (s *Store) restoredAt() (ms int64, err error) {
-	r, err := s.restore()
-	return r.RestoredAt, err
 }

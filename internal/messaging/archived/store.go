@@ -115,7 +115,7 @@ type Store struct {
 	searches base.Semaphore
 	listed   topicList
 	clock    lifetime.ClockWatch
-	restored atomic.Pointer[archive.Restore] // see restore
+	restored restoreMark
 
 	failures  base.RefusalLog
 	errors    atomic.Int64
@@ -173,7 +173,6 @@ func (s *Store) Promoted() error {
 	s.termBegan.Store(int64(end))
 	s.promotions.Add(1)
 	s.term.Add(1)
-	s.restored.Store(nil) // a slave gets the file from its master
 	s.TopicsChanged()
 	return s.ContinueUndone()
 }
@@ -191,6 +190,7 @@ type policy struct {
 	compacts bool   // the topic is a compaction topic
 	hours    int64  // after which archived messages end
 	exact    bool   // reserve.time is below fileReservedTime, so archived messages expire at that exact age
+	marks    uint64 // restoreMark.changes, because a topic's generations hold the mark
 }
 
 // policyOf returns false for a topic that has nothing to do with the archive.
@@ -199,7 +199,7 @@ func (s *Store) policyOf(c *remoting.TopicConfig) (p policy, ok bool) {
 		return p, false
 	}
 	life := lifetime.PolicyOf(c, s.Tuning().Reserved)
-	p = policy{ids: c.Attributes[metadata.AttrArchiveID], compacts: life.Compacted, hours: life.Hours, exact: life.Shorter}
+	p = policy{ids: c.Attributes[metadata.AttrArchiveID], compacts: life.Compacted, hours: life.Hours, exact: life.Shorter, marks: s.restored.changes.Load()}
 	p.copies = life.Longer || life.Compacted && settings.Compaction.Of(s.env.Settings())
 	return p, (p.copies || p.ids != "") && !s.env.Topics.IsSystem(c.TopicName)
 }

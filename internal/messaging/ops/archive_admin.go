@@ -55,6 +55,7 @@ func (b *Broker) OwnArchive(ctx context.Context) (archivewire.Owned, error) {
 type ArchiveLedger interface {
 	Ledger() (data []byte, digest string)
 	TakeLedger(data []byte) error
+	RestoredMarkChanged()
 	ContinueUndone() error
 	NoteMaster(isJava bool)
 	NoteSlaveLog(address string, start message.PhysicalOffset)

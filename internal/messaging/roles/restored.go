@@ -27,10 +27,11 @@ func (r *Roles) restoredMark() ([]byte, error) {
 
 func (r *Roles) copyRestoredMark(theirs []byte) error {
 	fsys, name := r.Store.Options().FS, r.restoredPath()
-	switch own, err := r.restoredMark(); {
-	case err == nil && bytes.Equal(own, theirs):
+	if own, err := r.restoredMark(); err == nil && bytes.Equal(own, theirs) {
 		return nil
-	case len(theirs) == 0:
+	}
+	defer r.Ops.ArchiveLedger().RestoredMarkChanged()
+	if len(theirs) == 0 {
 		return errors.Join(fsys.Remove(name), fsys.SyncDir(filepath.Dir(name)))
 	}
 	return errors.Join(fsys.MkdirAll(filepath.Dir(name)), vfs.WriteFileAtomic(fsys, name, theirs))
