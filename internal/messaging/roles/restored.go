@@ -27,10 +27,17 @@ func (r *Roles) restoredMark() ([]byte, error) {
 
 func (r *Roles) copyRestoredMark(theirs []byte) error {
 	fsys, name := r.Store.Options().FS, r.restoredPath()
-	if own, err := r.restoredMark(); err == nil && bytes.Equal(own, theirs) {
+	own, ownErr := r.restoredMark()
+	if ownErr == nil && bytes.Equal(own, theirs) {
 		return nil
 	}
-	defer r.Ops.ArchiveLedger().RestoredMarkChanged()
+	// A failed attempt may have changed the file all the same. One that has not, as on a full disk,
+	// is repeated often, and must not have the archive read again each time.
+	defer func() {
+		if now, err := r.restoredMark(); (err == nil) != (ownErr == nil) || !bytes.Equal(now, own) {
+			r.Ops.ArchiveLedger().RestoredMarkChanged()
+		}
+	}()
 	if len(theirs) == 0 {
 		return errors.Join(fsys.Remove(name), fsys.SyncDir(filepath.Dir(name)))
 	}
