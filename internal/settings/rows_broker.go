@@ -186,7 +186,7 @@ var (
 	AcceptUnservedState = ofBroker("acceptUnservedState", boolean, false, atStart,
 		"Gantry's own. The broker starts although the directory has [unsupported state of RocketMQ 5](unserved.md).")
 	ExpireUnservedState = ofBroker("expireUnservedState", boolean, false, atStart,
-		"Gantry's own. Has no effect; it is accepted for older configuration files.")
+		"Gantry's own. It is accepted, and has no effect.")
 
 	MemoryLimit = ofBroker("memoryLimit", memorySize, 0, atStart,
 		"Gantry's own. The [memory](../operating/memory.md) of the process, for every server command. 0: the limit of its cgroup, which also applies if it is lower.")
