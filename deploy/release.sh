@@ -92,6 +92,14 @@ components() {
 	made+=("$1.cdx.json")
 }
 
+# manual DIR copies the manual, and the files to which it links.
+manual() {
+	mkdir -p "$1/deploy"
+	cp -r ./*.md docs "$1"
+	cp -rL deploy/{alerts.yml,grafana.json,*.service,chart,compose} "$1/deploy"
+	chmod -R u=rwX,go=rX "$1"
+}
+
 # archive OS ARCH fills a directory for a system and packs it.
 archive() {
 	local name=gantry-$version-$1-$2
@@ -99,12 +107,9 @@ archive() {
 	mkdir "$tree"
 	build "$1" "$2" "$tree/gantry$(GOOS=$1 go env GOEXE)"
 	licences "$1" "$2" >"$tree/THIRD-PARTY-LICENSES"
-	cp -r LICENSE README*.md CHANGELOG.md docs "$work/completions" "$tree"
+	cp -r LICENSE "$work/completions" "$tree"
 	[ "$1" = windows ] || cp -r "$work/man" "$tree"
-	mkdir "$tree/deploy"
-	cp deploy/{alerts.yml,grafana.json} "$tree/deploy"
-	[ "$1" != linux ] || cp deploy/*.service "$tree/deploy"
-	chmod -R u=rwX,go=rX "$tree"
+	manual "$tree"
 	find "$tree" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
 	if [ "$1" = windows ]; then
 		(cd "$work" && find "$name" | sort | zip -qX -@ "$name.zip" && mv "$name.zip" "$out")
@@ -126,9 +131,8 @@ package() {
 	install -Dm 644 "$tree/completions/gantry.zsh" "$root/usr/share/zsh/vendor-completions/_gantry"
 	install -Dm 644 -t "$root/usr/share/fish/vendor_completions.d" "$tree/completions/gantry.fish"
 	install -Dm 644 -t "$doc" deploy/deb/copyright "$tree/THIRD-PARTY-LICENSES"
-	install -Dm 644 -t "$doc/deploy" deploy/{alerts.yml,grafana.json}
 	install -m 644 CHANGELOG.md "$doc/changelog"
-	cp -r "$tree/docs" "$doc"
+	manual "$doc"
 	gzip -9n "$root"/usr/share/man/man1/* "$doc/changelog"
 	install -d "$root/etc/gantry"
 	install -D -t "$root/DEBIAN" deploy/deb/{postinst,prerm,postrm}
