@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/objects/s3/s3test"
+	"github.com/gantrymq/gantry/internal/testkit/manual"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // stages prepares the pages that need something else than openShop.
@@ -24,11 +27,12 @@ var stages = map[string]func(r *pageReader){
 		rewrite(r.t, "broker.conf", r.printedSettings())
 		r.openShop("--config broker.conf")
 	},
-	"operating/messages.md":    func(r *pageReader) { r.placeholders = []string{" ID ", " " + r.openShop() + " "} },
+	"operating/messages.md":    stageMessages,
+	"operating/monitoring.md":  stageMonitoring,
+	"operating/relay.md":       func(r *pageReader) { r.placeholders = []string{"mq.example.com", "10.0.0.1"} },
 	"operating/migrating.md":   stageJavaBrokers,
 	"operating/repair.md":      stageDamage,
 	"operating/replication.md": func(r *pageReader) { r.do("gantry namesrv --data names --listen 10.0.0.9:9876") },
-	"operating/spread.md":      (*pageReader).openShopWithSecondBroker,
 	"operating/static-topics.md": func(r *pageReader) {
 		r.openShopWithSecondBroker()
 		r.before["gantry admin remapping"] = func() { time.Sleep(time.Minute) }
@@ -54,6 +58,22 @@ func stageAdmin(r *pageReader) {
 	r.openShop()
 	r.before["gantry deadletter list"] = func() {
 		r.do("gantry send %DLQ%billing --body 'two helmets' --property RETRY_TOPIC=Orders")
+	}
+}
+
+func stageMessages(r *pageReader) {
+	r.placeholders = []string{" ID ", " " + r.openShop() + " "}
+	r.before["gantry message recall"] = func() {
+		sent := strings.Fields(r.do("gantry send Orders --delay 1h --body again"))
+		r.placeholders = append(r.placeholders, "HANDLE", sent[len(sent)-1])
+	}
+}
+
+func stageMonitoring(r *pageReader) {
+	r.before["gantry user create"] = func() {
+		rewrite(r.t, "closed.conf", usersConf+innerConf)
+		saveSecrets(r.t)
+		r.do("gantry serve --config closed.conf", "export GANTRY_ACCESS_KEY=root GANTRY_SECRET_KEY=root-hush")
 	}
 }
 
@@ -97,6 +117,20 @@ func stageControlledGroup(r *pageReader) {
 			" --set enableControllerMode=true --set controllerAddr=10.0.0.1:9878 --set minInSyncReplicas=2", n))
 	}
 	time.Sleep(10 * time.Second)
+}
+
+// This group needs the ports of the one that stageControlledGroup starts for the rest of the page.
+func TestManualControllersWithoutAClone(t *testing.T) {
+	tier.Full(t, "starts five servers")
+	blocks := manual.Read(t, "operating/controller.md#Try it without a clone")
+	inBubble(t, func(t *testing.T) {
+		r := newPageReader(t, blocks)
+		r.follow()
+		time.Sleep(10 * time.Second)
+		if status := r.do("gantry cluster status"); strings.Count(status, " master ") != 1 || strings.Count(status, " slave ") != 2 {
+			t.Errorf("the status is\n%s", status)
+		}
+	})
 }
 
 func stageDrain(r *pageReader) {

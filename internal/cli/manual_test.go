@@ -29,6 +29,7 @@ var runElsewhere = map[string]string{
 	"operating/containers.md#":                                    "interop/containers/manual_test.go",
 	"operating/containers.md#Compose":                             "interop/containers/manual_test.go",
 	"operating/controller.md#Try it on one machine":               "interop/cluster/pages_test.go",
+	"operating/controller.md#Try it without a clone":              "internal/cli/manual_stages_test.go",
 	"operating/install.md#":                                       "interop/cluster/pages_test.go",
 	"operating/install.md#As a service":                           "interop/cluster/operator_test.go",
 	"operating/kubernetes.md#Install":                             "interop/containers/deploy_chart_test.go",
@@ -210,7 +211,7 @@ func (r *pageReader) do(lines ...string) (stdout string) {
 
 var fileContent = regexp.MustCompile(`\$\(cat (\S+)\)`)
 
-// shell knows as much of a shell as the pages use. A variable stays set for the rest of the page.
+// shell knows as much of a shell as the pages use. An exported variable stays set for the rest of the page.
 func (r *pageReader) shell(line string) outcome {
 	line = fileContent.ReplaceAllStringFunc(line, func(call string) string {
 		text, err := os.ReadFile(fileContent.FindStringSubmatch(call)[1])
@@ -225,6 +226,9 @@ func (r *pageReader) shell(line string) outcome {
 	}
 	for ; len(words) > 0 && strings.Contains(words[0], "="); words = words[1:] {
 		name, value, _ := strings.Cut(words[0], "=")
+		if !strings.HasPrefix(line, "export ") {
+			defer r.t.Setenv(name, os.Getenv(name))
+		}
 		r.t.Setenv(name, value)
 	}
 	time.Sleep(time.Second)
