@@ -38,8 +38,9 @@ func (t *topic) whyHeld() (why, lift string) {
 	if err := t.s.dispute(); errors.Is(err, ErrDisputed) {
 		return err.Error(), "Stop the copy of this broker, and name the owner with gantry admin ownArchive."
 	}
-	for _, n := range t.s.incidents.All() {
-		if n.Topic == t.name && t.s.env.Now()-n.At < 2*requestTimeout.Milliseconds() {
+	now := t.s.env.Now()
+	for _, n := range t.s.incidents.All(now) {
+		if n.Topic == t.name && now-n.At < 2*requestTimeout.Milliseconds() {
 			why = n.Error
 		}
 	}

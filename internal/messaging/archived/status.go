@@ -63,7 +63,8 @@ const maxHoleTopics = 20
 
 // Status returns what is known without a request.
 func (s *Store) Status() Status {
-	status := Status{Errors: s.errors.Load(), Dropped: s.dropped.total.Load(), Failures: s.incidents.All(), Losses: s.dropped.incidents.All()}
+	now := s.env.Now()
+	status := Status{Errors: s.errors.Load(), Dropped: s.dropped.total.Load(), Failures: s.incidents.All(now), Losses: s.dropped.incidents.All(now)}
 	if err := s.dispute(); errors.Is(err, ErrDisputed) {
 		status.Dispute = err.Error()
 	}
@@ -81,7 +82,7 @@ func (s *Store) Status() Status {
 		}
 		status.Topics = append(status.Topics, counts)
 		if counts.Missing > 0 && len(status.Holes) < maxHoleTopics {
-			status.Holes = append(status.Holes, base.Incident{Topic: t.name, Count: counts.Missing, At: s.env.Now(), Error: counts.lack})
+			status.Holes = append(status.Holes, base.Incident{Topic: t.name, Count: counts.Missing, At: now, Error: counts.lack})
 		}
 	}
 	return status

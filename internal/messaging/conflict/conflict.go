@@ -255,7 +255,7 @@ func compareKeys(a, b groupTopic) int {
 }
 
 // Skips returns the newest of those skips.
-func (r *Referee) Skips() []base.Incident { return r.incidents.All() }
+func (r *Referee) Skips() []base.Incident { return r.incidents.All(r.env.Now()) }
 
 // Waits returns, for each group and topic, how many queues wait for a member of a known version,
 // and when the longest of these waits began.

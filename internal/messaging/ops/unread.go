@@ -133,7 +133,7 @@ func (b *Broker) UnreadExpired() []UnreadCount {
 func (b *Broker) UnreadRemovedAsSlave() int64 { return b.unread.removedAsSlave.Load() }
 
 // UnreadIncidents returns the newest losses of unread messages, apart from those by PurgeTopic.
-func (b *Broker) UnreadIncidents() []base.Incident { return b.unread.incidents.All() }
+func (b *Broker) UnreadIncidents() []base.Incident { return b.unread.incidents.All(b.env.Now()) }
 
 // sortedCounts puts the largest first.
 func sortedCounts(m map[groupTopic]int64) []UnreadCount {
