@@ -93,6 +93,17 @@ func (b *Broker) CommitOffset(group, topic string, queueID int32, offset int64) 
 	return outcome == metadata.ResetPending, nil
 }
 
+// saveBeforeOffsets makes durable what saved offsets depend on.
+//
+// A group that a consumer has created is saved only at intervals. If a crash left its offsets without
+// it, it would look deleted: no drain would wait for it, and nobody would report what it loses.
+//
+// A pop advances the consumer offset. If that offset were saved and a crash then lost the POP
+// checkpoint, the messages would never be redelivered.
+func (b *Broker) saveBeforeOffsets() error {
+	return errors.Join(b.env.Groups.Save(), b.flushPopWrites(context.Background()))
+}
+
 // SaveOffsets saves the consumer offsets, with the topics and groups that they belong to.
 func (b *Broker) SaveOffsets() error {
 	return errors.Join(b.env.Topics.Save(), b.env.Groups.Save(), b.env.Offsets.Save())

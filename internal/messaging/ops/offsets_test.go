@@ -267,3 +267,20 @@ func TestResetOfAGroupThatBroadcasts(t *testing.T) {
 	_, _, err := r.ResetOffsets(resetToEnd("Pull"))
 	wantRefusal(t, err, ErrInvalid, "keep their own offsets")
 }
+
+func TestCrashLeavesNoOffsetsWithoutTheirGroup(t *testing.T) {
+	r := startRig(t, crashable)
+	r.createTopic("Kept", 1)
+	r.createTopic("Deleted", 1)
+	r.env.Groups.Find("newcomer", true)
+	r.sendTo("Kept", 0, "read")
+	r.commit("newcomer", "Kept", 0, 1)
+	r.want(r.DeleteTopic(t.Context(), "Deleted"), nil) // this saves the offsets
+	r.crash(memfs.LoseUnsynced)
+	if _, saved := r.env.Offsets.Query("newcomer", "Kept", 0); !saved {
+		t.Fatal("the offset was not saved")
+	}
+	if _, ok := r.env.Groups.Get("newcomer"); !ok {
+		t.Error("the group is gone")
+	}
+}

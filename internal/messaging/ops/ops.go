@@ -212,6 +212,7 @@ func New(env Env) *Broker {
 	b.reads = newReadHistory(b)
 	b.pops = newPopTracker(b)
 	b.lites = newLiteRegistry(b)
+	env.Offsets.BeforeSave(b.saveBeforeOffsets)
 	return b
 }
 

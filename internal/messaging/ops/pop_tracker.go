@@ -16,9 +16,6 @@ import (
 // newPopTracker returns the in-flight tracker of b, stopped.
 func newPopTracker(b *Broker) *pop.Tracker {
 	env, cfg := &b.env, b.env.Settings()
-	// A pop advances the consumer offset. If that offset were saved and a crash then lost the POP
-	// checkpoint, the messages would never be redelivered. So sync the log first.
-	env.Offsets.BeforeSave(func() error { return b.flushPopWrites(context.Background()) })
 	return pop.New(pop.Env{
 		Store: b.queues, Offsets: env.Offsets, FS: env.Store.Options().FS, Dir: env.Store.Dir(), Now: env.Now, Log: env.Log, Memory: env.Memory,
 		Cluster: settings.ClusterName.Of(cfg), Broker: settings.BrokerName.Of(cfg), Queues: b.readQueues,
