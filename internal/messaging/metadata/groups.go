@@ -50,6 +50,9 @@ type Groups struct {
 type groupEntry struct {
 	config  remoting.GroupConfig
 	unknown unknown
+	// isNew says that Find has created the group, and has counted that change.
+	isNew     atomic.Bool
+	firstSave sync.Once
 }
 
 // OpenGroups reads subscriptionGroup.json in dir, the directory config of a
@@ -134,6 +137,7 @@ func (g *Groups) Find(name string, autoCreate bool) (_ *remoting.GroupConfig, cr
 	}
 	e := &groupEntry{config: newGroup(name)}
 	g.putLocked(e)
+	e.isNew.Store(true)
 	return &e.config, true
 }
 
@@ -335,3 +339,12 @@ func (g *Groups) snapshot() (map[string]*groupEntry, map[string]map[string]int32
 
 // Save writes subscriptionGroup.json if there were changes since the last Save.
 func (g *Groups) Save() error { return g.file.save(g.encode) }
+
+// SaveIfNew is Save on the first call for a group that Find has created, and costs a lookup otherwise.
+// After an error, the group is left to the next Save.
+func (g *Groups) SaveIfNew(name string) (err error) {
+	if e, ok := g.table.get(name); ok && e.isNew.Load() {
+		e.firstSave.Do(func() { err = g.Save() })
+	}
+	return err
+}

@@ -284,3 +284,14 @@ func TestCrashLeavesNoOffsetsWithoutTheirGroup(t *testing.T) {
 		t.Error("the group is gone")
 	}
 }
+
+func TestCrashLeavesNoPopsWithoutTheirGroup(t *testing.T) {
+	r := startRig(t, crashable)
+	r.createTopic("T", 1)
+	r.send("popped")
+	r.popOne("newcomer", "popped")
+	r.crash(memfs.KeepAll)
+	if _, ok := r.env.Groups.Get("newcomer"); !ok {
+		t.Error("the group is gone")
+	}
+}

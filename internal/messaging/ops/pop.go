@@ -184,6 +184,10 @@ func (b *Broker) popOnce(ctx context.Context, r *pop.Request, fromEnd bool) (pop
 		}
 		defer b.backlogs.leave(turn)
 	}
+	// After a crash the log gives the group its offsets back, which must not look like a deleted group's.
+	if err := b.env.Groups.SaveIfNew(r.Group); err != nil {
+		b.env.Log.Error("cannot save the consumer groups", "err", err)
+	}
 	skipped := false
 	if fromEnd {
 		r.Begin = func(id int32) message.QueueOffset {
