@@ -94,8 +94,17 @@ func TestDeletionsWaitForTheInSyncSetAlthoughSendsDoNot(t *testing.T) {
 		if got := replicated(); got != [2]bool{} {
 			t.Errorf("log and tables count as replicated: %v", got)
 		}
+		marked := a.b.replica.MarkChanges()
+		if marked(t.Context()) {
+			t.Error("the marked changes count as replicated")
+		}
 		b.follow(2, a)
 		a.until("the slave", func() bool { return replicated() == [2]bool{true, true} })
+		b.loseMaster(2)
+		a.CreateTopic("V", 1)
+		if !marked(t.Context()) || replicated()[1] {
+			t.Errorf("after a later change the marked ones are replicated: %v, and all: %v", marked(t.Context()), replicated()[1])
+		}
 	})
 }
 

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -41,14 +42,37 @@ func (n *Node) ChangesReplicated(ctx context.Context) bool {
 	if !rs.Master {
 		return rs.Slave && n.version.isCopy() && (n.protocol == controlled || n.knownSlaves(ctx, rs.quorum) == 0)
 	}
+	return n.isReplicatedTo(ctx, rs.quorum, math.MaxInt64)
+}
+
+// MarkChanges returns a ChangesReplicated for the changes that a master has published so far. While
+// administrators make one change after the other, the slaves may never have the newest.
+func (n *Node) MarkChanges() (isReplicated func(context.Context) bool) {
+	rs := n.state.Load()
+	if !rs.Master {
+		return n.ChangesReplicated
+	}
 	q := rs.quorum
+	q.mu.Lock()
+	version := q.tables.version
+	q.mu.Unlock()
+	return func(ctx context.Context) bool {
+		if now := n.state.Load(); !now.Master || now.quorum != q {
+			return n.ChangesReplicated(ctx)
+		}
+		return n.isReplicatedTo(ctx, q, version)
+	}
+}
+
+// isReplicatedTo is ChangesReplicated on a master, for the changes up to a version.
+func (n *Node) isReplicatedTo(ctx context.Context, q *Quorum, version int64) bool {
 	slaves := n.knownSlaves(ctx, q)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.set != nil {
-		return !slices.ContainsFunc(q.set.electable(), func(id int64) bool { return !q.hasVersionLocked(id, q.tables.version) })
+	if version = min(version, q.tables.version); q.set != nil {
+		return !slices.ContainsFunc(q.set.electable(), func(id int64) bool { return !q.hasVersionLocked(id, version) })
 	}
-	return q.tables.savedBy(q.tables.version)+q.pollingLocked() >= slaves
+	return q.tables.savedBy(version)+q.pollingLocked() >= slaves
 }
 
 // pollingLocked counts the connected slaves of a classic master that acknowledge no versions and

@@ -28,6 +28,9 @@ const (
 	// probation is how long a master sees no rival before it deletes anything. A running original
 	// needs that long to notice that its copy has withdrawn its claim, and to make a new one.
 	probation = 10 * time.Second
+	// objectionWait is how long a master with a rival waits for its slaves to learn of a new claim.
+	// Together with lookInterval, it must stay well below the rival's probation.
+	objectionWait = time.Second
 	// maxClaims bounds the ledger. The notes of an older claim no longer count.
 	maxClaims = 1024
 )
@@ -42,6 +45,8 @@ type standing struct {
 	// claim is this master's. It is in the ledger, and with isMade also in the archive.
 	claim  string
 	isMade bool
+	// slavesKnow reports whether the slaves have the claim, whatever has been changed since.
+	slavesKnow func(context.Context) bool
 	// isKnown says that the claims have been listed since the promotion. dispute then says why this
 	// broker must not change the archive, and failure why the last look is incomplete.
 	isKnown          bool
@@ -132,12 +137,13 @@ func (s *Store) look(ctx context.Context, st *standing) error {
 		}
 		return nil
 	}
-	if rivals := slices.DeleteFunc(slices.Clone(standing), s.isOfGroup); len(rivals) > 0 {
+	rivals := slices.DeleteFunc(slices.Clone(standing), s.isOfGroup)
+	if len(rivals) > 0 {
 		st.dispute, st.erasesFrom = s.errDisputed("it is also used by "+s.describeClaims(ctx, register, rivals)), time.Time{}
 	}
 	if !slices.Contains(standing, st.claim) {
 		st.erasesFrom = time.Time{}
-		if err := s.claim(ctx, register, st); err != nil {
+		if err := s.claim(ctx, register, st, rivals); err != nil {
 			return err
 		}
 	}
@@ -275,10 +281,15 @@ func (s *Store) group() (name string) {
 }
 
 // claim makes a claim. If this master's earlier one has gone, a rival knows that one, so it draws another.
-func (s *Store) claim(ctx context.Context, register archive.Register, st *standing) error {
+func (s *Store) claim(ctx context.Context, register archive.Register, st *standing, rivals []string) error {
 	if st.claim == "" || st.isMade {
-		id := archive.NewID()
-		if err := s.publishLedger(ctx, func(c *ledgerContent) {
+		id, wait := archive.NewID(), requestTimeout
+		if len(rivals) > 0 {
+			wait = objectionWait
+		}
+		publishing, cancel := context.WithTimeout(ctx, wait)
+		defer cancel()
+		if err := s.publishLedger(publishing, func(c *ledgerContent) {
 			c.Claims = append(slices.Clone(c.Claims[max(len(c.Claims)+1-maxClaims, 0):]), id)
 		}); err != nil {
 			s.ledger.use(func(c *ledgerContent) {
@@ -286,16 +297,26 @@ func (s *Store) claim(ctx context.Context, register archive.Register, st *standi
 			})
 			return err
 		}
-		st.claim, st.isMade = id, false
+		st.claim, st.isMade, st.slavesKnow = id, false, s.env.MarkChanges()
 	}
 	// A master that the controller has replaced, and that does not know it yet, must not become its
-	// successor's rival. It cannot get the acks of the in-sync set.
-	if settings.ControllerMode.Of(s.env.Settings()) && !s.env.ChangesReplicated(ctx) {
+	// successor's rival. It cannot get the acks of the in-sync set. But a rival without controllers is
+	// no successor, and begins to erase unless it sees this claim soon.
+	isControlled := settings.ControllerMode.Of(s.env.Settings())
+	if isControlled && !st.slavesKnow(ctx) && !areUncontrolled(ctx, register, rivals) {
 		return errAwaitsSlaves
 	}
-	c := archive.Claim{ID: st.claim, Address: s.env.Address, Dir: s.Dir(), Time: s.env.Now()}
+	c := archive.Claim{ID: st.claim, Address: s.env.Address, Dir: s.Dir(), Time: s.env.Now(), Uncontrolled: !isControlled}
 	s.ledger.use(func(l *ledgerContent) { c.Earlier = slices.Clone(l.Claims[:max(slices.Index(l.Claims, st.claim), 0)]) })
 	return register.Add(ctx, c)
+}
+
+// areUncontrolled reports whether there are claims, and each is known to be of a master without controllers.
+func areUncontrolled(ctx context.Context, register archive.Register, ids []string) bool {
+	return len(ids) > 0 && !slices.ContainsFunc(ids, func(id string) bool {
+		c, err := register.Read(ctx, id)
+		return err != nil || !c.Uncontrolled
+	})
 }
 
 // errAwaitsSlaves delays the first write of a master. It is no failure of the archive.

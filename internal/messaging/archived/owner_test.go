@@ -356,3 +356,32 @@ func TestRestoredBrokerNoticesThatItsOriginalCompacts(t *testing.T) {
 		}
 	})
 }
+
+func TestControlledMasterClaimsItsArchiveBack(t *testing.T) {
+	for name, c := range map[string]struct{ isRivalControlled, areSlavesSilent, objects bool }{
+		"while changes never pause":                   {true, false, true},
+		"from a lone copy, while its slaves are away": {false, true, true},
+		"but not from its successor":                  {true, true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, forADay, func(original *rig) {
+				original.set("enableControllerMode", "true")
+				original.archiveNumbers(0, 20)
+				rival := original.copyOfDirectory()
+				rival.set("enableControllerMode", fmt.Sprint(c.isRivalControlled))
+				rival.set("archiveUndoTime", "0")
+				original.slavesBehind.Store(true)
+				original.slavesSilent.Store(c.areSlavesSilent)
+				rival.open()
+				rival.check(rival.purge(Purge{}))
+				rival.pass(time.Minute)
+				if dispute := rival.Status().Dispute; (dispute != "") != c.objects {
+					t.Fatalf("the rival's dispute is %q", dispute)
+				}
+				if c.objects {
+					original.want(numbers(0, 20))
+				}
+			})
+		})
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
@@ -49,8 +50,10 @@ type rig struct {
 	hasReplicas bool
 	isSlave     bool
 	slaveLags   atomic.Bool // so compaction leaves all of the log alone
-	stop        func()
-	log         *slog.Logger
+	// With slavesBehind they never have the newest change, and with slavesSilent they ack none.
+	slavesBehind, slavesSilent atomic.Bool
+	stop                       func()
+	log                        *slog.Logger
 }
 
 var background = context.Background()
@@ -102,7 +105,13 @@ func (r *rig) open() {
 	}
 	options.Events.Expired = func(ranges []store.Expiry) { opened.Load().LeftLog(ranges) }
 	st := must(store.Open(background, "/store", &options))
-	change := func(_ context.Context, f func() error) error { return f() }
+	change := func(ctx context.Context, f func() error) error {
+		if err := f(); err != nil || !r.slavesSilent.Load() {
+			return err
+		}
+		base.Sleep(ctx, 20*time.Second) // a long slaveTimeout
+		return context.DeadlineExceeded
+	}
 	env := Env{
 		Store: st, Topics: must(metadata.OpenTopics(r.fs, "/store/config", metadata.Defaults{}, log)), Offsets: must(metadata.OpenOffsets(r.fs, "/store/config", log)),
 		Objects: r.bucket, IsShared: r.bucket != nil, Limits: archive.DefaultLimits, Memory: 16 << 20, Settings: r.values.Load, Now: now, Log: log,
@@ -120,7 +129,8 @@ func (r *rig) open() {
 			}
 			return math.MaxInt64
 		},
-		ChangesReplicated: func(context.Context) bool { return true },
+		ChangesReplicated: func(context.Context) bool { return !r.slavesBehind.Load() && !r.slavesSilent.Load() },
+		MarkChanges:       func() func(context.Context) bool { return func(context.Context) bool { return !r.slavesSilent.Load() } },
 		LeftOut:           func(string, int32) lifetime.Span { return lifetime.Span{} },
 		KeptFrom:          func(string, int32) message.QueueOffset { return math.MaxInt64 }, Expired: func([]store.Expiry) {}, Readable: func(string, int32) {},
 	}

@@ -58,6 +58,8 @@ type Env struct {
 	Replicated func(context.Context) message.PhysicalOffset
 	// ChangesReplicated reports whether no fail-over undoes the changes of the topics so far.
 	ChangesReplicated func(context.Context) bool
+	// MarkChanges returns a ChangesReplicated that ignores later changes.
+	MarkChanges func() func(context.Context) bool
 	// Administer makes a change of the topics, and waits for the slaves.
 	// AdministerTopics also waits for the name servers.
 	Administer, AdministerTopics func(ctx context.Context, change func() error) error

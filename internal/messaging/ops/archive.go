@@ -49,6 +49,12 @@ func newArchive(b *Broker) *archived.Store {
 		ChangesReplicated: func(ctx context.Context) bool {
 			return b.keeper.MayDelete(ctx, lifetime.Range{ByChange: true}) == nil
 		},
+		MarkChanges: func() func(context.Context) bool {
+			if env.MarkChanges == nil {
+				return func(context.Context) bool { return true }
+			}
+			return env.MarkChanges()
+		},
 		MayWrite: func() bool { return b.keeper.MayDelete(context.Background(), lifetime.Range{Shared: true}) == nil },
 		Readable: func(topic string, queueID int32) {
 			b.pops.Arrived(store.Arrival{Topic: topic, QueueID: queueID, TagsCode: store.AnyTags})

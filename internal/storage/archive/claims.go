@@ -33,6 +33,8 @@ type Claim struct {
 	Time    int64  `json:"time"` // ms
 	// Earlier has the ids of the group's earlier claims.
 	Earlier []string `json:"earlier"`
+	// Uncontrolled says that no controller has elected the master. An earlier release never says so.
+	Uncontrolled bool `json:"uncontrolled,omitempty"`
 }
 
 // A Register has the claims on the archive of one replica group.

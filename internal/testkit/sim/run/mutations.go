@@ -119,8 +119,8 @@ var mutations = []mutation{
 	// Compaction and deletions do not wait for electable members that sends do not wait for.
 	{"archive-ahead-of-async-set", "2e446cdf", []seeded.Edit{
 		unless("cluster/replica/replicated.go", `lowest = min(lowest, q.set.acked[id])`),
-		edit("cluster/replica/replicated.go", `!slices.ContainsFunc(q.set.electable(), func(id int64) bool { return !q.hasVersionLocked(id, q.tables.version) })`,
-			`(ON && q.lackingInSetLocked(n.env.Config(), q.tables.version) == nil || !slices.ContainsFunc(q.set.electable(), func(id int64) bool { return !q.hasVersionLocked(id, q.tables.version) }))`),
+		edit("cluster/replica/replicated.go", `!slices.ContainsFunc(q.set.electable(), func(id int64) bool { return !q.hasVersionLocked(id, version) })`,
+			`(ON && q.lackingInSetLocked(n.env.Config(), version) == nil || !slices.ContainsFunc(q.set.electable(), func(id int64) bool { return !q.hasVersionLocked(id, version) }))`),
 		edit("cluster/replica/replicated.go", `(n.protocol == controlled || n.knownSlaves(`, `(ON || n.protocol == controlled || n.knownSlaves(`),
 	}},
 	// A back-up of a stopped member has messages that the group has never confirmed.
