@@ -25,10 +25,11 @@ func (s *schedule) whyRebuild() string {
 	switch {
 	case s.allMismatches() > 0 && (!s.isSlave || s.env.Now()-s.loaded > mismatchRebuildInterval):
 		return "the commit log has other deliveries or rolls than the wheel expected"
-	case s.wheel.empty():
-	case behind > Slots/2*s.env.Precision: // new slots would wrap around onto pending ones in the wheel file
+	case !s.wheel.empty() && behind > Slots/2*s.env.Precision: // new slots would wrap around onto pending ones in the wheel file
 		return "delivery is half a turn of the wheel behind"
-	case s.wheel.readTime-s.env.Now() > maxLead: // a slave would keep the log for the timers of that slot
+	case s.wheel.readTime-s.env.Now() > maxLead:
+		// A slave would keep the log for the timers of that slot. Even an empty wheel is wrong: it has
+		// passed cancelled timers without a record, and the slaves would wait in vain for their copies.
 		return "the clock was set back"
 	}
 	return ""

@@ -258,3 +258,34 @@ func TestIdleFollowerFreesTheFileOfACancelledTimerAfterARebuild(t *testing.T) {
 		f.want("a b")
 	})
 }
+
+// The leader has passed the timer and its cancellation, and has no other timer.
+func TestFollowerFreesTheFileOfACancelledTimerAfterItsLeadersClockIsCorrected(t *testing.T) {
+	run(t, func(r *rig) {
+		var behind atomic.Int64 // the follower's clock, in ms; it is the true one
+		f := r.pair(func(f *rig) {
+			now := f.opts.Now
+			f.opts.Now = func() int64 { return now() - behind.Load() }
+		})
+		r.cancel("x", r.send("x", day))
+		r.fill(4)
+		f.copyFrom(r)
+		behind.Store((2 * day).Milliseconds())
+		r.jump(2 * day)
+		r.jump(-2 * day)
+		behind.Store(0)
+		r.jump(2 * time.Hour)
+		for range 3 {
+			r.put(&message.Message{Topic: "Filler", Body: []byte("x")})
+			r.clean()
+			f.copyFrom(r)
+			f.clean()
+		}
+		if r.first() == 0 || f.first() != r.first() {
+			t.Errorf("the logs begin at %d and %d", r.first(), f.first())
+		}
+		f.lead()
+		r.jump(2 * day)
+		f.want("")
+	})
+}
