@@ -132,13 +132,12 @@ func (s *schedule) deliverOrRoll(ctx context.Context, e entry) error {
 	return nil
 }
 
-// cancelAgain repeats the cancellation of a timer that was rolled after it was cancelled.
-// The first cancellation lies before the roll record in the commit log, so retention
-// deletes it first. A rebuild would then find the roll record alone, and deliver the
-// cancelled timer.
+// cancelAgain repeats the cancellation of a timer that was rolled or sent again after it was
+// cancelled. The first cancellation lies before that record in the commit log, so retention
+// deletes it first. A rebuild would then find the record alone, and deliver the cancelled timer.
 func (s *schedule) cancelAgain(ctx context.Context, e entry) error {
 	r, ok, err := s.read(e.at)
-	if !ok || r.rolls == 0 {
+	if !ok {
 		return err
 	}
 	m := Cancellation(r.topic, r.key, r.slot+1)

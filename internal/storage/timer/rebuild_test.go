@@ -265,3 +265,26 @@ func TestRebuildTellsTimersWithOneBodyApart(t *testing.T) {
 		})
 	}
 }
+
+// A producer repeats its send after the recall, with the same key and time.
+func TestRebuildAfterTheRecallOfARepeatedTimerHasExpired(t *testing.T) {
+	run(t, func(r *rig) {
+		r.opts.Reserved = time.Hour
+		r.open()
+		due := r.now() + time.Minute.Milliseconds()
+		x := msg("x", "TIMER_DELIVER_MS", fmt.Sprint(due))
+		r.put(x)
+		r.cancel("x", due)
+		r.fill(2)
+		r.put(x)
+		r.jump(2 * time.Hour)
+		if r.clean() == 0 {
+			r.t.Fatal("nothing has expired")
+		}
+		r.stop()
+		r.must(r.fs.Remove("/s/" + timer.CheckpointFile))
+		r.open()
+		r.pass(time.Second)
+		r.want("")
+	})
+}

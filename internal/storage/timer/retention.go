@@ -84,8 +84,19 @@ func (s *schedule) copyForward(ctx context.Context, r Range) (bool, error) {
 	if closed, err := s.moveRestOfSlot(); !closed {
 		return false, err
 	}
-	err = s.walkPending(ctx, func(u Unit) error {
-		if u.Physical >= r.To {
+	// A slave whose clock was ahead has passed a cancelled timer, and deleted its file. If it took over
+	// with the timer's copy but without the cancellation's, it would deliver it.
+	if err = s.rollBefore(ctx, r.To, true); err == nil {
+		err = s.rollBefore(ctx, r.To, false)
+	}
+	s.wheel.copiedTo, s.slotScanFrom = r.To, s.knownTo()
+	return err == nil, err
+}
+
+// rollBefore rolls either the pending cancellations or the pending timers before a position.
+func (s *schedule) rollBefore(ctx context.Context, to message.PhysicalOffset, cancellations bool) error {
+	return s.walkPending(ctx, func(u Unit) error {
+		if u.Physical >= to || u.Cancels() != cancellations {
 			return nil
 		}
 		// A master whose clock was ahead has delivered timers that are not due for days. Waiting until
@@ -101,6 +112,4 @@ func (s *schedule) copyForward(ctx context.Context, r Range) (bool, error) {
 		}
 		return s.deliverOrRoll(ctx, entry{at: u.Physical, written: u.Written, rolls: true})
 	})
-	s.wheel.copiedTo, s.slotScanFrom = r.To, s.knownTo()
-	return err == nil, err
 }

@@ -289,3 +289,27 @@ func TestFollowerFreesTheFileOfACancelledTimerAfterItsLeadersClockIsCorrected(t 
 		f.want("")
 	})
 }
+
+// Both clocks were ahead, and only the follower has deleted the file of the cancelled timer meanwhile.
+func TestSuccessorWithAPartOfTheCopiesDeliversNoCancelledTimer(t *testing.T) {
+	run(t, func(r *rig) {
+		f := r.pair(func(*rig) {})
+		r.cancel("x", r.send("x", day))
+		r.fill(4)
+		r.jump(2 * day)
+		r.put(&message.Message{Topic: "Filler", Body: []byte("x")})
+		f.copyFrom(r)
+		if f.clean() == 0 {
+			t.Fatal("the follower keeps its log")
+		}
+		r.jump(2*time.Hour - 2*day)
+		r.clean()
+		at, firstCopy, err := r.Replication().RecordAt(f.Replication().Received())
+		r.must(err)
+		r.must(f.Replication().Append(at, firstCopy))
+		f.pass(3 * time.Second)
+		f.lead()
+		r.jump(3 * day)
+		f.want("")
+	})
+}
