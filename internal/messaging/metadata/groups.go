@@ -50,8 +50,8 @@ type Groups struct {
 type groupEntry struct {
 	config  remoting.GroupConfig
 	unknown unknown
-	// isNew says that Find has created the group, and has counted that change.
-	isNew     atomic.Bool
+	// isNew says that Find has created the group.
+	isNew     bool
 	firstSave sync.Once
 }
 
@@ -135,9 +135,9 @@ func (g *Groups) Find(name string, autoCreate bool) (_ *remoting.GroupConfig, cr
 		g.file.logger.Warn("group is not created, there are too many", "group", name, "groups", MaxGroups)
 		return nil, false
 	}
-	e := &groupEntry{config: newGroup(name)}
-	g.putLocked(e)
-	e.isNew.Store(true)
+	e := &groupEntry{config: newGroup(name), isNew: true}
+	g.changedLocked() // first, or SaveIfNew could find the group and nothing to save
+	g.table.set(name, e)
 	return &e.config, true
 }
 
@@ -343,7 +343,7 @@ func (g *Groups) Save() error { return g.file.save(g.encode) }
 // SaveIfNew is Save on the first call for a group that Find has created, and costs a lookup otherwise.
 // After an error, the group is left to the next Save.
 func (g *Groups) SaveIfNew(name string) (err error) {
-	if e, ok := g.table.get(name); ok && e.isNew.Load() {
+	if e, ok := g.table.get(name); ok && e.isNew {
 		e.firstSave.Do(func() { err = g.Save() })
 	}
 	return err

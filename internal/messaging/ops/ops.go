@@ -80,10 +80,9 @@ type Env struct {
 	HasReplicas func() bool
 	// These are the methods of replica.Node, or nil.
 	ChangesReplicated func(context.Context) bool
-	// MarkChanges returns a ChangesReplicated that ignores later changes. It may be nil.
-	MarkChanges func() func(context.Context) bool
-	Replicated  func(context.Context) message.PhysicalOffset
-	Slaves      func(context.Context) int
+	MarkChanges       func() func(context.Context) bool
+	Replicated        func(context.Context) message.PhysicalOffset
+	Slaves            func(context.Context) int
 
 	// OtherBrokers may be nil. Otherwise the caller runs AskOtherBrokers.
 	OtherBrokers OtherBrokers
