@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
@@ -285,7 +286,7 @@ func TestCopyWithoutItsLedgerMeetsTheOriginal(t *testing.T) {
 func (r *rig) restoredCopy() *rig {
 	restored := r.copyOfDirectory()
 	r.check(restored.disk.Remove("/store/" + ledgerFile))
-	r.check(vfs.WriteFileAtomic(restored.disk, "/store/"+restoredFile, fmt.Appendf(nil, `{"restoredAt":%d}`, time.Now().UnixMilli())))
+	r.check(vfs.WriteFileAtomic(restored.disk, "/store/"+checkpoint.RestoredName, fmt.Appendf(nil, `{"restoredAt":%d}`, time.Now().UnixMilli())))
 	return restored
 }
 

@@ -6,13 +6,11 @@ import (
 	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 )
 
-// restoredFile is below the store's directory.
-const restoredFile = "config/restored.json"
-
-// A restoreMark caches that file.
+// A restoreMark caches the file checkpoint.RestoredName.
 type restoreMark struct {
 	loading sync.Mutex // keeps a read of the old file from outlasting a change
 	content atomic.Pointer[archive.Restore]
@@ -27,7 +25,7 @@ func (s *Store) restore() (r archive.Restore, err error) {
 	}
 	m.loading.Lock()
 	defer m.loading.Unlock()
-	_, _, err = javajson.Load(s.fs, filepath.Join(s.Dir(), restoredFile), func(c archive.Restore) { r = c })
+	_, _, err = javajson.Load(s.fs, filepath.Join(s.Dir(), checkpoint.RestoredName), func(c archive.Restore) { r = c })
 	if err == nil {
 		m.content.Store(new(r))
 	}
