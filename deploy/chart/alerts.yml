@@ -64,8 +64,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A full disk of {{ $labels.instance }} has removed messages before they were archived"
-          description: "The broker's log names the topics. Free the disk, and see why the archive is behind."
+          summary: "{{ $labels.instance }} has lost messages that its archive should have"
+          description: "The broker's log names the topics and the cause. As a rule, a full disk has removed them while the archive was behind."
       - alert: GantryBackupBehind
         expr: gantry_backup_age_seconds > gantry_backup_interval_seconds + 60
         for: 1m

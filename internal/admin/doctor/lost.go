@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// LostUnarchived are messages that have left the log before they were in the archive.
+	// LostUnarchived are messages that have left the log before they were in the archive, or that another broker has erased there.
 	LostUnarchived Cause = "lost-unarchived"
 	// ExpiredUnread are messages that have expired before a group read them.
 	ExpiredUnread Cause = "expired-unread"
@@ -15,14 +15,19 @@ const (
 func lostUnarchived(e *exam) {
 	for _, s := range e.described() {
 		for _, n := range e.incidents(s, remark.LostUnarchived, recent) {
-			e.add(Finding{
+			f := Finding{
 				Severity: Critical, Broker: s.Name,
 				Summary:  textf("Messages have left the log of broker %s before they were archived.", s.Name),
 				Evidence: []Text{e.describeLoss(s, n)},
 				Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
 				Remedy:   textf("Free the disk, and see why the archive was behind. The broker's log names the topics and offsets."),
 				Commands: []string{s.archiveCommand("ls")},
-			})
+			}
+			if f.Topic = n.Topic; n.Topic != "" { // only this kind of loss has a topic
+				f.Summary = textf("Another broker has erased archived messages of %s on broker %s.", n.Topic, s.Name)
+				f.Remedy = textf("If a copy of this broker's directory uses its archive, stop it. If a slave was promoted after an absence, or config/archive.json was lost, the messages may just have expired. The broker's log names the offsets.")
+			}
+			e.add(f)
 		}
 	}
 }

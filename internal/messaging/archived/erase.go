@@ -133,11 +133,14 @@ func (q *queue) erase(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	mark := archive.Mark{First: due.To, Began: state.Began, Last: due.Seal}
+	mark := archive.Mark{First: due.To, Began: state.Began, Last: due.Seal, Claim: q.s.standing().claim}
 	if err := q.makingRoom(ctx, due.To, func() error { return q.archive.SetMark(ctx, mark) }); err != nil {
 		return err
 	}
-	state.Last = mark.Last
+	state.Mark = mark
+	if q.s.env.IsShared {
+		q.accountForMark(q.own, mark.First)
+	}
 	q.setState(state.MarkedAt(due.To))
 	return nil
 }
@@ -212,7 +215,7 @@ func (q *queue) sweepInherited(ctx context.Context, state archive.State) error {
 			first = found.End
 		}
 		if err == nil && first > found.Kept {
-			err = old.SetMark(ctx, archive.Mark{First: first, Began: found.Began})
+			err = old.SetMark(ctx, archive.Mark{First: first, Began: found.Began, Claim: q.s.standing().claim})
 		}
 		if err = cmp.Or(err, ctx.Err()); err == nil {
 			err = old.Sweep(ctx, max(first, found.Kept))

@@ -185,6 +185,9 @@ func (q *queue) beginIn(ctx context.Context, g archive.Generation) error {
 		return err
 	}
 	q.reportWithdrawn(old, old.Withdrawn.Within(0, inLog)) // after the new mark, they would look ended by this broker
+	if err := q.reportStrangeMarks(ctx, old.States, min(old.First, inLog)); err != nil {
+		return err
+	}
 	common, err := q.findCommon(ctx, old, inLog)
 	if common.To > 0 {
 		err = next.AddNote(ctx, common)

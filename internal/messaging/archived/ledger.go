@@ -57,6 +57,8 @@ type groupLedger struct {
 	Ran int64 `json:"ran,omitempty"`
 	// Purges has the last purge of each queue, by generation and queue id.
 	Purges byQueue[archive.Note] `json:"purges,omitempty"`
+	// Marks has the highest mark of each queue that this group has set or seen, by generation and queue id.
+	Marks byQueue[message.QueueOffset] `json:"marks,omitempty"`
 	// Withdrawn has the offsets that the original's archive is known to skip, by topic and queue id.
 	Withdrawn byQueue[[]offsetRange] `json:"withdrawn,omitempty"`
 	// Calls counts the times at which a master has asked its slaves to look at the archive.

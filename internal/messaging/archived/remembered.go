@@ -4,7 +4,9 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 )
 
@@ -41,26 +43,41 @@ func (q *queue) rewritePurge(ctx context.Context, v *view) error {
 	return nil
 }
 
-// forgetPurges drops those of generations that neither a topic nor a deletion has.
-func (s *Store) forgetPurges(topics []*topic) {
+// forgetGenerations drops the purges and marks of generations that neither a topic nor a deletion has.
+func (s *Store) forgetGenerations(topics []*topic) {
 	var ids []string
-	s.ledger.use(func(c *ledgerContent) { ids = slices.Collect(maps.Keys(c.Purges)) })
+	s.ledger.use(func(c *ledgerContent) {
+		ids = slices.AppendSeq(slices.Collect(maps.Keys(c.Purges)), maps.Keys(c.Marks))
+	})
 	if len(ids) == 0 || !s.env.MayWrite() {
 		return
 	}
-	inUse := make(map[string]bool)
+	isOwn, isInherited := make(map[string]bool), make(map[string]bool)
 	for _, t := range topics {
-		inUse[t.own.ID] = true
+		isOwn[t.own.ID] = true
+		for _, g := range t.inherited {
+			isInherited[g.ID] = true
+		}
 	}
 	s.ledger.use(func(c *ledgerContent) {
 		for _, d := range c.Deleted {
-			inUse[d.ID] = true
-		}
-		for _, id := range ids {
-			if !inUse[id] {
-				delete(c.Purges, id)
-				s.ledgerChanged.Store(true)
+			if isOwn[d.ID] = true; d.Config != nil { // the deletion may be undone
+				for id := range strings.SplitSeq(d.Config.Attributes[metadata.AttrArchiveID], metadata.ArchiveIDSeparator) {
+					isInherited[id] = true
+				}
 			}
+		}
+		before := len(c.Purges) + len(c.Marks)
+		for _, id := range ids {
+			if !isOwn[id] {
+				delete(c.Purges, id)
+			}
+			if !isOwn[id] && !isInherited[id] {
+				delete(c.Marks, id)
+			}
+		}
+		if len(c.Purges)+len(c.Marks) < before {
+			s.ledgerChanged.Store(true)
 		}
 	})
 }

@@ -185,7 +185,7 @@ func (p *pass) tidyLedger(topics []*topic) {
 			p.ledgerChanged.Store(true)
 		}
 	}
-	p.forgetPurges(p.archivedTopics())
+	p.forgetGenerations(p.archivedTopics())
 	var departed []string
 	p.ledger.use(func(c *ledgerContent) { departed = slices.Collect(maps.Keys(c.Member.Departures)) })
 	for _, name := range slices.DeleteFunc(departed, p.Covers) {

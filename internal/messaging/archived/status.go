@@ -11,7 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 )
 
-// losses counts the messages that have left the log without a copy, or whose copy was given up.
+// losses counts the messages that have left the log without a copy, or whose copy was given up or erased by another broker.
 type losses struct {
 	now       func() int64
 	total     atomic.Int64
@@ -19,9 +19,13 @@ type losses struct {
 }
 
 // Add counts messages that were lost just now.
-func (l *losses) Add(messages int64) {
-	l.total.Add(messages)
-	l.incidents.Note(base.Incident{Count: messages, At: l.now()})
+func (l *losses) Add(messages int64) { l.note(base.Incident{Count: messages}) }
+
+// note is Add for a loss that has a topic and a cause of its own.
+func (l *losses) note(n base.Incident) {
+	n.At = l.now()
+	l.total.Add(n.Count)
+	l.incidents.Note(n)
 }
 
 // fail reports an error of the archive.
@@ -41,7 +45,7 @@ func (s *Store) forgetAbsences(topic string) {
 // Status describes the archive for the metrics and the doctor.
 type Status struct {
 	Errors  int64 // since the start
-	Dropped int64 // messages that were lost before they were copied, or given up, since the start
+	Dropped int64 // messages that were lost before they were copied, given up, or erased by another broker, since the start
 	Topics  []TopicStatus
 	// Failures and Losses are the newest of Errors and Dropped.
 	Failures, Losses []base.Incident

@@ -171,6 +171,9 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 	} else {
 		q.reportWithdrawn(v.old, v.old.Withdrawn.Within(0, inLog))
 	}
+	if err := q.reportStrangeMarks(ctx, q.states(v), q.first(v, inLog)); err != nil {
+		return nil, err
+	}
 	v.readAt = time.Now()
 	q.assertValid(v)
 	known, oldest := q.view.Swap(v), q.oldest
@@ -273,6 +276,10 @@ func (q *queue) isForeign(v *view) bool {
 	if !q.s.env.IsMaster() { // a slave may lag behind the archive, or have more log than its master
 		return false
 	}
+	inLog, end, _ := q.s.Store.QueueRange(q.name, q.id)
+	if state.Kept > inLog && q.s.isStrange(state.Mark) { // otherwise they would leave the log without a copy
+		return true
+	}
 	// A full disk has taken the record to compare. If it is newer than this master's term, in which
 	// the archive was not reached, another log has given it.
 	if since, unchecked := q.uncheckedFrom(); unchecked && state.Seal.Time != 0 && state.Seal.Position >= since &&
@@ -283,7 +290,6 @@ func (q *queue) isForeign(v *view) bool {
 	// log has a message there, that message would count as copied. Only Java's are left out on purpose.
 	endsEmpty := state.Seal.Time == 0 && state.End > max(state.First, state.Began) && !v.hasJava
 	endsWithLoss := endsEmpty || state.Seal == lostSeal(state.End-1)
-	_, end, _ := q.s.Store.QueueRange(q.name, q.id)
 	return state.End > end || endsWithLoss && q.sealAt(state.End-1).Time != 0
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -17,6 +18,8 @@ type Mark struct {
 	First message.QueueOffset `json:"first"`         // earlier messages have ended
 	Began message.QueueOffset `json:"began"`         // earlier ones were not copied into this generation
 	Last  Seal                `json:"last,omitzero"` // of the record before First, if the log had it
+	// Claim names the writer of a mark that erases, as in a note. The checksum leaves it out, so that every release reads the mark.
+	Claim string `json:"claim,omitempty"`
 }
 
 type storedMark struct {
@@ -211,7 +214,14 @@ func (q Queue) writeMark(ctx context.Context, name string, m Mark) error {
 
 // SetMark ends the messages before m.First for good. Sweep deletes them.
 func (q Queue) SetMark(ctx context.Context, m Mark) error {
-	return q.writeMark(ctx, q.folder+markFolder+offsetName(m.First)+markSuffix, m)
+	name := q.folder + markFolder + offsetName(m.First) + markSuffix
+	err := q.writeMark(ctx, name, m)
+	if errors.Is(err, objects.ErrExists) { // a former master's write may have arrived late
+		if found, readErr := q.readMark(ctx, name, m.First); readErr == nil && found.Began == m.Began && found.Last == m.Last {
+			return nil
+		}
+	}
+	return err
 }
 
 // Sweep deletes the segments and notes that end before the mark at first, and then the lower marks.

@@ -1,0 +1,96 @@
+package archived
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
+)
+
+// A copy of a directory owns the archive while its original is away, and may erase there. Unlike a note,
+// its mark cannot be ignored, because the segments are gone. So the original reports those messages as
+// lost, once, and copies again what its log still has. The ledger has the marks that are accounted for.
+
+// isStrange reports whether a mark is of a writer that this group does not know.
+func (s *Store) isStrange(m archive.Mark) bool { return m.Claim != "" && !s.ledger.Has(m.Claim) }
+
+// accountedMark returns the highest mark in a generation that needs no report.
+func (q *queue) accountedMark(g archive.Generation) (first message.QueueOffset) {
+	q.s.ledger.use(func(c *ledgerContent) { first = c.Marks[g.ID][q.id] })
+	return first
+}
+
+// accountForMark raises that mark, and returns the one before.
+func (q *queue) accountForMark(g archive.Generation, first message.QueueOffset) (before message.QueueOffset) {
+	q.s.ledger.use(func(c *ledgerContent) {
+		if before = c.Marks[g.ID][q.id]; first > before {
+			c.Marks.put(g.ID, q.id, first, true)
+			q.s.ledgerChanged.Store(true)
+		}
+	})
+	return before
+}
+
+// reportStrangeMarks has a master report what other writers have erased. states are by generation id,
+// and first is the first offset that readers get. What the log still has is reported only if it leaves
+// the log before a new generation has begun.
+func (q *queue) reportStrangeMarks(ctx context.Context, states map[string]archive.State, first message.QueueOffset) error {
+	if !q.s.env.IsMaster() {
+		return nil
+	}
+	var ended message.QueueOffset // by the mark of a newer generation
+	for _, g := range slices.Backward(q.lineage()) {
+		state := states[g.ID]
+		to := min(state.Kept, first)
+		switch isStrange := q.s.isStrange(state.Mark); {
+		case !isStrange && q.s.env.IsShared:
+			q.accountForMark(g, state.Kept)
+		case isStrange && to > max(ended, q.accountedMark(g)) && !q.s.mayBeSuccessor(ctx, state.Claim):
+			d, err := g.Describe(ctx)
+			if err != nil {
+				return err
+			}
+			// reportWithdrawn tells of a restored broker's original.
+			if from := max(ended, q.accountForMark(g, to)); from < to && d.Created >= g.RestoredAt {
+				q.reportErased(from, to)
+			}
+		}
+		if state.Begun {
+			ended, first = max(ended, state.Kept), min(first, state.Began)
+		}
+	}
+	return nil
+}
+
+// mayBeSuccessor reports whether a claim may be of a master that the controller has elected in the place
+// of this one. Its marks are no loss. If this master stays after all, it reports them after the dispute.
+func (s *Store) mayBeSuccessor(ctx context.Context, claim string) bool {
+	if s.dispute() == nil {
+		return false
+	}
+	var name string
+	s.ledger.use(func(c *ledgerContent) { name = c.register() })
+	c, err := s.registerOf(name).Read(ctx, claim)
+	return err == nil && !c.Uncontrolled
+}
+
+func (q *queue) reportErased(from, to message.QueueOffset) {
+	const what = "a broker that this one does not know has erased archived messages"
+	s := q.s
+	s.env.Log.Error(what+"; only a back-up may have them. If that is a copy of this directory, stop it",
+		"topic", q.name, "queueID", q.id, "queueOffset", from, "messages", to-from)
+	s.dropped.note(base.Incident{Topic: q.name, Count: int64(to - from), Error: what})
+	s.env.Expired([]store.Expiry{{Topic: q.name, QueueID: q.id, From: from, To: to, Purged: true}})
+	s.wantsHelp.Store(true) // this takes the ledger to the slaves, which would report them again after a fail-over
+}
+
+// states returns those of all generations that a view has read, by id.
+func (q *queue) states(v *view) map[string]archive.State {
+	states := map[string]archive.State{q.own.ID: v.state}
+	maps.Copy(states, v.old.States)
+	return states
+}

@@ -1,0 +1,141 @@
+package archived
+
+import (
+	"testing"
+	"time"
+)
+
+// eraseAtCopy stops a broker, and lets a copy of its directory erase all of T. The copy sends up to a number first.
+func (r *rig) eraseAtCopy(from, to int) {
+	r.stop()
+	twin := r.copyOfDirectory()
+	twin.open()
+	twin.send(from, to)
+	twin.eraseAll()
+	twin.stop()
+}
+
+func (r *rig) eraseAll() {
+	r.pass(2 * probation)
+	r.check(r.purge(Purge{Erase: true}))
+	r.pass(2 * probation)
+}
+
+func (r *rig) wantLost(want int64) {
+	r.t.Helper()
+	status := r.Status()
+	if status.Dropped != want || want > 0 && (len(status.Losses) != 1 || status.Losses[0].Topic != "T") {
+		r.t.Fatalf("want %d lost messages of T: %+v", want, status)
+	}
+}
+
+func TestOriginalReportsWhatACopyHasErasedAndKeepsWhatItsLogHas(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		before        func(*rig) // has the numbers up to 20 archived
+		sentAtCopy    int
+		lost          int64
+		unreadAtFirst bool
+	}{
+		"the copy only erases":       {before: func(r *rig) { r.archiveNumbers(0, 20) }, lost: 20},
+		"the copy takes messages":    {before: func(r *rig) { r.archiveNumbers(0, 20) }, sentAtCopy: 3, lost: 20},
+		"nobody reads at first":      {before: func(r *rig) { r.archiveNumbers(0, 20) }, lost: 20, unreadAtFirst: true},
+		"after a purge of its own":   {before: func(r *rig) { r.archiveNumbers(0, 12); r.eraseAll(); r.archiveNumbers(12, 20) }, lost: 8},
+		"it has an older generation": {before: func(r *rig) { r.archiveNumbers(0, 10); r.fork(); r.archiveNumbers(10, 20) }, lost: 20},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, forADay, func(r *rig) {
+				c.before(r)
+				r.send(20, 25)
+				r.eraseAtCopy(100, 100+c.sentAtCopy)
+				r.open()
+				if !c.unreadAtFirst {
+					r.want(numbers(20, 25))
+					r.wantLost(c.lost)
+				}
+				must(r.Own(background))
+				r.archiveNumbers(25, 30)
+				r.want(numbers(20, 30))
+				r.wantLost(c.lost)
+				r.restart()
+				r.want(numbers(20, 30))
+				r.wantLost(0)
+			})
+		})
+	}
+}
+
+func TestOriginalReportsWhatACopyHasErasedWhileItsLogHasNothing(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		r.archiveNumbers(0, 20)
+		r.eraseAtCopy(0, 0)
+		r.open()
+		must(r.Own(background))
+		r.archiveNumbers(20, 25)
+		r.want(numbers(20, 25))
+		if r.wantLost(20); len(r.generationIDs()) != 1 {
+			t.Errorf("the generations are %v", r.generationIDs())
+		}
+	})
+}
+
+func TestOriginalReportsWhatLeavesItsLogBeforeAnOperatorActs(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		r.archiveNumbers(0, 20)
+		r.send(20, 25)
+		r.eraseAtCopy(0, 0)
+		r.open()
+		r.want(numbers(20, 25))
+		r.cleanByForce()
+		must(r.Own(background))
+		r.archiveNumbers(25, 30)
+		r.want(numbers(25, 30))
+		r.wantLost(25)
+	})
+}
+
+func TestReplacedMasterDoesNotReportTheMarksOfItsSuccessor(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		r.archiveNumbers(0, 20)
+		r.stop()
+		successor := r.copyOfDirectory()
+		successor.set("enableControllerMode", "true")
+		successor.open()
+		successor.eraseAll()
+		r.open()
+		r.want()
+		r.wantLost(0)
+		must(r.Own(background))
+		r.want()
+		r.wantLost(20)
+	})
+}
+
+func TestOwnMarksAreNoLoss(t *testing.T) {
+	for name, forget := range map[string]func(*ledgerContent){
+		"a crash has lost the mark":    func(c *ledgerContent) { c.Marks = nil },
+		"the claim is too old to keep": func(c *ledgerContent) { c.Claims = c.Claims[1:] },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, forADay, func(r *rig) {
+				r.archiveNumbers(0, 10)
+				r.eraseAll()
+				r.restart()
+				r.pass(time.Minute)
+				r.stop()
+				r.check(r.ledger.change(forget))
+				r.open()
+				r.archiveNumbers(10, 20)
+				r.want(numbers(10, 20))
+				r.wantLost(0)
+				r.deleteTopic(true)
+				r.pass(time.Minute)
+				r.ledger.use(func(c *ledgerContent) {
+					if len(c.Marks) > 0 {
+						t.Errorf("the ledger keeps %v of a deleted topic", c.Marks)
+					}
+				})
+			})
+		})
+	}
+}
