@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -150,6 +151,18 @@ func claimAsACopy(r *rig) func() {
 	group := must(r.fs.List(owners))(r)[0].Name
 	r.check(vfs.WriteFileAtomic(r.fs, owners+group+"/0123456789abcdef.json", []byte(`{"id":"0123456789abcdef","address":"10.0.0.9:10911","dir":"/copy"}`)))
 	r.await(func() bool { return r.tells(remark.ArchiveDispute) })
+	return nil
+}
+
+func eraseAsACopy(r *rig) func() {
+	id := must(r.fs.List(r.archiveFolder() + "T+1"))(r)[0].Name
+	r.send(3, "a", 0)
+	must(r.PurgeTopic(r.Context(), r.a.Addr(), remoting.PurgeTopicRequest{Topic: "T", Before: math.MaxInt64}))(r) // it archives them first
+	generation := archive.Generation{Objects: objects.Dir(r.fs, "/archive"), Broker: "broker-a", Topic: "T", ID: id}
+	r.check(generation.Queue(0).SetMark(r.Context(), archive.Mark{First: 3, Claim: "0123456789abcdef"}))
+	if _, err := r.RestoreTopic(r.Context(), r.a.Addr(), remoting.ArchiveRequest{Topic: "T"}); err == nil {
+		r.Error("erased messages are restored")
+	}
 	return nil
 }
 
