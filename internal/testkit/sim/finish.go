@@ -115,12 +115,12 @@ func (n *nemesis) checkShrinking() {
 	n.checkQueues() // only the archive has them now
 }
 
-// hasTimersThatItsMasterLacks reports whether a member keeps its log for a timer that is older than
+// hasTimersThatItsMasterLacks reports whether a slave keeps its log for a timer that is older than
 // the log of a member which joined with syncFromLastFile, or whose clock was far ahead. The latter
 // has passed a cancelled timer without a record, and has deleted its file.
 func (n *nemesis) hasTimersThatItsMasterLacks(b *host) bool {
 	before := slices.Max(append(slices.Clone(n.ledger.Joins()), n.expiredEarlyTo))
-	return before > 0 && slices.ContainsFunc(n.holdsOf(b), func(h lifetime.Hold) bool {
+	return before > 0 && b != n.master && slices.ContainsFunc(n.holdsOf(b), func(h lifetime.Hold) bool {
 		return h.Kind == lifetime.Timers && int64(h.From) < before
 	})
 }
