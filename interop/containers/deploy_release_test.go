@@ -106,12 +106,20 @@ func (r *release) startClient() command {
 }
 
 // sendDuring sends messages until change returns. None of them may fail.
+//
+// Each send is a new process, which has no route yet. Kubernetes takes a name server out of its Service
+// only while it stops, so one connection may still lead there. A running client keeps its routes then.
 func (r *release) sendDuring(l *ledger, change func() error) {
 	r.t.Helper()
 	done := make(chan error)
 	go func() { done <- change() }()
 	for {
-		if err := l.sendOnce(); err != nil {
+		err := l.sendOnce()
+		if err != nil && strings.Contains(err.Error(), "route of topic Orders: connect to ") {
+			r.t.Log("the lookup of the route is repeated:", err)
+			err = l.sendOnce()
+		}
+		if err != nil {
 			r.t.Errorf("%s: %v", time.Now().Format(time.TimeOnly), err)
 		}
 		select {
