@@ -140,7 +140,7 @@ func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain
 	d.Draining, d.Since = own.Mode == drainwire.On || own.Mode == drainwire.Forced, own.Since
 	d.Done = d.Draining && len(d.Unknown) == 0
 	for _, item := range append(own.Items, needed...) {
-		judged := judgeDrainItem(item, name, own.Mode, force)
+		judged := judgeDrainItem(item, master, own.Mode, force)
 		if judged.Blocks && item.Kind == drainwire.KeyedTopic && item.Why == "ordered" {
 			judged.nameOrderedReaders(a.orderedReadersAt(ctx, master, item.Topic))
 		}

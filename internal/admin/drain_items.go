@@ -36,9 +36,9 @@ func isObstacle(k drainwire.Kind) bool {
 }
 
 // judgeDrainItem says what an item means for the drain of a broker. A kind of a later release waits.
-func judgeDrainItem(item drainwire.Item, broker string, mode drainwire.Mode, force bool) DrainItem {
+func judgeDrainItem(item drainwire.Item, master Broker, mode drainwire.Mode, force bool) DrainItem {
 	i := DrainItem{Item: item, What: phrase.Verbatim(string(item.Kind))}
-	i.describe(ShellWord(broker))
+	i.describe(master)
 	switch item.Kind {
 	case drainwire.KeyedTopic: // once the drain has begun, its keys have moved
 		i.Blocks = !force && mode == drainwire.Off
@@ -60,7 +60,8 @@ func judgeDrainItem(item drainwire.Item, broker string, mode drainwire.Mode, for
 	return i
 }
 
-func (i *DrainItem) describe(broker string) {
+func (i *DrainItem) describe(master Broker) {
+	broker := ShellWord(master.Name)
 	topic, group, wait := ShellWord(i.Topic), ShellWord(i.Group), (time.Duration(i.WaitMs) * time.Millisecond).Round(time.Second)
 	advise := func(remedy phrase.Phrase, commands ...string) { i.Remedy, i.Commands = remedy, commands }
 	switch i.Kind {
@@ -73,6 +74,9 @@ func (i *DrainItem) describe(broker string) {
 		}
 		if i.Paused {
 			advise(phrase.Of("Group %s is paused, so it does not read %s. Resume it.", i.Group, i.Topic), "gantry group resume "+group)
+		} else if i.Missing {
+			advise(phrase.Of("Group %s has offsets in %s, but the broker does not have the group. If a fail-over has lost it, start its consumer. If it was deleted, delete its offsets too.", i.Group, i.Topic),
+				"gantry admin deleteSubGroup -b "+ShellWord(master.Addr)+" -g "+group+" -r true")
 		} else if i.Abandoned {
 			advise(phrase.Of("No member of group %s reads %s now. Start its consumer. Only if nobody needs these messages any more, skip them or delete the group.", i.Group, i.Topic),
 				"gantry group seek "+group+" --topic "+topic+" --to latest --broker "+broker+" --force", "gantry group delete "+group+" --force")

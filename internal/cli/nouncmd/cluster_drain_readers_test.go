@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
@@ -68,6 +69,41 @@ func TestDrainWaitsForAGroupThatReadsASystemTopic(t *testing.T) {
 		r.commitAtB("G", traces, 0)
 		r.notYet("cluster drain broker-b --wait 0", "lag "+traces+" G 1")
 	}, "traceTopicEnable=true")
+}
+
+// A fail-over that loses a new group leaves the same as mqadmin's deleteSubGroup.
+func TestDrainWaitsForAGroupThatHasOnlyItsOffsets(t *testing.T) {
+	withRig(t, func(r *rig) {
+		const look = "cluster drain broker-b --wait 0 --force"
+		r.prints("group create H", "")
+		r.Put(r.B, 0, "read")
+		r.Put(r.B, 0, "unread")
+		r.commitAtB("G", "T", 2)
+		r.commitAtB("H", "T", 1)
+		r.Must(r.DeleteGroupAt(r.t.Context(), r.A.Addr(), "H", false))
+		r.Must(r.DeleteGroupAt(r.t.Context(), r.B.Addr(), "H", false))
+		r.drained()
+		r.notYet(look, "COUNT lag T H 1 .*does not have the group.* gantry admin deleteSubGroup -b "+r.B.Addr()+" -g H -r true")
+		r.Must(r.DeleteGroupAt(r.t.Context(), r.B.Addr(), "H", true))
+		r.prints(look, "can be switched off")
+	}, "memoryLimit=67108864")
+}
+
+func TestDrainWaitsForAMissingGroupInALightQueueThatItReadsElsewhereToo(t *testing.T) {
+	withRig(t, func(r *rig) {
+		const light = "%LMQ%x"
+		r.prints("group create H", "")
+		for _, b := range []*broker.Broker{r.A, r.B} {
+			_, err := b.Store().Put(r.t.Context(), &message.Message{Topic: "T", Body: []byte("m"), Properties: message.NewProperties(message.PropInnerMultiDispatch, light)})
+			r.Must(err)
+			r.Must(r.Commit(r.t.Context(), "H", admin.QueueRef{Topic: light, Addr: b.Addr()}, 0))
+		}
+		r.commitAtB("G", "T", 1)
+		r.commitAtB("G", light, 1)
+		r.Must(r.DeleteGroupAt(r.t.Context(), r.B.Addr(), "H", false))
+		r.drained()
+		r.notYet("cluster drain broker-b --wait 0 --force", "COUNT lag "+light+" H 1 ")
+	}, "enableLmq=true", "enableMultiDispatch=true")
 }
 
 func TestDrainNamesAPausedGroup(t *testing.T) {

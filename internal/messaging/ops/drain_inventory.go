@@ -192,7 +192,7 @@ type storedRange struct {
 func (v *inventory) addQueues(r *Report, elsewhere drainwire.Readers) {
 	env := &v.b.env
 	readers := env.Offsets.Readers(func(group, _ string) bool {
-		_, exists := env.Groups.Get(group) // a deleted group may have left its offsets
+		_, exists := env.Groups.Get(group)
 		return exists && !metadata.IsBuiltInGroup(group)
 	})
 	for group, topics := range env.Groups.KeepingUnread() {
@@ -215,6 +215,7 @@ func (v *inventory) addQueues(r *Report, elsewhere drainwire.Readers) {
 			stored[q.Topic] = append(stored[q.Topic], storedRange{q.QueueID, first, end})
 		}
 	}
+	v.addMissingGroups(stored, elsewhere)
 	wildcards := v.wildcardGroups()
 	for name, queues := range stored {
 		if message.IsLight(name) {
@@ -230,6 +231,26 @@ func (v *inventory) addQueues(r *Report, elsewhere drainwire.Readers) {
 			v.addTopic(&topic, stored[name], groups)
 		case !metadata.IsForbiddenForSend(name):
 			v.addLags(name, stored[name], groups)
+		}
+	}
+}
+
+// addMissingGroups adds the lag of groups that have only their offsets here. Such a group was deleted
+// without them, or a consumer had just created it when a fail-over lost it. Only the operator knows which.
+func (v *inventory) addMissingGroups(stored map[string][]storedRange, elsewhere drainwire.Readers) {
+	env := &v.b.env
+	missing := env.Offsets.Readers(func(group, topic string) bool {
+		_, exists := env.Groups.Get(group)
+		// Java's offsets of broadcasting groups have an @ after the name. Retries and dead letters count without a group.
+		return !exists && !metadata.IsBuiltInGroup(group) && !strings.Contains(group, "@") &&
+			!IsRetryTopic(topic) && !strings.HasPrefix(topic, message.DLQPrefix) && !metadata.IsForbiddenForSend(topic)
+	})
+	for topic, groups := range missing {
+		counted := slices.Concat(elsewhere[topic], env.Clients.Members.GroupsOf(topic))
+		for _, group := range groups {
+			if message.IsLight(topic) || !slices.Contains(counted, group) { // addLightQueue counts neither
+				v.add(drainwire.Item{Kind: drainwire.Lag, Topic: topic, Group: group, Abandoned: true, Missing: true}, v.unread(group, topic, stored[topic]))
+			}
 		}
 	}
 }

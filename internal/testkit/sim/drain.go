@@ -93,22 +93,13 @@ func (g *group) checkInventory(all *drainwire.Inventory) error {
 		return nil
 	}
 	var offsets remoting.ConsumerOffsets
-	var groups remoting.GroupConfigTable
 	g.eventually(tools, func() error {
-		master := g.operator.master()
-		return errors.Join(g.operator.ask(master, remoting.ReqGetAllConsumerOffset, nil, "", &offsets),
-			g.operator.ask(master, remoting.ReqGetAllSubscriptionGroupConfig, nil, "", &groups))
+		return g.operator.ask(g.operator.master(), remoting.ReqGetAllConsumerOffset, nil, "", &offsets)
 	})
 	var missed []string
 	for r, count := range g.ledger.Unread("") {
 		// No broker can know of a group that is offline, and has lost its first offsets in the crash.
 		if r.Topic != lite.Topic && offsets.OffsetTable[r.Topic+"@"+r.Group] == nil {
-			continue
-		}
-		// A group that a consumer creates is no confirmed change, so a fail-over can lose it. The log may
-		// give it its offsets back, but a deleted group has those too.
-		if _, exists := groups.Groups[r.Group]; !exists && g.plan.isControlled() {
-			g.note(g.name, "has lost the group", r.Group, "in a fail-over")
 			continue
 		}
 		if !slices.ContainsFunc(all.Items, func(i drainwire.Item) bool { return mayHold(i, r) }) {
