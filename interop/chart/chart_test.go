@@ -72,6 +72,13 @@ func TestReadinessIsThatForConsumers(t *testing.T) {
 	wantCounts(t, "mode: replicated", map[string]int{`readinessProbe:\s+httpGet: {path: "/readyz\?for=consumers"`: 3})
 }
 
+func TestPodsWaitBeforeTheyStop(t *testing.T) {
+	wantCounts(t, "mode: replicated", map[string]int{
+		`command: \["sleep","5"\]`: 1, `command: \["/gantry","admin","stepDown",.*"--wait=45s"\]`: 1, `command: \["/gantry","admin","canStop",.*"--wait=45s"\]`: 1,
+	})
+	wantCounts(t, "mode: single", map[string]int{"preStop": 0})
+}
+
 func TestBrokersWaitForCachedNames(t *testing.T) {
 	wantCounts(t, "{mode: replicated, broker: {warmUpSeconds: null}}", map[string]int{`initialDelaySeconds: 40\n`: 2})
 	wantCounts(t, "{mode: replicated, broker: {warmUpSeconds: 0}}", map[string]int{`initialDelaySeconds: 0\n`: 1})

@@ -146,7 +146,7 @@ func earlierChart(t *testing.T) string {
 func (c *cluster) testUpgrade(t *testing.T) {
 	r := c.newRelease(t, "upgrade")
 	l := ledger{gantry: r.startClient()}
-	r.chart, r.warmUp = earlierChart(t), true
+	r.chart, r.hasEarlierPods, r.warmUp = earlierChart(t), true, true
 	r.mustInstall(replicatedValues)
 	r.awaitInSync(3)
 	l.send(t)

@@ -25,7 +25,13 @@
 {{- $stopWait := $.Values.stopWaitSeconds | default 45 | int }}
 {{- $preStop := index (dict
   "broker" (list "stepDown" "--brokerAddr=127.0.0.1:10911" (printf "--linger=%ds" (int $.Values.broker.lingerSeconds)))
-  "controller" (list "canStop" "--controllerAddress=127.0.0.1:9878")) $set.component -}}
+  "controller" (list "canStop" "--controllerAddress=127.0.0.1:9878")) $set.component }}
+{{- if $preStop }}
+  {{- $preStop = concat (list "/gantry" "admin") $preStop (list (printf "--wait=%ds" $stopWait)) $tlsArgs }}
+{{- else if eq $set.component "namesrv" }}
+  {{- /* Kubernetes stops a pod while it takes it out of its Services, so new clients would still be sent there. */}}
+  {{- $preStop = list "sleep" "5" }}
+{{- end -}}
 metadata:
   labels:
     {{- $selector | nindent 4 }}
@@ -123,7 +129,7 @@ spec:
       lifecycle:
         preStop:
           exec:
-            command: {{ concat (list "/gantry" "admin") . (list (printf "--wait=%ds" $stopWait)) $tlsArgs | toJson }}
+            command: {{ toJson . }}
       {{- end }}
       resources: {{ $values.resources | default dict | toJson }}
       volumeMounts:
