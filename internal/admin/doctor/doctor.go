@@ -83,6 +83,7 @@ var diagnoses = []diagnosis{
 	{BackupHeld, backupHeld},
 	{LogHeld, logHeld},
 	{LostUnarchived, lostUnarchived},
+	{ArchiveErased, archiveErased},
 	{ExpiredUnread, expiredUnread},
 	{CertificateExpires, certificateExpires},
 	{OpenPorts, openPorts},

@@ -358,7 +358,7 @@ var plants = []plant{
 	{BackupDamaged, "", ownBackup, loseManifest, []string{"is damaged", "copy 2: copies/", "backups check /backup"}},
 	{BackupHeld, "", ownBackup, holdBackup, []string{"is not pruned", "backups prune /backup --before -1h"}},
 	{LostUnarchived, "", blockedArchive, loseUnarchived, []string{"Lost on broker-a: 1,"}},
-	{LostUnarchived, "erased", sharedArchive, eraseAsACopy, []string{"Another broker has erased archived messages of T", "Lost on broker-a: 3,"}},
+	{ArchiveErased, "", sharedArchive, eraseAsACopy, []string{"Another broker has erased archived messages of T", "Lost on broker-a: 3,"}},
 	{LogHeld, "", nil, holdLog("fileReservedTime=0"), []string{"broker-b is kept beyond its age for the program", "keeps 1.6 MiB", "KeepFrom returns a later position"}},
 	{ExpiredUnread, "", nil, expireUnread, []string{"of T have expired before group G", "Lost on broker-a: 1,"}},
 	{MalformedRequests, "oneway", nil, onewayWithoutQueue, []string{"Broker broker-a", "UPDATE_CONSUMER_OFFSET of a ERLANG client, version 317 (RocketMQ 4.5.2)", "field queueId", "Refused: 3,", "client id emqx\uFFFD[2J"}},

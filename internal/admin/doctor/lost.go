@@ -6,8 +6,10 @@ import (
 )
 
 const (
-	// LostUnarchived are messages that have left the log before they were in the archive, or that another broker has erased there.
+	// LostUnarchived are messages that have left the log before they were in the archive.
 	LostUnarchived Cause = "lost-unarchived"
+	// ArchiveErased are archived messages that another broker has erased.
+	ArchiveErased Cause = "archive-erased"
 	// ExpiredUnread are messages that have expired before a group read them.
 	ExpiredUnread Cause = "expired-unread"
 )
@@ -15,19 +17,29 @@ const (
 func lostUnarchived(e *exam) {
 	for _, s := range e.described() {
 		for _, n := range e.incidents(s, remark.LostUnarchived, recent) {
-			f := Finding{
+			e.add(Finding{
 				Severity: Critical, Broker: s.Name,
 				Summary:  textf("Messages have left the log of broker %s before they were archived.", s.Name),
 				Evidence: []Text{e.describeLoss(s, n)},
 				Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
 				Remedy:   textf("Free the disk, and see why the archive was behind. The broker's log names the topics and offsets."),
 				Commands: []string{s.archiveCommand("ls")},
-			}
-			if f.Topic = n.Topic; n.Topic != "" { // only this kind of loss has a topic
-				f.Summary = textf("Another broker has erased archived messages of %s on broker %s.", n.Topic, s.Name)
-				f.Remedy = textf("If a copy of this broker's directory uses its archive, stop it. If a slave was promoted after an absence, or config/archive.json was lost, the messages may just have expired. The broker's log names the offsets.")
-			}
-			e.add(f)
+			})
+		}
+	}
+}
+
+func archiveErased(e *exam) {
+	for _, s := range e.described() {
+		for _, n := range e.incidents(s, remark.ArchiveErased, recent) {
+			e.add(Finding{
+				Severity: Critical, Broker: s.Name, Topic: n.Topic,
+				Summary:  textf("Another broker has erased archived messages of %s on broker %s.", n.Topic, s.Name),
+				Evidence: []Text{e.describeLoss(s, n)},
+				Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
+				Remedy:   textf("If a copy of this broker's directory uses its archive, stop it. If a slave was promoted after an absence, a member has run an earlier release, or config/archive.json was lost, the messages may just have expired. The broker's log names the offsets."),
+				Commands: []string{s.archiveCommand("ls")},
+			})
 		}
 	}
 }

@@ -130,7 +130,7 @@ func (r *Report) Narrow(group, topic string) error {
 const maxLines = 8
 
 // servingCauses are the faults of a broker that hold up or lose the messages of its topics.
-var servingCauses = []Cause{Unreachable, NoMaster, NameServersDiffer, ReplicaBehind, WrongClock, DiskFills, ArchiveDisputed, LostUnarchived}
+var servingCauses = []Cause{Unreachable, NoMaster, NameServersDiffer, ReplicaBehind, WrongClock, DiskFills, ArchiveDisputed, LostUnarchived, ArchiveErased}
 
 // add reports a finding of the running diagnosis.
 func (e *exam) add(f Finding) {

@@ -46,6 +46,7 @@ func (q *queue) check(ctx context.Context) (err error) {
 		if err := q.archive.Begin(ctx, mark); err != nil {
 			return fmt.Errorf("begin the archive of %s: %w", q, err)
 		}
+		q.accountForOwnMark(q.own, mark.First)
 		v = q.setState(archive.NewState(mark))
 		q.isNoted = true
 	}

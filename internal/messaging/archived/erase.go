@@ -138,9 +138,7 @@ func (q *queue) erase(ctx context.Context) error {
 		return err
 	}
 	state.Mark = mark
-	if q.s.env.IsShared {
-		q.accountForMark(q.own, mark.First)
-	}
+	q.accountForOwnMark(q.own, mark.First)
 	q.setState(state.MarkedAt(due.To))
 	return nil
 }

@@ -131,6 +131,7 @@ func (q *queue) markAgain(ctx context.Context, confirm bool, list *rangeList) (b
 		q.doubted.Store(true)
 		q.s.env.Log.Warn("an operator has replaced the missing mark of a queue", "topic", q.name, "queueID", q.id, "queueOffset", mark.First)
 		list.addRemark(q, fmt.Sprintf("its mark is written again, at offset %d", mark.First))
+		mark.Claim = q.s.standing().claim // it may be higher than the last one that this group has seen
 		return true, q.archive.Begin(ctx, mark)
 	}
 	inLog, _, _ := q.s.Store.QueueRange(q.name, q.id)

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -15,24 +14,40 @@ import (
 // its mark cannot be ignored, because the segments are gone. So the original reports those messages as
 // lost, once, and copies again what its log still has. The ledger has the marks that are accounted for.
 
-// isStrange reports whether a mark is of a writer that this group does not know.
-func (s *Store) isStrange(m archive.Mark) bool { return m.Claim != "" && !s.ledger.Has(m.Claim) }
+// hasStrangeMark reports whether the mark of a generation is of a writer that this group does not know.
+// 0.1.0 names no writer, so such a mark is strange if it has risen since this group has seen it.
+func (q *queue) hasStrangeMark(g archive.Generation, state archive.State) bool {
+	if state.Claim != "" {
+		return !q.s.ledger.Has(state.Claim)
+	}
+	accounted, wasSeen := q.accountedMark(g)
+	return q.s.env.IsShared && wasSeen && state.Kept > accounted
+}
 
 // accountedMark returns the highest mark in a generation that needs no report.
-func (q *queue) accountedMark(g archive.Generation) (first message.QueueOffset) {
-	q.s.ledger.use(func(c *ledgerContent) { first = c.Marks[g.ID][q.id] })
-	return first
+func (q *queue) accountedMark(g archive.Generation) (first message.QueueOffset, ok bool) {
+	q.s.ledger.use(func(c *ledgerContent) { first, ok = c.Marks[g.ID][q.id] })
+	return first, ok
 }
 
 // accountForMark raises that mark, and returns the one before.
 func (q *queue) accountForMark(g archive.Generation, first message.QueueOffset) (before message.QueueOffset) {
 	q.s.ledger.use(func(c *ledgerContent) {
-		if before = c.Marks[g.ID][q.id]; first > before {
+		var ok bool
+		if before, ok = c.Marks[g.ID][q.id]; !ok || first > before {
 			c.Marks.put(g.ID, q.id, first, true)
 			q.s.ledgerChanged.Store(true)
 		}
 	})
 	return before
+}
+
+// accountForOwnMark is accountForMark for a mark of this group. An archive within the store's directory
+// has no other writer, and needs an entry only if it was shared before, because it may be shared again.
+func (q *queue) accountForOwnMark(g archive.Generation, first message.QueueOffset) {
+	if _, ok := q.accountedMark(g); ok || q.s.env.IsShared {
+		q.accountForMark(g, first)
+	}
 }
 
 // reportStrangeMarks has a master report what other writers have erased. states are by generation id,
@@ -46,10 +61,11 @@ func (q *queue) reportStrangeMarks(ctx context.Context, states map[string]archiv
 	for _, g := range slices.Backward(q.lineage()) {
 		state := states[g.ID]
 		to := min(state.Kept, first)
-		switch isStrange := q.s.isStrange(state.Mark); {
-		case !isStrange && q.s.env.IsShared:
-			q.accountForMark(g, state.Kept)
-		case isStrange && to > max(ended, q.accountedMark(g)) && !q.s.mayBeSuccessor(ctx, state.Claim):
+		switch accounted, _ := q.accountedMark(g); {
+		case !state.Begun:
+		case !q.hasStrangeMark(g, state):
+			q.accountForOwnMark(g, state.Kept)
+		case to > max(ended, accounted) && !q.s.mayBeSuccessor(ctx, state.Claim):
 			d, err := g.Describe(ctx)
 			if err != nil {
 				return err
@@ -69,7 +85,7 @@ func (q *queue) reportStrangeMarks(ctx context.Context, states map[string]archiv
 // mayBeSuccessor reports whether a claim may be of a master that the controller has elected in the place
 // of this one. Its marks are no loss. If this master stays after all, it reports them after the dispute.
 func (s *Store) mayBeSuccessor(ctx context.Context, claim string) bool {
-	if s.dispute() == nil {
+	if claim == "" || s.dispute() == nil {
 		return false
 	}
 	var name string
@@ -79,11 +95,10 @@ func (s *Store) mayBeSuccessor(ctx context.Context, claim string) bool {
 }
 
 func (q *queue) reportErased(from, to message.QueueOffset) {
-	const what = "a broker that this one does not know has erased archived messages"
 	s := q.s
-	s.env.Log.Error(what+"; only a back-up may have them. If that is a copy of this directory, stop it",
+	s.env.Log.Error("a broker that this one does not know has erased archived messages; only a back-up may have them. If that is a copy of this directory, stop it",
 		"topic", q.name, "queueID", q.id, "queueOffset", from, "messages", to-from)
-	s.dropped.note(base.Incident{Topic: q.name, Count: int64(to - from), Error: what})
+	s.dropped.addErased(q.name, int64(to-from))
 	s.env.Expired([]store.Expiry{{Topic: q.name, QueueID: q.id, From: from, To: to, Purged: true}})
 	s.wantsHelp.Store(true) // this takes the ledger to the slaves, which would report them again after a fail-over
 }

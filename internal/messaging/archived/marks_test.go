@@ -3,6 +3,9 @@ package archived
 import (
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/message"
 )
 
 // eraseAtCopy stops a broker, and lets a copy of its directory erase all of T. The copy sends up to a number first.
@@ -24,7 +27,7 @@ func (r *rig) eraseAll() {
 func (r *rig) wantLost(want int64) {
 	r.t.Helper()
 	status := r.Status()
-	if status.Dropped != want || want > 0 && (len(status.Losses) != 1 || status.Losses[0].Topic != "T") {
+	if status.Dropped != want || len(status.Losses) > 0 || want > 0 && (len(status.Erased) != 1 || status.Erased[0].Topic != "T") {
 		r.t.Fatalf("want %d lost messages of T: %+v", want, status)
 	}
 }
@@ -91,6 +94,49 @@ func TestOriginalReportsWhatLeavesItsLogBeforeAnOperatorActs(t *testing.T) {
 		r.archiveNumbers(25, 30)
 		r.want(numbers(25, 30))
 		r.wantLost(25)
+	})
+}
+
+// eraseAsFirstRelease does to the archive of a stopped broker what a purge of 0.1.0 does.
+func (r *rig) eraseAsFirstRelease(to message.QueueOffset) {
+	q := r.generation("T", r.generationIDs()[0]).Queue(0)
+	r.check(q.SetMark(background, archive.Mark{First: to}))
+	r.check(q.Sweep(background, to))
+}
+
+func TestOriginalReportsWhatACopyWithTheFirstReleaseHasErased(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		r.archiveNumbers(0, 20)
+		r.send(20, 25)
+		r.stop()
+		r.eraseAsFirstRelease(25)
+		r.open()
+		r.want(numbers(20, 25))
+		r.wantLost(20)
+		r.archiveNumbers(25, 30)
+		r.want(numbers(20, 30))
+		r.restart()
+		r.want(numbers(20, 30))
+		r.wantLost(0)
+	})
+}
+
+func TestMarkFromBeforeAnUpgradeIsNoLoss(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		r.archiveNumbers(0, 10)
+		r.archiveNumbers(10, 20)
+		r.stop()
+		r.eraseAsFirstRelease(10)
+		r.check(r.ledger.change(func(c *ledgerContent) { c.Marks = nil }))
+		r.open()
+		r.want(numbers(10, 20))
+		r.wantLost(0)
+		r.pass(time.Minute)
+		r.stop()
+		r.eraseAsFirstRelease(20)
+		r.open()
+		r.want()
+		r.wantLost(10)
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/archive"
@@ -62,7 +61,8 @@ func (s *Store) forgetGenerations(topics []*topic) {
 	s.ledger.use(func(c *ledgerContent) {
 		for _, d := range c.Deleted {
 			if isOwn[d.ID] = true; d.Config != nil { // the deletion may be undone
-				for id := range strings.SplitSeq(d.Config.Attributes[metadata.AttrArchiveID], metadata.ArchiveIDSeparator) {
+				_, inherited := metadata.SplitArchiveID(d.Config.Attributes[metadata.AttrArchiveID])
+				for _, id := range inherited {
 					isInherited[id] = true
 				}
 			}

@@ -13,19 +13,21 @@ import (
 
 // losses counts the messages that have left the log without a copy, or whose copy was given up or erased by another broker.
 type losses struct {
-	now       func() int64
-	total     atomic.Int64
-	incidents base.Incidents
+	now               func() int64
+	total             atomic.Int64
+	incidents, erased base.Incidents
 }
 
 // Add counts messages that were lost just now.
-func (l *losses) Add(messages int64) { l.note(base.Incident{Count: messages}) }
+func (l *losses) Add(messages int64) {
+	l.total.Add(messages)
+	l.incidents.Note(base.Incident{Count: messages, At: l.now()})
+}
 
-// note is Add for a loss that has a topic and a cause of its own.
-func (l *losses) note(n base.Incident) {
-	n.At = l.now()
-	l.total.Add(n.Count)
-	l.incidents.Note(n)
+// addErased is Add for messages that another broker has erased.
+func (l *losses) addErased(topic string, messages int64) {
+	l.total.Add(messages)
+	l.erased.Note(base.Incident{Topic: topic, Count: messages, At: l.now()})
 }
 
 // fail reports an error of the archive.
@@ -47,8 +49,8 @@ type Status struct {
 	Errors  int64 // since the start
 	Dropped int64 // messages that were lost before they were copied, given up, or erased by another broker, since the start
 	Topics  []TopicStatus
-	// Failures and Losses are the newest of Errors and Dropped.
-	Failures, Losses []base.Incident
+	// Failures are the newest of Errors. Of the newest of Dropped, Erased has those of another broker, and Losses the rest.
+	Failures, Losses, Erased []base.Incident
 	// Holes has an entry for the first topics with missing offsets. Its count is their number.
 	Holes []base.Incident
 	// Dispute says who else uses the archive, or is empty.
@@ -68,7 +70,8 @@ const maxHoleTopics = 20
 // Status returns what is known without a request.
 func (s *Store) Status() Status {
 	now := s.env.Now()
-	status := Status{Errors: s.errors.Load(), Dropped: s.dropped.total.Load(), Failures: s.incidents.All(now), Losses: s.dropped.incidents.All(now)}
+	status := Status{Errors: s.errors.Load(), Dropped: s.dropped.total.Load(), Failures: s.incidents.All(now)}
+	status.Losses, status.Erased = s.dropped.incidents.All(now), s.dropped.erased.All(now)
 	if err := s.dispute(); errors.Is(err, ErrDisputed) {
 		status.Dispute = err.Error()
 	}

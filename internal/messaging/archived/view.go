@@ -277,7 +277,7 @@ func (q *queue) isForeign(v *view) bool {
 		return false
 	}
 	inLog, end, _ := q.s.Store.QueueRange(q.name, q.id)
-	if state.Kept > inLog && q.s.isStrange(state.Mark) { // otherwise they would leave the log without a copy
+	if state.Kept > inLog && q.hasStrangeMark(q.own, state) { // otherwise they would leave the log without a copy
 		return true
 	}
 	// A full disk has taken the record to compare. If it is newer than this master's term, in which

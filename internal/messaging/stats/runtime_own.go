@@ -33,6 +33,7 @@ func (r *Reporter) AddOwnInfo(table map[string]string) {
 		table[remark.ArchiveDispute] = archive.Dispute
 	}
 	addIncidents(table, remark.LostUnarchived, archive.Losses)
+	addIncidents(table, remark.ArchiveErased, archive.Erased)
 	addIncidents(table, remark.ExpiredUnread, r.Ops.UnreadIncidents())
 	addIncidents(table, remark.SubscriptionSkips, r.Ops.Conflicts().Skips())
 	addIncidents(table, remark.SubscriptionWaits, r.Ops.Conflicts().Waits())

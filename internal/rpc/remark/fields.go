@@ -39,6 +39,7 @@ const (
 
 	Holds = "gantryHolds" // a JSON array of lifetime.Hold; left out if empty
 	// These are JSON arrays of base.Incident, and are left out if empty.
+	ArchiveErased   = "gantryArchiveErased" // by another broker
 	ArchiveFailures = "gantryArchiveFailures"
 	ArchiveHoles    = "gantryArchiveHoles"
 	LeftOut         = "gantryLeftOut" // see lifetime.Keeper.MissingTopics
