@@ -43,6 +43,7 @@ type group struct {
 	isFragile          bool
 	hasLost            bool                       // the operator has accepted a loss
 	wasPutBack         bool                       // by a snapshot or a restore
+	wasErasedByCopy    bool                       // the archive of longTopic
 	wasDrained         bool                       // and that drain has ended
 	offsetsAtCleanings []remoting.ConsumerOffsets // at the start of each forced cleaning
 	givenUp            []string                   // the topics that the operator has given up for a lost object

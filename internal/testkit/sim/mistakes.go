@@ -2,13 +2,10 @@ package sim
 
 import (
 	"context"
-	"math"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/tools/repair"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -104,61 +101,6 @@ func (n *nemesis) putSnapshotBack(h *host) {
 	n.wasPutBack = true
 	n.goBack(s.at, h.start)
 	n.awaitHealth()
-	n.nameOwner()
-}
-
-// copyOf returns a machine with a copy of a broker's directory and with its settings.
-func (n *nemesis) copyOf(h *host) *host {
-	twin := n.newHosts(1, Broker, "copy-of-"+h.name+"-", 10911)[0]
-	twin.NameServers, twin.Settings = h.NameServers, slices.Clone(h.Settings)
-	h.virtual().Snapshot()(twin.virtual())
-	return twin
-}
-
-// startCopy runs a copy of a broker beside it for a while. The copy may refuse to run.
-func (n *nemesis) startCopy(h *host) {
-	if n.backup != "" && n.plan.isLone() { // of two that start together, either may go on with the back-up
-		n.awaitBackup()
-	}
-	n.count(h)
-	twin := n.copyOf(h)
-	twin.start()
-	twin.mayEnd = true
-	n.pause(5 * time.Second)
-	if n.chance(2) {
-		twin.stop()
-	}
-	twin.kill()
-	n.awaitHealth()
-	n.nameOwner()
-	if n.plan.Shape == Pair && h != n.master {
-		n.forgetSlaves()
-	}
-}
-
-// forgetSlaves is the manual's remedy for a master without a controller whose slave has left for good.
-func (n *nemesis) forgetSlaves() {
-	n.master.stop()
-	v := n.master.volume()
-	n.must(tools, vfs.RemoveAll(v.fs, filepath.Join(v.dir, checkpoint.GroupName)))
-	n.master.start()
-	n.awaitHealth()
-}
-
-// purgeAtCopy tries a purge on a copy, which runs alone and without name servers.
-func (n *nemesis) purgeAtCopy(h *host) {
-	twin := n.copyOf(h)
-	twin.NameServers = ""
-	twin.set("enableControllerMode=false brokerRole=ASYNC_MASTER inSyncReplicas=1 minInSyncReplicas=1 backupLocation=")
-	twin.start()
-	twin.mayEnd = true
-	topic := pick(n.random, faultsTopic, pick(n.random, n.topics()...).name)
-	err := n.poll(5*time.Second, func() error {
-		return n.operator.ask(twin.Addr, remoting.ReqPurgeTopic, &remoting.PurgeTopicRequest{Topic: topic, Before: math.MaxInt64}, "", nil)
-	})
-	n.count(twin, topic, "with the result", err)
-	n.pause(pick(n.random, 3*time.Second, 30*time.Second))
-	twin.kill()
 	n.nameOwner()
 }
 

@@ -34,4 +34,7 @@ var (
 	forUndo = need{`"work long-reserve-time", and neither backup nor archiveUndoTime`, func(p *Plan) bool {
 		return p.works("long-reserve-time") && !p.has(Backup) && !slices.Contains(p.Settings, erasesAtOnce)
 	}}
+	forErasingCopy = need{`"shape one-broker", "with archive", ` + forUndo.text, func(p *Plan) bool {
+		return p.Shape == OneBroker && p.has(Archive) && forUndo.isMet(p)
+	}}
 )

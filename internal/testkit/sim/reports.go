@@ -208,6 +208,8 @@ func (g *group) explains(f doctor.Finding) bool {
 		return g.ledger.MayHaveEnded(f.Topic, f.Group) || strings.HasPrefix(f.Topic, message.RetryPrefix)
 	case doctor.LostUnarchived:
 		return g.hasCleanedByForce() || g.hasGivenUp
+	case doctor.ArchiveErased:
+		return g.wasErasedByCopy && f.Topic == longTopic.name
 	case doctor.ArchiveLacks:
 		// A fail-over that undoes a deletion brings back no message from before the new master's log.
 		return len(g.ledger.Joins()) > 0 && g.mayHaveLostDeletion(f.Topic)
