@@ -84,11 +84,23 @@ func (b *Broker) changeInvisible(ctx context.Context, group, topic string, h pop
 	return h, b.awaitPopWrites(ctx)
 }
 
-// checkHandles checks that the topic exists and that each handle names an offset that one of this
-// broker's queues has given out. Whether the message is in flight is for the tracker to say.
-func (b *Broker) checkHandles(group, topic string, handles ...popwire.Handle) error {
+// checkPoppedTopic checks that this broker serves POP, and has the topic. A slave may lack what its
+// master has handed out. If it called such a handle wrong, the client would not repeat its request.
+func (b *Broker) checkPoppedTopic(topic string) error {
+	if err := b.pops.CheckStarted(); err != nil {
+		return err
+	}
 	if _, ok := b.env.Topics.Get(topic); !ok {
 		return noTopic(topic)
+	}
+	return nil
+}
+
+// checkHandles checks the topic, and that each handle names an offset that one of this broker's
+// queues has given out. Whether the message is in flight is for the tracker to say.
+func (b *Broker) checkHandles(group, topic string, handles ...popwire.Handle) error {
+	if err := b.checkPoppedTopic(topic); err != nil {
+		return err
 	}
 	var end message.QueueOffset
 	for i, h := range handles {

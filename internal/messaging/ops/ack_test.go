@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/store"
@@ -36,6 +37,27 @@ func TestBadHandleSparesTheOthers(t *testing.T) {
 	r.want(r.Ack(t.Context(), "G", "T", noOffset, h), ErrNoSuchOffset)
 	if f := r.InFlight("G", "T", 0); f.Count != 0 {
 		t.Errorf("in flight: %+v", f)
+	}
+}
+
+// A slave gets such requests if it reaches no master in time, and may lack the topic, the group or the message.
+func TestBrokerWithoutPOPJudgesNoHandle(t *testing.T) {
+	r := newPopRig(t)
+	r.send("a")
+	h := r.popOne("G", "a")
+	ahead := h
+	ahead.Offset++
+	r.StopPop()
+	for _, c := range []struct {
+		group, topic string
+		handle       popwire.Handle
+	}{{"G", "T", ahead}, {"new", "T", h}, {"G", "New", h}} {
+		r.want(r.Ack(t.Context(), c.group, c.topic, c.handle), pop.ErrStopped)
+		r.want(r.DeadLetter(t.Context(), c.group, c.topic, c.handle), pop.ErrStopped)
+		_, err := r.ChangeInvisible(t.Context(), c.group, c.topic, c.handle, time.Minute)
+		r.want(err, pop.ErrStopped)
+		_, err = r.Renew(t.Context(), c.group, c.topic, []popwire.Handle{c.handle}, time.Minute)
+		r.want(err, pop.ErrStopped)
 	}
 }
 

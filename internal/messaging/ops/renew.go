@@ -14,8 +14,8 @@ func (b *Broker) Renew(ctx context.Context, group, topic string, handles []popwi
 		return nil, nil
 	}
 	// checkHandles would refuse all messages if one handle were invalid.
-	if _, ok := b.env.Topics.Get(topic); !ok {
-		return nil, noTopic(topic)
+	if err := b.checkPoppedTopic(topic); err != nil {
+		return nil, err
 	}
 	if _, ok := b.env.Groups.Get(group); !ok && !b.pops.Pops(group, topic) {
 		return nil, popwire.ErrStaleHandle
