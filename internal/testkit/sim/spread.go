@@ -33,6 +33,7 @@ func (n *nemesis) spreadTopic(master *host) {
 		return errors.Join(c.updateTopic(addr, r.Topic, queues, ""), c.updateGroup(addr, remoting.NewGroupConfig(r.Group)),
 			c.ask(addr, remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: r.Group, Topic: r.Topic}, "", nil))
 	})
+	source.awaitOffsetAtAllMembers(r)
 
 	const requests = 4 // create, give offsets, read, open
 	var seen atomic.Int32
@@ -67,6 +68,21 @@ func (n *nemesis) spreadTopic(master *host) {
 	n.eventually(tools, spread)
 	n.checkSpread(r, true)
 	n.deleteEverywhere(r)
+}
+
+// awaitOffsetAtAllMembers waits until no fail-over can lose a reader's offset. A commit does not wait for
+// the slaves, and a group without any offset in a topic is not known to read it.
+func (g *group) awaitOffsetAtAllMembers(r reader) {
+	for _, b := range g.brokers {
+		g.eventually(tools, func() error {
+			var all remoting.ConsumerOffsets
+			err := g.operator.ask(b.Addr, remoting.ReqGetAllConsumerOffset, nil, "", &all)
+			if err == nil && all.OffsetTable[r.Topic+"@"+r.Group] == nil {
+				err = fmt.Errorf("%s lacks the offset of %v", b.name, r)
+			}
+			return err
+		})
+	}
 }
 
 // deleteEverywhere deletes the topic and the group of a reader.
