@@ -81,7 +81,7 @@ func TestRunningJavaBrokerTakesOverADrainingOne(t *testing.T) {
 	}
 	names := newNamesrv(t, gantry)
 	names.start(t)
-	run, _ := commandsAt(t, &pair{namesrv: names.namesrvs[0]})
+	run, soon := commandsAt(t, &pair{namesrv: names.namesrvs[0]})
 	config := brokerConfig{namesrv: names.namesrvs, dir: t.TempDir()}
 	b := newBroker(t, gantry, config)
 	b.start(t)
@@ -92,7 +92,7 @@ func TestRunningJavaBrokerTakesOverADrainingOne(t *testing.T) {
 	b.stop(t)
 	newBroker(t, "java-5.4.0", config).start(t)
 	run("send T --body x", 0, "")
-	run("group describe G", 0, "")
+	soon("group describe G", "") // a Java broker may fail this in its first second, with a NoSuchElementException
 	run("topic update T --send-rate 7", 3, "")
 	run("cluster drain "+defaultBroker, 3, "is RocketMQ or an earlier Gantry, which cannot drain")
 }
