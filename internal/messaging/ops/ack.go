@@ -118,7 +118,12 @@ func (b *Broker) checkHandles(group, topic string, handles ...popwire.Handle) er
 			return errorf(ErrNoSuchOffset, "offset is illegal, key:%s@%d, commit:%d, store:%d~%d", topic, h.QueueID, h.Offset, first, end)
 		}
 	}
-	// A crash can lose a newly created group but keep its pops, whose handles stay valid.
+	return b.checkPoppingGroup(group, topic)
+}
+
+// checkPoppingGroup refuses the handles of a deleted group. A crash can lose a newly created group but
+// keep its pops, whose handles stay valid.
+func (b *Broker) checkPoppingGroup(group, topic string) error {
 	if _, ok := b.env.Groups.Get(group); !ok && !b.pops.Pops(group, topic) {
 		return popwire.ErrStaleHandle
 	}

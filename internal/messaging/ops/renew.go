@@ -17,8 +17,8 @@ func (b *Broker) Renew(ctx context.Context, group, topic string, handles []popwi
 	if err := b.checkPoppedTopic(topic); err != nil {
 		return nil, err
 	}
-	if _, ok := b.env.Groups.Get(group); !ok && !b.pops.Pops(group, topic) {
-		return nil, popwire.ErrStaleHandle
+	if err := b.checkPoppingGroup(group, topic); err != nil {
+		return nil, err
 	}
 	held, err := b.pops.Renew(group, topic, handles, d)
 	if err != nil || len(held) == 0 {
