@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -85,6 +86,21 @@ func expireUnread(r *rig) func() {
 	r.loseMessage()
 	r.check(r.Commit(r.Context(), "G", admin.QueueRef{Topic: "T", Addr: r.a.Addr()}, 2))
 	return nil
+}
+
+func TestLossOfAMissingGroupIsANote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.startAtZero("Gone", 1)
+		r.check(r.DeleteGroupAt(r.Context(), r.a.Addr(), "Gone", false))
+		r.loseMessage()
+		r.ahead = 2 * recent
+		report := r.examine(nil)
+		r.expectHealthy(report)
+		if !slices.ContainsFunc(report.Notes, func(f Finding) bool { return f.Cause == ExpiredUnread && f.Group == "Gone" }) {
+			t.Errorf("notes: %+v", report.Notes)
+		}
+	})
 }
 
 func TestOldIncidentsAreNoFindings(t *testing.T) {

@@ -201,6 +201,12 @@ func IsBuiltInGroup(name string) bool {
 	return IsSystemGroup(name) || name == ReceiveGroup || slices.Contains(systemGroups, name)
 }
 
+// IsApplicationGroup reports whether a name in the table of offsets can be that of an application's
+// group. Java keeps the offsets of a broadcasting group under a name with an @.
+func IsApplicationGroup(name string) bool {
+	return !IsBuiltInGroup(name) && !strings.Contains(name, "@")
+}
+
 // Bounds of JSON that is passed on. They keep the file readable.
 const (
 	maxPassedOn      = 64 << 10

@@ -241,8 +241,8 @@ func (v *inventory) addMissingGroups(stored map[string][]storedRange, elsewhere 
 	env := &v.b.env
 	missing := env.Offsets.Readers(func(group, topic string) bool {
 		_, exists := env.Groups.Get(group)
-		// Java's offsets of broadcasting groups have an @ after the name. Retries and dead letters count without a group.
-		return !exists && !metadata.IsBuiltInGroup(group) && !strings.Contains(group, "@") &&
+		// Retries and dead letters count without a group.
+		return !exists && metadata.IsApplicationGroup(group) &&
 			!IsRetryTopic(topic) && !strings.HasPrefix(topic, message.DLQPrefix) && !metadata.IsForbiddenForSend(topic)
 	})
 	for topic, groups := range missing {

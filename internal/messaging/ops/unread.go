@@ -26,7 +26,8 @@ const (
 // unreadState is what the broker remembers about messages that have ended unread.
 type unreadState struct {
 	incidents base.Incidents
-	purging   sync.Map // has the topics that PurgeTopic is at, whose losses are no incidents
+	ofMissing base.Incidents // of groups that have only their offsets here
+	purging   sync.Map       // has the topics that PurgeTopic is at, whose losses are no incidents
 
 	removedAsSlave atomic.Int64
 
@@ -47,7 +48,8 @@ func (b *Broker) reportUnread(ranges []store.Expiry) {
 	if len(ranges) == 0 || !isMaster && ranges[0].Purged {
 		return
 	}
-	counts := sortedCounts(b.unreadAmong(ranges))
+	lost, ofMissing := b.unreadAmong(ranges)
+	counts, missing := sortedCounts(lost), sortedCounts(ofMissing)
 	text, cause := "this slave has removed messages that a group has not read; they are lost if it becomes the master", "their log file was removed"
 	if ranges[0].Purged {
 		cause = "purgeTopic or the topic's reserve.time"
@@ -55,39 +57,55 @@ func (b *Broker) reportUnread(ranges []store.Expiry) {
 	if isMaster {
 		text = "messages have ended that a group has not read"
 		b.unread.add(counts, b.env.Now())
+		b.unread.note(&b.unread.ofMissing, missing, b.env.Now())
 	} else {
 		for _, c := range counts {
 			b.unread.removedAsSlave.Add(c.Messages)
 		}
 	}
+	b.logUnread(text, counts, cause)
+	// Most missing groups were deleted, so they stay out of the metrics, on which operators are called.
+	b.logUnread("unread messages begin to end for a group that has only its offsets here; if a fail-over has lost the group, start its consumer", missing, cause)
+}
+
+func (b *Broker) logUnread(text string, counts []UnreadCount, cause string) {
 	for _, c := range counts[:min(len(counts), maxUnreadLines)] {
 		b.env.Log.Warn(text, "group", c.Group, "topic", c.Topic, "messages", c.Messages, "cause", cause)
 	}
 	if more := len(counts) - maxUnreadLines; more > 0 {
-		b.env.Log.Warn("further groups have lost unread messages; the master's metrics name them", "count", more)
+		b.env.Log.Warn("further groups have lost unread messages; the master's metrics name those that exist", "count", more)
 	}
 }
 
-// unreadAmong counts the messages of ranges that each group has not read.
-func (b *Broker) unreadAmong(ranges []store.Expiry) map[groupTopic]int64 {
+// unreadAmong counts the messages of ranges that each group has not read. Of a missing group it counts
+// only the first loss in each queue, since the offsets of a deleted one would be reported for ever.
+func (b *Broker) unreadAmong(ranges []store.Expiry) (lost, ofMissing map[groupTopic]int64) {
 	byTopic := make(map[string][]store.Expiry)
 	for _, e := range ranges {
 		byTopic[e.Topic] = append(byTopic[e.Topic], e)
 	}
-	lost := make(map[groupTopic]int64)
+	lost, ofMissing = make(map[groupTopic]int64), make(map[groupTopic]int64)
 	for topic, groups := range b.keeper.Readers(func(topic string) bool { return byTopic[topic] != nil }) {
 		for _, group := range groups {
-			if _, exists := b.env.Groups.Get(group); !exists || metadata.IsSystemGroup(group) {
+			if metadata.IsSystemGroup(group) {
 				continue
 			}
+			_, exists := b.env.Groups.Get(group)
+			k := groupTopic{CountedAs(group), CountedAs(topic)}
 			for _, e := range byTopic[topic] {
-				if n := b.unreadIn(group, e); n > 0 {
-					lost[groupTopic{CountedAs(group), CountedAs(topic)}] += n
+				switch n := b.unreadIn(group, e); {
+				case n <= 0:
+				case exists:
+					lost[k] += n
+				case metadata.IsApplicationGroup(group):
+					if committed, _ := b.env.Offsets.Query(group, topic, e.QueueID); max(committed, 0) >= int64(e.From) {
+						ofMissing[k] += n
+					}
 				}
 			}
 		}
 	}
-	return lost
+	return lost, ofMissing
 }
 
 // unreadIn counts the messages of e that a group has not got, or has popped and not acknowledged.
@@ -100,13 +118,18 @@ func (b *Broker) unreadIn(group string, e store.Expiry) int64 {
 	return int64(e.To - next + max(inFlight, 0))
 }
 
-// add counts losses, of which the largest comes first. now is in ms.
-func (u *unreadState) add(lost []UnreadCount, now int64) {
+// note remembers losses, of which the largest comes first, unless they were asked for. now is in ms.
+func (u *unreadState) note(incidents *base.Incidents, lost []UnreadCount, now int64) {
 	for _, c := range slices.Backward(lost) { // the last ones are remembered
 		if _, wanted := u.purging.Load(c.Topic); !wanted {
-			u.incidents.Note(base.Incident{Topic: c.Topic, Group: c.Group, Count: c.Messages, At: now})
+			incidents.Note(base.Incident{Topic: c.Topic, Group: c.Group, Count: c.Messages, At: now})
 		}
 	}
+}
+
+// add notes and counts losses.
+func (u *unreadState) add(lost []UnreadCount, now int64) {
+	u.note(&u.incidents, lost, now)
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.expired == nil {
@@ -134,6 +157,9 @@ func (b *Broker) UnreadRemovedAsSlave() int64 { return b.unread.removedAsSlave.L
 
 // UnreadIncidents returns the newest losses of unread messages, apart from those by PurgeTopic.
 func (b *Broker) UnreadIncidents() []base.Incident { return b.unread.incidents.All(b.env.Now()) }
+
+// UnreadOfMissingGroups is UnreadIncidents for groups that had only their offsets on this broker.
+func (b *Broker) UnreadOfMissingGroups() []base.Incident { return b.unread.ofMissing.All(b.env.Now()) }
 
 // sortedCounts puts the largest first.
 func sortedCounts(m map[groupTopic]int64) []UnreadCount {

@@ -35,6 +35,7 @@ func (r *Reporter) AddOwnInfo(table map[string]string) {
 	addIncidents(table, remark.LostUnarchived, archive.Losses)
 	addIncidents(table, remark.ArchiveErased, archive.Erased)
 	addIncidents(table, remark.ExpiredUnread, r.Ops.UnreadIncidents())
+	addIncidents(table, remark.UnreadOfMissing, r.Ops.UnreadOfMissingGroups())
 	addIncidents(table, remark.SubscriptionSkips, r.Ops.Conflicts().Skips())
 	addIncidents(table, remark.SubscriptionWaits, r.Ops.Conflicts().Waits())
 	if recent := r.Malformed.Recent(); len(recent) > 0 {
