@@ -133,6 +133,24 @@ func (c growing) collect(o client.ConsumerOptions) func() string {
 	}
 }
 
+// A fail-over can lose a group's only offset, or a new group itself.
+func TestSpreadNamesOfflineGroupsThatGetNoOffsets(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := startGrowing(t)
+		c.Must(c.UpdateGroup(t.Context(), c.A.Addr(), remoting.NewGroupConfig("lostOffset")))
+		c.reader(remoting.NewGroupConfig("lostGroup"), "T")
+		c.Must(c.DeleteGroupAt(t.Context(), c.A.Addr(), "lostGroup", false))
+		p := wantSpread(t, c.Admin, toB, "create G, create lostOffset, create T?")
+		if !strings.Contains(fmt.Sprint(p.Notes), "new topics: lostGroup, lostOffset. ") {
+			t.Errorf("notes: %v", p.Notes)
+		}
+		if p = wantSpread(t, c.Admin, toB, "exists G, exists lostOffset, exists T"); len(p.Notes) > 0 {
+			t.Errorf("notes without a new topic: %v", p.Notes)
+		}
+	})
+}
+
 func TestSpreadLetsNoGroupMissAMessage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -35,3 +35,12 @@ func TestSpread(t *testing.T) {
 		r.noted("waiting")
 	})
 }
+
+func TestSpreadTellsHowToBeginAGroupWithoutOffsets(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.StartBroker("broker-c")
+		r.prints("cluster spread broker-c", "spread to broker-c")
+		r.noted("topics: G. If one reads such a topic and does not broadcast, run `gantry group seek GROUP --topic TOPIC --to earliest --broker broker-c`")
+		r.prints("group seek G --topic T --to earliest --broker broker-c", `T broker-c 0 \S+ 0`)
+	})
+}
