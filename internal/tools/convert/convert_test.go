@@ -267,7 +267,7 @@ func FuzzDamagedLog(f *testing.F) {
 		if _, err := Convert(t.Context(), testOptions(mem, m.dir)); err != nil {
 			return
 		}
-		if got := content(t, mem); got != "T@0:abcdefgh" {
+		if got := contentOf(t, openExcusing(t, mem, reportsTimeBefore1970)); got != "T@0:abcdefgh" {
 			t.Errorf("got %s", got)
 		}
 	})

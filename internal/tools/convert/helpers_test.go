@@ -139,20 +139,27 @@ func settingsOf(values map[string]string) func(string) (string, bool) {
 
 func openResult(t *testing.T, fsys vfs.FS) *store.Store {
 	t.Helper()
+	return openExcusing(t, fsys, func(*store.Store) bool { return false })
+}
+
+// openExcusing opens the new store, which must need no repair but those that isExplained accepts.
+func openExcusing(t *testing.T, fsys vfs.FS, isExplained func(*store.Store) bool) *store.Store {
+	t.Helper()
 	s, err := store.Open(t.Context(), testOut, &store.Options{FS: fsys, ReadOnly: true})
 	must(t, err)
 	t.Cleanup(func() { s.Close() })
-	r := s.Recovery()
-	// No checksum covers a store time. One before 1970 is copied, and the index reports it as damage of its header.
-	isExplained := len(r.Repaired) == 1 && strings.HasPrefix(r.Repaired[0], "index file ") && hasTimeBefore1970(s)
-	if !r.CleanStop || len(r.Repaired) > 0 && !isExplained {
+	if r := s.Recovery(); !r.CleanStop || len(r.Repaired) > 0 && !isExplained(s) {
 		t.Fatalf("the new store needed recovery: %+v", r)
 	}
 	return s
 }
 
-// hasTimeBefore1970 looks at the first and the last message of each queue.
-func hasTimeBefore1970(s *store.Store) bool {
+// reportsTimeBefore1970 reports whether the only repair is of an index that begins or ends with such a
+// time. No checksum covers a store time, so a damaged one is copied, and the index takes it for its own damage.
+func reportsTimeBefore1970(s *store.Store) bool {
+	if repaired := s.Recovery().Repaired; len(repaired) != 1 || !strings.HasPrefix(repaired[0], "index file ") {
+		return false
+	}
 	for _, q := range s.Queues() {
 		for _, off := range []message.QueueOffset{q.MinOffset, q.MaxOffset - 1} {
 			if at, err := s.StoreTimeAt(q.Topic, q.QueueID, off); err == nil && at <= 0 {
@@ -177,7 +184,11 @@ func messageAt(t *testing.T, s *store.Store, topic string, id int32, offset mess
 // content describes the new store: "T@2:cd" is a queue with two messages from offset 2 on.
 func content(t *testing.T, fsys vfs.FS) string {
 	t.Helper()
-	s := openResult(t, fsys)
+	return contentOf(t, openResult(t, fsys))
+}
+
+func contentOf(t *testing.T, s *store.Store) string {
+	t.Helper()
 	var queues []string
 	for _, q := range s.Queues() {
 		text := fmt.Sprintf("%s@%d:", q.Topic, q.MinOffset)
