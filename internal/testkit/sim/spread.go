@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/remoting"
@@ -33,7 +35,6 @@ func (n *nemesis) spreadTopic(master *host) {
 		return errors.Join(c.updateTopic(addr, r.Topic, queues, ""), c.updateGroup(addr, remoting.NewGroupConfig(r.Group)),
 			c.ask(addr, remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: r.Group, Topic: r.Topic}, "", nil))
 	})
-	source.awaitOffsetAtAllMembers(r)
 
 	const requests = 4 // create, give offsets, read, open
 	var seen atomic.Int32
@@ -45,11 +46,15 @@ func (n *nemesis) spreadTopic(master *host) {
 		return nil
 	})
 	defer closeAdmin()
+	isNamed := false // a fail-over of the source may lose the offset, and the plan must then name the group
 	spread := func() error {
 		p, err := a.PlanSpread(context.Background(), admin.Spread{Broker: n.name, Topics: []string{r.Topic}})
 		if err != nil {
 			return err
 		}
+		isNamed = isNamed || slices.ContainsFunc(p.Notes, func(note phrase.Phrase) bool {
+			return slices.Contains(strings.FieldsFunc(note.String(), func(c rune) bool { return strings.ContainsRune(" ,.", c) }), r.Group)
+		})
 		return a.CarryOutSpread(context.Background(), p)
 	}
 	ended := make(chan error, 1)
@@ -64,25 +69,10 @@ func (n *nemesis) spreadTopic(master *host) {
 	n.note(n.name, "gets", r.Topic, "by a spread, which ends with:", first)
 	n.pause(6 * time.Second) // in some runs the slave is elected, and in others the master returns
 	n.recover()
-	n.checkSpread(r, first == nil)
+	n.checkSpread(r, first == nil, isNamed)
 	n.eventually(tools, spread)
-	n.checkSpread(r, true)
+	n.checkSpread(r, true, isNamed)
 	n.deleteEverywhere(r)
-}
-
-// awaitOffsetAtAllMembers waits until no fail-over can lose a reader's offset. A commit does not wait for
-// the slaves, and a group without any offset in a topic is not known to read it.
-func (g *group) awaitOffsetAtAllMembers(r reader) {
-	for _, b := range g.brokers {
-		g.eventually(tools, func() error {
-			var all remoting.ConsumerOffsets
-			err := g.operator.ask(b.Addr, remoting.ReqGetAllConsumerOffset, nil, "", &all)
-			if err == nil && all.OffsetTable[r.Topic+"@"+r.Group] == nil {
-				err = fmt.Errorf("%s lacks the offset of %v", b.name, r)
-			}
-			return err
-		})
-	}
 }
 
 // deleteEverywhere deletes the topic and the group of a reader.
@@ -97,8 +87,8 @@ func (n *nemesis) deleteEverywhere(r reader) {
 }
 
 // checkSpread checks that a reader has the first offset of each queue if its topic takes messages.
-// Without an offset, a consumer may begin at the end.
-func (n *nemesis) checkSpread(r reader, mustBeOpen bool) {
+// Without an offset, a consumer may begin at the end, unless the operator is told of it.
+func (n *nemesis) checkSpread(r reader, mustBeOpen, isNamed bool) {
 	var topic remoting.TopicConfig
 	var all remoting.ConsumerOffsets
 	n.eventually(tools, func() error {
@@ -116,7 +106,7 @@ func (n *nemesis) checkSpread(r reader, mustBeOpen bool) {
 		return
 	}
 	for q := range int32(queues) {
-		if offset, ok := all.OffsetTable[r.Topic+"@"+r.Group][q]; !ok || offset != 0 {
+		if offset, ok := all.OffsetTable[r.Topic+"@"+r.Group][q]; !ok && !isNamed || offset != 0 {
 			n.must(spreading, fmt.Errorf("%s takes messages for %s, but its group would not begin queue %d at the start", n.name, r.Topic, q))
 		}
 	}
