@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -16,11 +17,16 @@ import (
 const inspector = "TOOLS_CONSUMER"
 
 // readQueue returns all that a broker serves of a queue.
-func (c *client) readQueue(addr, topic string, queue int) (all []model.Found, err error) {
+func (c *client) readQueue(addr, topic string, queue int) ([]model.Found, error) {
+	all, err := c.readMessages(addr, topic, queue)
+	return foundOf(all), err
+}
+
+func (c *client) readMessages(addr, topic string, queue int) (all []message.Ext, err error) {
 	r := reader{Topic: topic, Group: inspector, Queue: queue}
 	for offset := int64(0); ; {
 		found, next, err := c.pull(addr, r, offset)
-		all = append(all, foundOf(found)...)
+		all = append(all, found...)
 		if err == nil && len(found) == 0 && next <= offset { // a slave does not send a consumer on to the first message
 			var first remoting.OffsetResponse
 			err = c.askDirectly(addr, remoting.ReqGetMinOffset, &remoting.QueueRequest{Topic: topic, QueueID: int32(queue)}, &first)

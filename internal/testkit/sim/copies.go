@@ -7,6 +7,7 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -14,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -87,7 +89,6 @@ func (n *nemesis) eraseAtCopy(h *host) {
 	if slices.Contains(n.givenUp, name) || n.isFragile {
 		return
 	}
-	n.count(h)
 	n.stopClients()
 	before := n.readArchivedQueues(h, name)
 	h.stop()
@@ -103,34 +104,42 @@ func (n *nemesis) eraseAtCopy(h *host) {
 	n.awaitHealth()
 	n.nameOwner()
 
-	var lost int
+	lost, newestLost := 0, message.PhysicalOffset(-1)
 	for q, after := range n.readArchivedQueues(h, name) {
 		if gone := len(before[q]) - len(after); gone > 0 {
 			lost += gone
-			n.ledger.GiveUp(name, q, before[q][0].Offset, before[q][gone-1].Offset+1)
+			last := before[q][gone-1]
+			newestLost = max(newestLost, last.PhysicalOffset)
+			n.ledger.GiveUp(name, q, int64(before[q][0].QueueOffset), int64(last.QueueOffset)+1)
 		}
 	}
-	n.eventually(model.Keeping, func() error { return n.checkErasedAreReported(h, lost) })
+	if lost > 0 {
+		n.count(h)
+	}
+	n.eventually(model.Keeping, func() error { return n.checkErased(h, lost, newestLost) })
 	n.startClients()
 }
 
 // readArchivedQueues returns all that a broker serves of a topic, once its archive responds.
-func (g *group) readArchivedQueues(h *host, topic string) [][]model.Found {
-	all := make([][]model.Found, queues)
+func (g *group) readArchivedQueues(h *host, topic string) [][]message.Ext {
+	all := make([][]message.Ext, queues)
 	for q := range all {
 		g.eventually(reading, func() (err error) {
-			all[q], err = g.operator.readQueue(h.Addr, topic, q)
+			all[q], err = g.operator.readMessages(h.Addr, topic, q)
 			return err
 		})
 	}
 	return all
 }
 
-func (g *group) checkErasedAreReported(h *host, lost int) error {
+func (g *group) checkErased(h *host, lost int, newestLost message.PhysicalOffset) error {
 	info, err := g.ownRuntimeInfo(h)
 	var reports []base.Incident
 	if err = cmp.Or(err, json.Unmarshal([]byte(cmp.Or(info[remark.ArchiveErased], "[]")), &reports)); err != nil {
 		return err
+	}
+	if start, _ := strconv.ParseInt(info["commitLogMinOffset"], 10, 64); lost > 0 && int64(newestLost) >= start {
+		return fmt.Errorf("%s no longer serves the message at %d, although its log begins at %d", h.name, newestLost, start)
 	}
 	var reported int
 	for _, r := range reports {
