@@ -91,6 +91,7 @@ func (n *nemesis) putSnapshotBack(h *host) {
 	if !n.plan.isLone() {
 		isOnlyCopy := n.mayLoseWithMaster(h)
 		if n.replaceDisk(h, func() { s.putInto(h.virtual()) }); isOnlyCopy {
+			n.hasRunSnapshot = true
 			n.nameOwner()
 		}
 		return
@@ -98,7 +99,7 @@ func (n *nemesis) putSnapshotBack(h *host) {
 	n.count(h)
 	h.kill()
 	s.putInto(h.virtual())
-	n.wasPutBack = true
+	n.wasPutBack, n.hasRunSnapshot = true, true
 	n.goBack(s.at, h.start)
 	n.awaitHealth()
 	n.nameOwner()
