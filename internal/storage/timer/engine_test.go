@@ -17,14 +17,19 @@ func (r *rig) follower() *rig {
 	return f
 }
 
-// copyFrom appends what the leader's log has and r's lacks.
+// copyFrom is appendFrom with time for r's timers to follow.
 func (r *rig) copyFrom(leader *rig) {
+	r.appendFrom(leader)
+	r.pass(3 * time.Second)
+}
+
+// appendFrom appends what the leader's log has and r's lacks.
+func (r *rig) appendFrom(leader *rig) {
 	for at := r.Replication().Received(); at < leader.Replication().Readable(); at = r.Replication().Received() {
 		data, err := leader.Replication().Read(at, make([]byte, 0, 4096))
 		r.must(err)
 		r.must(r.Replication().Append(at, data))
 	}
-	r.pass(3 * time.Second)
 }
 
 func (r *rig) lead() {

@@ -84,29 +84,48 @@ func (s *schedule) copyForward(ctx context.Context, r Range) (bool, error) {
 	if closed, err := s.moveRestOfSlot(); !closed {
 		return false, err
 	}
+	ending, err := s.imminentCancellations(ctx)
+	if err != nil {
+		return false, err
+	}
 	// A slave whose clock was ahead has passed a cancelled timer, and deleted its file. If it took over
 	// with the timer's copy but without the cancellation's, it would deliver it.
-	if err = s.rollBefore(ctx, r.To, true); err == nil {
-		err = s.rollBefore(ctx, r.To, false)
+	if err = s.rollBefore(ctx, r.To, true, nil); err == nil {
+		err = s.rollBefore(ctx, r.To, false, ending)
 	}
 	s.wheel.copiedTo, s.slotScanFrom = r.To, s.knownTo()
 	return err == nil, err
 }
 
-// rollBefore rolls either the pending cancellations or the pending timers before a position.
-func (s *schedule) rollBefore(ctx context.Context, to message.PhysicalOffset, cancellations bool) error {
-	return s.walkPending(ctx, func(u Unit) error {
-		if u.Physical >= to || u.Cancels() != cancellations {
+// imminentCancellations returns those that are overdue or due within skipGrace. Their timers must not
+// be copied. A slave can be a few slots ahead of its master, and passes a cancelled timer without a
+// record. It would get the copy without the cancellation, and deliver it after a fail-over. Later
+// cancelled timers are copied, because a slave would keep its log for them until they are due.
+func (s *schedule) imminentCancellations(ctx context.Context) (cancellations, error) {
+	imminent, until := make(cancellations), max(s.env.Now(), s.wheel.readTime)+skipGrace
+	return imminent, s.walkPending(ctx, func(u Unit) error {
+		if !u.Cancels() || u.rolls() || u.Due() > until {
 			return nil
 		}
-		// A master whose clock was ahead has delivered timers that are not due for days. Waiting until
-		// they are matched would keep the log for as long.
-		if len(s.unmatched.byTimer) > 0 {
+		return s.addCancellation(imminent, u)
+	})
+}
+
+// rollBefore rolls either the pending cancellations or the pending timers before a position. It leaves
+// out the timers that ending cancels.
+func (s *schedule) rollBefore(ctx context.Context, to message.PhysicalOffset, cancels bool, ending cancellations) error {
+	return s.walkPending(ctx, func(u Unit) error {
+		if u.Physical >= to || u.Cancels() != cancels {
+			return nil
+		}
+		if len(s.unmatched.byTimer) > 0 || len(ending) > 0 {
 			r, ok, err := s.read(u.Physical)
 			if !ok {
 				return err
 			}
-			if _, done := s.unmatched.take(r.digest()); done {
+			// A master whose clock was ahead has delivered timers that are not due for days. Waiting until
+			// they are matched would keep the log for as long.
+			if _, done := s.unmatched.take(r.digest()); done || ending.has(r.target(r.key)) {
 				return nil
 			}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // pair opens r as a leader and returns its follower. Both keep their logs for an hour.
@@ -311,5 +312,41 @@ func TestSuccessorWithAPartOfTheCopiesDeliversNoCancelledTimer(t *testing.T) {
 		f.lead()
 		r.jump(3 * day)
 		f.want("")
+	})
+}
+
+// Each stop of the follower cuts a slot short, so it has passed x and its cancellation when its
+// leader frees the file of x.
+func TestSuccessorThatHasCutSlotsShortDeliversNoCancelledTimer(t *testing.T) {
+	run(t, func(r *rig) {
+		f := r.pair(func(*rig) {})
+		second := r.now()/1000*1000 + (2 * time.Hour).Milliseconds()
+		sendFor := func(key string, ms int64) int64 {
+			return r.send(key, time.Duration(second+ms-r.now())*time.Millisecond)
+		}
+		due := sendFor("x", 1900)
+		r.fill(4)
+		r.setClock(second - 5000)
+		r.cancel("x", due)
+		sendFor("a", 100)
+		sendFor("b", 400)
+		for _, d := range []time.Duration{5200 * time.Millisecond, 300 * time.Millisecond} {
+			r.pass(d)
+			f.appendFrom(r)
+			f.pass(10 * time.Millisecond)
+			f.stop()
+			f.open()
+		}
+		_, err := r.Clean(t.Context(), store.CleanOptions{AnyHour: true})
+		r.must(err)
+		r.pass(100 * time.Millisecond)
+		f.appendFrom(r)
+		f.lead()
+		f.pass(10 * time.Second)
+		f.want("a b")
+		if r.clean(); r.first() == 0 {
+			r.t.Error("the leader keeps the file of x")
+		}
+		r.want("a b")
 	})
 }
