@@ -138,7 +138,7 @@ func (g *group) checkErased(h *host, lost int, newestLost message.PhysicalOffset
 	if err = cmp.Or(err, json.Unmarshal([]byte(cmp.Or(info[remark.ArchiveErased], "[]")), &reports)); err != nil {
 		return err
 	}
-	if start, _ := strconv.ParseInt(info["commitLogMinOffset"], 10, 64); lost > 0 && int64(newestLost) >= start {
+	if start, _ := strconv.ParseInt(info["commitLogMinOffset"], 10, 64); lost > 0 && !g.hasRestoredTopic && int64(newestLost) >= start {
 		return fmt.Errorf("%s no longer serves the message at %d, although its log begins at %d", h.name, newestLost, start)
 	}
 	var reported int

@@ -44,6 +44,7 @@ type group struct {
 	hasLost            bool                       // the operator has accepted a loss
 	wasPutBack         bool                       // by a snapshot or a restore
 	hasRunSnapshot     bool                       // that no other member could bring up to date
+	hasRestoredTopic   bool                       // longTopic, whose restored messages only the archive serves
 	wasErasedByCopy    bool                       // the archive of longTopic
 	wasDrained         bool                       // and that drain has ended
 	offsetsAtCleanings []remoting.ConsumerOffsets // at the start of each forced cleaning
