@@ -219,14 +219,22 @@ func (n *nemesis) restoreGroup(*host) {
 			n.forget(n.machines...)
 		}
 		n.epoch, n.wasPutBack = 0, true
+		restoredEnd := first.logEnd()
 		for _, h := range order {
 			n.note(h.name, "starts")
 			h.start()
 			n.pause(pick(n.random, 100*time.Millisecond, 3*time.Second))
 		}
 		// As in the manual, nothing is sent while an empty member is the master, and nobody elects the restored one.
-		n.eventually(healing, func() error {
-			_, err := n.operator.masterStatus(first.Addr)
+		// A member that was elected empty stays the master if it has fetched the whole log before it began.
+		n.eventually(healing, func() (err error) {
+			for _, h := range n.brokers {
+				if h == first || restoredEnd > 0 && h.logEnd() >= restoredEnd {
+					if _, err = n.operator.masterStatus(h.Addr); err == nil {
+						break
+					}
+				}
+			}
 			return err
 		})
 		n.awaitHealth()
