@@ -52,9 +52,10 @@ func (n *nemesis) spreadTopic(master *host) {
 		if err != nil {
 			return err
 		}
-		isNamed = isNamed || slices.ContainsFunc(p.Notes, func(note phrase.Phrase) bool {
-			return slices.Contains(strings.FieldsFunc(note.String(), func(c rune) bool { return strings.ContainsRune(" ,.", c) }), r.Group)
-		})
+		if !isNamed && namesGroup(p, r.Group) {
+			isNamed = true
+			n.fail(spreading, source.checkLost(r))
+		}
 		return a.CarryOutSpread(context.Background(), p)
 	}
 	ended := make(chan error, 1)
@@ -73,6 +74,28 @@ func (n *nemesis) spreadTopic(master *host) {
 	n.eventually(tools, spread)
 	n.checkSpread(r, true, isNamed)
 	n.deleteEverywhere(r)
+}
+
+func namesGroup(p admin.SpreadPlan, group string) bool {
+	return slices.ContainsFunc(p.Notes, func(note phrase.Phrase) bool {
+		return slices.Contains(strings.FieldsFunc(note.String(), func(c rune) bool { return strings.ContainsRune(" ,.", c) }), group)
+	})
+}
+
+// checkLost returns an error if the master has both the group of a reader and its offset. A master that
+// does not respond shows nothing.
+func (g *group) checkLost(r reader) error {
+	var groups remoting.GroupConfigTable
+	var offsets remoting.ConsumerOffsets
+	addr := g.operator.route()[0]
+	if g.operator.ask(addr, remoting.ReqGetAllSubscriptionGroupConfig, nil, "", &groups) != nil ||
+		g.operator.ask(addr, remoting.ReqGetAllConsumerOffset, nil, "", &offsets) != nil {
+		return nil
+	}
+	if _, exists := groups.Groups[r.Group]; exists && len(offsets.OffsetTable[r.Topic+"@"+r.Group]) > 0 {
+		return fmt.Errorf("a spread gives %s no offsets, although %s knows that it reads %s", r.Group, g.name, r.Topic)
+	}
+	return nil
 }
 
 // deleteEverywhere deletes the topic and the group of a reader.
