@@ -30,6 +30,19 @@ var runPages = flag.Bool("pages", false, "run the tutorial and the pages for cli
 // commandLimit bounds a printed command; the longest compiles a client, or waits for Java's next route.
 const commandLimit = 5 * time.Minute
 
+// The README's second command runs the tests, and is the part "test" of .ci/run.
+func TestPageReadme(t *testing.T) {
+	r := newBlankReader(t)
+	serve, _, _ := strings.Cut(manual.Scripts(t, "../README.md", 1)[0], "\n")
+	// The server's data must not end up in the repository, so the command runs in a copy.
+	r.check(artifacts.Run(t.Context(), filepath.Dir(manual.Dir(t)), "bash", "-c", `set -o pipefail; git ls-files -z ':!testdata' | xargs -0 cp --parents -t "$0"`, r.dir))
+	tm := r.newTerminal(t)
+	server := tm.begin(manual.Command{Line: serve, Output: []string{"gantry is ready: name server 127.0.0.1:9876, … gRPC 127.0.0.1:8081, …127.0.0.1:8080…"}})
+	server.awaitOutput()
+	server.Interrupted = true
+	server.finish()
+}
+
 func TestPageTutorial(t *testing.T) {
 	r := newReader(t, "start.md")
 	r.installs = append(r.installs, manual.Scripts(t, "operating/install.md#", 1)...)
@@ -127,13 +140,17 @@ type reader struct {
 	secured        []manual.Block // those of securedSection, which are not read yet
 }
 
-// newReader reads a page, or one of its sections.
-func newReader(t *testing.T, name string) *reader {
+func newBlankReader(t *testing.T) *reader {
 	if !*runPages {
 		t.Skip("needs -pages")
 	}
 	t.Parallel()
-	r := &reader{t: t, dir: t.TempDir(), bin: t.TempDir(), home: t.TempDir()}
+	return &reader{t: t, dir: t.TempDir(), bin: t.TempDir(), home: t.TempDir()}
+}
+
+// newReader reads a page, or one of its sections.
+func newReader(t *testing.T, name string) *reader {
+	r := newBlankReader(t)
 	for _, b := range manual.Read(t, name) {
 		if b.Section == securedSection {
 			r.secured = append(r.secured, b)
