@@ -12,8 +12,11 @@ import (
 )
 
 // tablesVersion answers 60110 GANTRY_GET_TABLES_VERSION.
-func (a *API) tablesVersion(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	return withJSON(cmd, func(req replica.VersionRequest) (any, error) { return a.Replica.TablesVersion(ctx, req) })
+func (a *API) tablesVersion(ctx context.Context, conn *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	return withJSON(cmd, func(req replica.VersionRequest) (any, error) {
+		req.Host = conn.Source().Addr().String()
+		return a.Replica.TablesVersion(ctx, req)
+	})
 }
 
 // tableChanges answers 60111 GANTRY_GET_TABLE_CHANGES.

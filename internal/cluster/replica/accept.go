@@ -59,6 +59,7 @@ func (n *Node) Serve(l net.Listener) {
 func (n *Node) serveConn(ctx context.Context, rs *roleState, socket net.Conn) {
 	c := newConn(ctx, socket, 512, settings.HAMaxSilence.Of(n.env.Config().Settings))
 	defer c.close()
+	accepted := time.Now()
 	first, err := c.in.Peek(1)
 	if err != nil {
 		return // closed without a byte, as a load balancer's health check does
@@ -66,7 +67,7 @@ func (n *Node) serveConn(ctx context.Context, rs *roleState, socket net.Conn) {
 	remote, _ := netip.ParseAddrPort(socket.RemoteAddr().String()) // the zero address is not admitted
 	s := &sender{
 		conn: c, protocol: n.protocol, log: n.env.Log, config: n.env.Config(), quorum: rs.quorum, epochs: n.epochs.get(),
-		slave: &slave{addr: remote.String(), stop: c.close},
+		slave: &slave{addr: remote.String(), accepted: accepted, stop: c.close},
 	}
 	if first[0] == certs.HandshakeRecord {
 		err = certs.ErrNoTLS

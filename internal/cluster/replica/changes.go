@@ -13,13 +13,13 @@ import (
 	"github.com/gantrymq/gantry/internal/settings"
 )
 
-// announceWithin is how long after its announcement a slave may take to open the stream.
+// announceWithin is how long after its announcement a classic slave's connection may be accepted.
 const announceWithin = requestTimeout
 
 // tableAcks is a master's record of which slave has which version of the tables: the state
 // that administrators change and that is not in the log. Quorum.mu guards it.
 //
-// A slave announces itself with a request before it opens the stream, and from then on
+// A slave announces itself with a request before its first ack offset, and from then on
 // acknowledges each version that it has saved. A connection without an announcement is that
 // of a slave that polls, such as a Java broker. Nothing is awaited from it.
 type tableAcks struct {
@@ -29,8 +29,8 @@ type tableAcks struct {
 	stopped bool  // the broker is shutting down
 
 	saved     map[int64]int64      // by broker id, the version that a slave has acknowledged
-	announced map[int64]time.Time  // slaves that have yet to open the stream
-	claimed   map[string]time.Time // without a controller, the recent announcements by the host that has claimed them
+	announced map[int64]time.Time  // the last announcement of each slave, until a classic connection claims it
+	hosts     map[string]time.Time // the newest announcement that each host has made or claimed
 	polling   map[int64]bool       // in controller mode, slaves whose last connection had no announcement
 	late      map[int64]int64      // the version that a slave has held up; see dropLateLocked
 
@@ -43,33 +43,51 @@ func (q *Quorum) beginTables(version int64) *Quorum {
 	t := &q.tables
 	t.period, t.version, t.done = rand.Text(), version, version
 	t.saved, t.announced, t.polling = map[int64]int64{}, map[int64]time.Time{}, map[int64]bool{}
-	t.late, t.claimed = map[int64]int64{}, map[string]time.Time{}
+	t.late, t.hosts = map[int64]int64{}, map[string]time.Time{}
 	return q
 }
 
-// claimAnnouncementLocked finds out whether the slave of a new connection acknowledges
-// versions. A classic connection names no id, so it takes any announcement; the classic
-// rule only counts connections of either kind. That may be one which the slave has given up
-// and which arrives late, so the announcement also holds for the next ones from that host.
-func (q *Quorum) claimAnnouncementLocked(s *slave) {
-	t, host := &q.tables, memberaddr.Host(s.addr)
-	maps.DeleteFunc(t.claimed, func(_ string, at time.Time) bool { return time.Since(at) > announceWithin })
+// noteConnectionLocked finds out whether the slave of a new connection acknowledges versions.
+//
+// In controller mode a slave that copies tables announces itself between its handshake and its first
+// ack. So it does not matter how late, and in what order, its connections are added. A member that was
+// taken for one that polls could be elected without a confirmed change. That also holds for one that
+// copies only the log, as a learner, and is still in the in-sync set.
+func (q *Quorum) noteConnectionLocked(s *slave) {
+	t := &q.tables
+	if q.set == nil {
+		s.acksTables = t.claimAnnouncement(s)
+	} else if t.polling != nil {
+		at, isAnnounced := t.announced[s.id]
+		s.acksTables = isAnnounced && !at.Before(s.accepted)
+		t.polling[s.id] = !s.acksTables && !s.learner
+	}
+}
+
+// claimAnnouncement reports whether a classic connection has an announcement. It names no id, and may
+// come from another address than the slave's requests, so it takes any; the classic rule only counts
+// connections of either kind. The connection that takes it may be one that was given up, or another
+// slave's. So an announcement also holds for all connections from its own host, and from the taker's.
+func (t *tableAcks) claimAnnouncement(s *slave) bool {
+	host := memberaddr.Host(s.addr)
+	isRecent := func(at time.Time) bool { return s.accepted.Sub(at) <= announceWithin }
 	for id, at := range t.announced {
-		if time.Since(at) > announceWithin {
+		if isRecent(at) {
 			delete(t.announced, id)
-		} else if !s.acksTables && (q.set == nil || id == s.id) {
-			s.acksTables = true
-			delete(t.announced, id)
-			if q.set == nil && host != "" {
-				t.claimed[host] = at
-			}
+			t.noteHost(host, at)
+			return true
 		}
 	}
-	if _, again := t.claimed[host]; again {
-		s.acksTables = true
-	}
-	if q.set != nil && t.polling != nil {
-		t.polling[s.id] = !s.acksTables
+	at, isKnown := t.hosts[host]
+	return isKnown && isRecent(at)
+}
+
+// noteHost records that a host has made or taken an announcement. It is remembered for longer than
+// any connection waits to be added.
+func (t *tableAcks) noteHost(host string, announced time.Time) {
+	maps.DeleteFunc(t.hosts, func(_ string, at time.Time) bool { return time.Since(at) > time.Hour })
+	if host != "" && announced.After(t.hosts[host]) {
+		t.hosts[host] = announced
 	}
 }
 

@@ -74,6 +74,71 @@ func TestConnectionThatWasGivenUpDoesNotUseUpTheAnnouncement(t *testing.T) {
 	})
 }
 
+// A member that is taken for one that polls could be elected without a confirmed change.
+func TestChangeWaitsForAMemberHoweverItsConnectionsArrive(t *testing.T) {
+	announce := func(r *rig) { r.acknowledgeTables(VersionRequest{ID: 2, Announce: true}) }
+	accept := func() *slave { return &slave{handshake: handshake{id: 2}, accepted: time.Now(), stop: func() {}} }
+	for name, arrive := range map[string]func(r *rig){
+		"two after both announcements": func(r *rig) {
+			first := accept()
+			announce(r)
+			time.Sleep(time.Second)
+			second := accept()
+			announce(r)
+			r.add(first)
+			r.add(second)
+		},
+		"long after its announcement": func(r *rig) {
+			s := accept()
+			announce(r)
+			time.Sleep(time.Minute)
+			r.add(s)
+		},
+		"one that copies only the log": func(r *rig) {
+			s := accept()
+			s.learner = true
+			r.add(s)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, controlled, 2, func(r *rig) {
+				r.beginTables(1)
+				r.agree(2, []int64{1, 2})
+				arrive(r)
+				r.change(ErrSlaveTimeout, func() {})
+
+				r.add(accept()) // a Java broker has taken over the member's directory
+				r.change(nil, func() {})
+			})
+		})
+	}
+}
+
+func TestClassicAnnouncementHoldsForASlowConnection(t *testing.T) {
+	withRig(t, classic, 2, func(r *rig) {
+		r.beginTables(1)
+		s := &slave{addr: "10.0.0.2:1000", accepted: time.Now(), stop: func() {}}
+		r.acknowledgeTables(VersionRequest{ID: 1, Announce: true})
+		time.Sleep(time.Minute)
+		r.add(s)
+		r.change(ErrSlaveTimeout, func() {})
+		r.change(nil, r.savedBy(1))
+	})
+}
+
+func TestClassicSlaveKeepsAnAnnouncementThatAnotherHasTaken(t *testing.T) {
+	withRig(t, classic, 2, func(r *rig) {
+		r.beginTables(1)
+		r.acknowledgeTables(VersionRequest{ID: 1, Announce: true, Host: "10.0.0.2"})
+		other := &slave{addr: "10.0.0.3:1000", accepted: time.Now(), stop: func() {}}
+		r.add(other)
+		r.add(&slave{addr: "10.0.0.2:1000", accepted: time.Now(), stop: func() {}})
+		r.remove(other)
+		r.change(ErrSlaveTimeout, func() {})
+		r.change(nil, r.savedBy(1))
+	})
+}
+
 func TestSlaveJoinsOnlyWithTheChangesThatAreDone(t *testing.T) {
 	withRig(t, controlled, 1, func(r *rig) {
 		r.beginTables(1)

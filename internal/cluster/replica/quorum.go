@@ -63,11 +63,12 @@ type slave struct {
 	stop  func() // closes the connection
 	start offset // where the transfer began
 	// joined is where the log ended when the connection was added.
-	joined offset
-	added  time.Time
-	acked  offset // the slave's ack offset
-	sent   atomic.Int64
-	rate   meter
+	joined   offset
+	accepted time.Time // before the handshake
+	added    time.Time // after the first ack
+	acked    offset    // the slave's ack offset
+	sent     atomic.Int64
+	rate     meter
 
 	// target and targetTime measure the slave's lag in time. target is where the master's
 	// log ended at targetTime, and both are renewed whenever acked reaches target. So an
@@ -256,7 +257,7 @@ func (q *Quorum) add(s *slave) {
 		}
 		s.joined, s.added = endOf(q.log), time.Now()
 		s.target, s.targetTime = s.joined, s.added
-		q.claimAnnouncementLocked(s)
+		q.noteConnectionLocked(s)
 		q.slaves = append(q.slaves, s)
 	})
 }

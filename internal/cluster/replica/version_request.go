@@ -24,6 +24,8 @@ type VersionRequest struct {
 	// for up to HoldMillis.
 	Saved      int64 `json:"saved,omitempty"`
 	HoldMillis int64 `json:"holdMillis,omitempty"`
+	// Host is where the request has come from. The receiver sets it.
+	Host string `json:"-"`
 }
 
 // A VersionResponse has the version of a broker's tables. Period is empty unless the broker
@@ -109,6 +111,7 @@ func (q *Quorum) acknowledgeTables(req VersionRequest) {
 		case req.Announce && (known || len(t.saved) < maxConnections):
 			t.saved[req.ID], t.announced[req.ID] = 0, time.Now()
 			delete(t.polling, req.ID)
+			t.noteHost(req.Host, time.Now())
 		case known && req.Saved <= t.version:
 			t.saved[req.ID] = max(saved, req.Saved)
 		}
