@@ -50,7 +50,7 @@ func (c *cluster) note(what ...any) {
 	c.tellLocked(time.Now(), strings.TrimSpace(fmt.Sprintln(what...)))
 }
 
-// logged tells of elections, and passes on what a broker reports as lost.
+// logged tells of elections, notes a failed cut, and passes on what a broker reports as lost.
 func (h *host) logged(r slog.Record) {
 	isElection := r.Message == "master elected"
 	if !isElection && r.Level < slog.LevelWarn && r.Message != "topic deleted" {
@@ -67,6 +67,9 @@ func (h *host) logged(r slog.Record) {
 				h.cluster.note(h.name, "elects", b.name)
 			}
 		}
+	} else if r.Message == "store is read-only from now on" {
+		cause := attrs["err"].String()
+		h.hasFailedCut.Store(strings.HasPrefix(cause, "cut the commit log at") && strings.Contains(cause, "disk full"))
 	} else if h.group != nil {
 		h.group.reported(r.Message, attrs)
 	}
