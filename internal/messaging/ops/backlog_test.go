@@ -38,6 +38,7 @@ func TestBacklogGatePassesATurnOn(t *testing.T) {
 		if g.enter(nil); time.Since(began) != backlogTurn/2 {
 			t.Errorf("the pull began after %v", time.Since(began))
 		}
+		synctest.Wait() // second gives up its place only after its turn
 		cancelled := make(chan struct{})
 		close(cancelled)
 		if _, ok := g.enter(cancelled); ok || len(g.reading) != 1 || len(g.door) != 0 {
