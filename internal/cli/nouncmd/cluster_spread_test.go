@@ -41,7 +41,8 @@ func TestSpreadTellsHowToBeginAGroupWithoutOffsets(t *testing.T) {
 		// With these settings the broker does not send a group without offsets to the start by itself.
 		c := r.StartBroker("broker-c", "accessMessageInMemoryMaxRatio=0", "memoryLimit=67108864")
 		r.prints("cluster spread broker-c", "spread to broker-c")
-		r.noted("topics: G. If one reads such a topic and does not broadcast, run `gantry group seek GROUP --topic TOPIC --to earliest --broker broker-c`")
+		r.noted("new topics: G.")
+		r.noted("reads the topic and does not broadcast, run `gantry group seek GROUP --topic TOPIC --to earliest --broker broker-c`")
 		r.Put(c, 0, "first")
 		r.prints("group seek G --topic T --to earliest --broker broker-c", `T broker-c 0 \S+ 0`)
 		got := r.Consume(false)
