@@ -59,14 +59,14 @@ func expiredUnread(e *exam) {
 				Actions:  []Action{{Kind: ChangeGroup, Group: n.Group, Brokers: []string{s.Name}, Attributes: map[string]string{"keep.unread": "true"}}},
 			})
 		}
-		// The broker tells of such a loss only once, so the note stays for long.
+		// No metric has these losses, so the note stays for long.
 		for _, n := range e.incidents(s, remark.UnreadOfMissing, 7*24*time.Hour) {
 			e.add(Finding{
 				Severity: Note, Broker: s.Name, Topic: n.Topic, Group: n.Group,
-				Summary:  textf("Messages of %s have begun to expire unread for group %s, which was missing.", n.Topic, n.Group),
+				Summary:  textf("Messages of %s have expired unread for group %s, which was missing.", n.Topic, n.Group),
 				Evidence: []Text{e.describeLoss(s, n)},
 				Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
-				Remedy:   textf("The broker did not have the group, only its offsets, and reports no further losses of it. If a fail-over has lost the group, start its consumer. If it was deleted, nothing is wrong."),
+				Remedy:   textf("The broker did not have the group, only its offsets. If a fail-over has lost the group, start its consumer. If it was deleted, nothing is wrong."),
 				Commands: []string{e.line("topic describe", n.Topic)},
 			})
 		}

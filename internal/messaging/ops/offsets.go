@@ -96,7 +96,7 @@ func (b *Broker) CommitOffset(group, topic string, queueID int32, offset int64) 
 // saveBeforeOffsets makes durable what saved offsets depend on.
 //
 // A group that a consumer has created is saved only at intervals. If a crash left its offsets without
-// it, it would look deleted, and only the first of its losses would be reported.
+// it, it would look deleted, and the metrics would lack its losses.
 //
 // A pop advances the consumer offset. If that offset were saved and a crash then lost the POP
 // checkpoint, the messages would never be redelivered.

@@ -65,7 +65,7 @@ func (b *Broker) reportUnread(ranges []store.Expiry) {
 	}
 	b.logUnread(text, counts, cause)
 	// Most missing groups were deleted, so they stay out of the metrics, on which operators are called.
-	b.logUnread("unread messages begin to end for a group that has only its offsets here; if a fail-over has lost the group, start its consumer", missing, cause)
+	b.logUnread("unread messages have ended for a group that has only its offsets here; if a fail-over has lost the group, start its consumer; if it was deleted, delete its offsets too", missing, cause)
 }
 
 func (b *Broker) logUnread(text string, counts []UnreadCount, cause string) {
@@ -77,8 +77,8 @@ func (b *Broker) logUnread(text string, counts []UnreadCount, cause string) {
 	}
 }
 
-// unreadAmong counts the messages of ranges that each group has not read. Of a missing group it counts
-// only the first loss in each queue, since the offsets of a deleted one would be reported for ever.
+// unreadAmong counts the messages of ranges that each group has not read. A missing group is one
+// that was deleted without its offsets, or that a fail-over has lost.
 func (b *Broker) unreadAmong(ranges []store.Expiry) (lost, ofMissing map[groupTopic]int64) {
 	byTopic := make(map[string][]store.Expiry)
 	for _, e := range ranges {
@@ -98,9 +98,7 @@ func (b *Broker) unreadAmong(ranges []store.Expiry) (lost, ofMissing map[groupTo
 				case exists:
 					lost[k] += n
 				case metadata.IsApplicationGroup(group):
-					if committed, _ := b.env.Offsets.Query(group, topic, e.QueueID); max(committed, 0) >= int64(e.From) {
-						ofMissing[k] += n
-					}
+					ofMissing[k] += n
 				}
 			}
 		}

@@ -76,7 +76,7 @@ func TestExpiryWaitsForAGroupUntilTheDiskIsFull(t *testing.T) {
 }
 
 // A fail-over can lose a new group and keep its offsets. mqadmin leaves those of a deleted group too.
-func TestFirstLossOfAMissingGroupIsReported(t *testing.T) {
+func TestEachLossOfAMissingGroupIsReported(t *testing.T) {
 	var log bytes.Buffer
 	withClock(t, func(r *rig, _ func(time.Duration)) {
 		r.fillFiles(5)
@@ -86,15 +86,17 @@ func TestFirstLossOfAMissingGroupIsReported(t *testing.T) {
 		r.env.Offsets.Commit("Done", "T", 1, 1)
 		r.Expired([]store.Expiry{{Topic: "T", From: 0, To: 3}, {Topic: "T", QueueID: 1, To: 1}})
 		r.Expired([]store.Expiry{{Topic: "T", From: 3, To: 4}})
-		if got := r.UnreadOfMissingGroups(); len(got) != 1 || got[0].Group != "Lost" || got[0].Count != 3 {
+		if got := r.UnreadOfMissingGroups(); len(got) != 1 || got[0].Group != "Lost" || got[0].Count != 4 {
 			r.t.Errorf("reported %v", got)
 		}
 		if got := r.UnreadExpired(); len(got) > 0 {
 			r.t.Errorf("the metric has %v", got)
 		}
 	}, func(o *options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
-	if want := "start its consumer\" group=Lost topic=T messages=3 "; !strings.Contains(log.String(), want) {
-		t.Errorf("the log lacks %q:\n%s", want, &log)
+	for _, want := range []string{"offsets too\" group=Lost topic=T messages=3 ", "offsets too\" group=Lost topic=T messages=1 "} {
+		if !strings.Contains(log.String(), want) {
+			t.Errorf("the log lacks %q:\n%s", want, &log)
+		}
 	}
 }
 
