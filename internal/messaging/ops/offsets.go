@@ -3,6 +3,7 @@ package ops
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"math"
 	"slices"
 
@@ -48,6 +49,11 @@ func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bo
 	}
 	if zeroIfNew && b.isOwed(group, topic, queueID, first) {
 		return int64(first), nil
+	}
+	if zeroIfNew && known && end > first && !IsRetryTopic(topic) { // Gantry's tools ask without zeroIfNew
+		// The broker cannot tell a new group from one whose first offsets a crash or fail-over has lost.
+		b.beginnings.Note(b.env.Log, slog.LevelInfo, group+"\n"+topic, "a group has no offset in a queue; if it begins at the end, it skips messages until a seek",
+			"group", group, "topic", topic, "queueID", queueID, "first", first, "end", end)
 	}
 	return 0, errorf(ErrNoOffset, "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
 }

@@ -178,6 +178,7 @@ type Broker struct {
 	lites        *lite.Registry
 	keeper       *lifetime.Keeper
 	unread       unreadState
+	beginnings   base.RefusalLog // of groups that begin a queue without an offset
 	reads        *reads.History
 
 	referee       *conflict.Referee
