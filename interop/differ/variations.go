@@ -89,6 +89,9 @@ func formatted(k kind, format string) func(place) {
 	return func(p place) { p.set(k, fmt.Sprintf(format, p.text)) }
 }
 
+// asSignedText leaves a negative number its own sign, since with two it would be no number.
+func asSignedText(p place) { p.set(text, strings.Replace("+"+p.text, "+-", "-", 1)) }
+
 func respelled(f func(string) string) func(place) { return func(p place) { p.spelling = f(p.name) } }
 
 var wordStart = regexp.MustCompile(`([a-z])([A-Z])`)
@@ -156,7 +159,7 @@ var changes = []change{
 	{"with .0", isInteger, formatted(literal, "%s.0")},
 	{"with an exponent", isInteger, formatted(literal, "%sE0")},
 	{"as a text with .0", isInteger, formatted(text, "%s.0")},
-	{"as a text with a plus", isInteger, formatted(text, "+%s")},
+	{"as a text with a plus", isInteger, asSignedText},
 	{"as a text with a space", isInteger, formatted(text, " %s")},
 	{"zero", isInteger, rewritten(func(string) string { return "0" })},
 	{"minus one", isQuantity, rewritten(func(string) string { return "-1" })},
