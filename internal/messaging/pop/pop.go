@@ -174,16 +174,26 @@ func (r *popCall) position(q *queue) (message.QueueOffset, error) {
 		return off, nil
 	}
 	off, _ = r.tracker.queueRange(q.topic, q.id)
-	if r.req.Begin != nil && q.retry == popwire.NotRetried {
-		// Log the initial offset. Otherwise, after a crash before the offsets are saved, the group
-		// would start at the new end of the queue and skip the messages in between.
-		if off = r.req.Begin(q.id); off > 0 {
-			if err := r.writeQueueRecord(q, reviveRecord{tag: tagProgress, Next: off}); err != nil {
-				return 0, err
-			}
+	chooses := r.req.Begin != nil && q.retry == popwire.NotRetried
+	if chooses {
+		off = r.req.Begin(q.id)
+	}
+	if begins := r.tracker.env.Begins; begins != nil && (q.begins == nil || *q.begins != off) {
+		q.begins = new(off)
+		begins(r.group, q.topic, q.id, int64(off))
+	}
+	// Log the initial offset. Otherwise, after a crash before the offsets are saved, the group
+	// would start at the new end of the queue and skip the messages in between.
+	if chooses && off > 0 {
+		if err := r.writeQueueRecord(q, reviveRecord{tag: tagProgress, Next: off}); err != nil {
+			return 0, err
 		}
 	}
-	return off, r.commit(q, off)
+	err := r.commit(q, off)
+	if err == nil {
+		q.begins = nil
+	}
+	return off, err
 }
 
 // countRest adds the number of messages at and after from to Result.Rest.

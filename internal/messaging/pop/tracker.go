@@ -59,6 +59,9 @@ type Env struct {
 	// CheckSkip, unless nil, returns an error if a group must not skip from an offset to the first
 	// message of a queue. It is called under the lock of a groupTopic.
 	CheckSkip func(group, topic string, queueID int32, off message.QueueOffset) error
+	// Begins, unless nil, is told the offset at which a group begins a queue, before that is stored.
+	// It is called under the lock of a groupTopic.
+	Begins func(group, topic string, queueID int32, offset int64)
 	// Popped, unless nil, is told each range of a queue that a pop has taken or skipped. It must not wait.
 	Popped func(group, topic string, queueID int32, from, to message.QueueOffset, filter store.Filter)
 	// Unblocked says that an ordered pop no longer blocks a queue of a topic. It must not wait.
@@ -160,6 +163,7 @@ type queue struct {
 	topic    string
 	inFlight map[message.QueueOffset]*checkPoint // the checkpoint of each unacknowledged message
 	order    *orderedPop                         // the last ordered pop; nil once all of it is acknowledged
+	begins   *message.QueueOffset                // what Env.Begins was told, while that is not stored
 	full     bool                                // a pop hit Request.MaxInFlight, so the next ack wakes a waiting pop
 
 	offered   map[message.QueueOffset]bool // in flight, and to be redelivered in place
