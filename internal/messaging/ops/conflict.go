@@ -183,7 +183,7 @@ func (b *Broker) beginAddedTopics(group string) {
 			if errors.Is(err, ErrNoOffset) {
 				offset = int64(end)
 			}
-			b.env.Offsets.Begin(group, topic, id, offset) // a full table refuses the consumer's commits too, which reports it
+			b.begin(group, topic, id, offset) // a full table refuses the consumer's commits too, which reports it
 		}
 	}
 }

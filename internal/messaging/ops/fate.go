@@ -19,6 +19,11 @@ func newReadHistory(b *Broker) *reads.History {
 	})
 }
 
+func (b *Broker) restartReads() {
+	b.reads.Restart()
+	b.firstReads.Restart()
+}
+
 // isRemembered reports whether reads of a queue go into the history. LMQs are too many for it.
 func isRemembered(q reads.Queue) bool {
 	return !message.IsLight(q.Topic) && !message.IsLight(q.Group) && !metadata.IsBuiltInGroup(q.Group)
@@ -27,6 +32,7 @@ func isRemembered(q reads.Queue) bool {
 // noteRead records that a group has read a range of a queue through a filter, which may be nil.
 func (b *Broker) noteRead(q reads.Queue, s reads.Span, filter store.Filter) {
 	if !isRemembered(q) {
+		b.noteFirstRead(q, s)
 		return
 	}
 	switch f := filter.(type) {

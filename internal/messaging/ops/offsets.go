@@ -3,7 +3,6 @@ package ops
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"math"
 	"slices"
 
@@ -50,10 +49,10 @@ func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bo
 	if zeroIfNew && b.isOwed(group, topic, queueID, first) {
 		return int64(first), nil
 	}
-	if zeroIfNew && known && end > first && !IsRetryTopic(topic) { // Gantry's tools ask without zeroIfNew
-		// The broker cannot tell a new group from one whose first offsets a crash or fail-over has lost.
-		b.beginnings.Note(b.env.Log, slog.LevelInfo, group+"\n"+topic, "a group has no offset in a queue; if it begins at the end, it skips messages until a seek",
-			"group", group, "topic", topic, "queueID", queueID, "first", first, "end", end)
+	// A slave, or a master that waits for its slave, may lack an offset that the other has. The
+	// consumer's next commit would then move that offset, and would not be logged as a first one.
+	if !b.IsMaster() && end > first {
+		b.logBeginning(group, topic, queueID, int64(end))
 	}
 	return 0, errorf(ErrNoOffset, "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
 }
@@ -92,7 +91,7 @@ func (b *Broker) CommitOffset(group, topic string, queueID int32, offset int64) 
 	if queueID < 0 || queueID >= queues {
 		return false, malformed.In("queueId", errorf(ErrInvalid, "queueId[%d] is illegal, topic:[%s]", queueID, topic))
 	}
-	outcome := b.env.Offsets.Commit(group, topic, queueID, offset)
+	outcome := b.commit(group, topic, queueID, offset)
 	if outcome == metadata.Refused {
 		return false, errNoRoomForOffsets
 	}

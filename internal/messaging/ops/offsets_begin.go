@@ -27,7 +27,7 @@ func (b *Broker) BeginOffsets(ctx context.Context, group, topic string, elsewher
 		b.referee.Spread(group, topic)
 		for id := range queues {
 			first, _ := b.QueueRange(topic, id)
-			if !b.env.Offsets.Begin(group, topic, id, int64(max(first, 0))) {
+			if !b.begin(group, topic, id, int64(max(first, 0))) {
 				return errNoRoomForOffsets
 			}
 		}

@@ -1,11 +1,8 @@
 package ops
 
 import (
-	"bytes"
 	"errors"
-	"log/slog"
 	"math"
-	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -28,26 +25,6 @@ func TestNewGroupOnOldQueue(t *testing.T) {
 	}
 	r.set("accessMessageInMemoryMaxRatio", "30")
 	r.want(errOf(r.ConsumerOffset("G", "T", 0, true)), ErrNoOffset)
-}
-
-func TestGroupThatMaySkipMessagesIsLogged(t *testing.T) {
-	var log bytes.Buffer
-	withClock(t, func(r *rig, _ func(time.Duration)) {
-		r.fillFiles(3)
-		r.wantOffset("FromStart", "T", 0, 0)
-		r.memory = 100
-		r.set("accessMessageInMemoryMaxRatio", "30")
-		r.want(errOf(r.ConsumerOffset("OfTool", "T", 0, false)), ErrNoOffset)
-		r.want(errOf(r.ConsumerOffset("OfNothing", "Absent", 0, true)), ErrNoOffset)
-		r.want(errOf(r.ConsumerOffset("Pulls", "T", 0, true)), ErrNoOffset)
-		pop := popOf("Pops", "T")
-		pop.FromEnd = true
-		must(r.Pop(r.t.Context(), pop))
-	}, func(o *options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
-	got := regexp.MustCompile(`skips messages.* group=(\w+) topic=T queueID=0 first=0 end=3`).FindAllStringSubmatch(log.String(), -1)
-	if strings.Count(log.String(), "skips messages") != 2 || len(got) != 2 || got[0][1] != "Pulls" || got[1][1] != "Pops" {
-		t.Errorf("the log has:\n%s", &log)
-	}
 }
 
 // TestConsumerOffset queries and commits offsets, with every refusal.

@@ -178,8 +178,8 @@ type Broker struct {
 	lites        *lite.Registry
 	keeper       *lifetime.Keeper
 	unread       unreadState
-	beginnings   base.RefusalLog // of groups that begin a queue without an offset
 	reads        *reads.History
+	firstReads   *reads.History // of the queues that reads leaves out, before the group's first commit
 
 	referee       *conflict.Referee
 	versions      storedVersions
@@ -211,7 +211,7 @@ func New(env Env) *Broker {
 	b.keeper = newKeeper(b)
 	b.queues = newArchive(b)
 	b.transactions = newTransactions(b)
-	b.reads = newReadHistory(b)
+	b.reads, b.firstReads = newReadHistory(b), newFirstReads(b.env.Now)
 	b.pops = newPopTracker(b)
 	b.lites = newLiteRegistry(b)
 	env.Offsets.BeforeSave(b.saveBeforeOffsets)

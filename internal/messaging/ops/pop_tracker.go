@@ -22,6 +22,7 @@ func newPopTracker(b *Broker) *pop.Tracker {
 		ReviveTopics:    func() []string { return env.Topics.ReviveTopics(settings.ClusterName.Of(cfg)) },
 		CreateRetry:     b.createPopRetry,
 		CheckSkip:       b.keeper.CheckSkip,
+		Begins:          b.logBeginning,
 		Popped:          b.notePopped,
 		Unblocked:       func(group, queue string) { b.lites.Unblocked(group, queue) },
 		SeparateRetries: func() bool { return settings.SeparateRetryQueues.Of(env.Settings()) },
@@ -63,7 +64,7 @@ func (b *Broker) flushPopWrites(ctx context.Context) error {
 // StartPop recovers the messages in flight from the log and the consumer offsets. From then on the
 // broker serves pops and redelivers messages.
 func (b *Broker) StartPop(ctx context.Context) error {
-	b.reads.Restart() // it has just become the master
+	b.restartReads() // it has just become the master
 	b.versions.setMaster(true)
 	b.referee.Restart(b.env.Groups.WaitingForSubscribers())
 	if err := b.queues.Promoted(); err != nil {
@@ -93,7 +94,7 @@ func (b *Broker) saveOffsets() {
 func (b *Broker) StopPop() {
 	b.pops.Stop()
 	b.versions.setMaster(false)
-	b.reads.Restart()
+	b.restartReads()
 	b.lites.Drop(func(lite.Client) bool { return true })
 }
 

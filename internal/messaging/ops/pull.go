@@ -117,7 +117,7 @@ func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResul
 		return PullResult{}, err
 	}
 	if req.Commit && !metadata.HasOwnOffsets(req.Group) {
-		b.env.Offsets.Commit(req.Group, req.Topic, req.QueueID, req.CommitOffset)
+		b.commit(req.Group, req.Topic, req.QueueID, req.CommitOffset)
 	}
 	if req.Wait > 0 {
 		wait := min(req.Wait, MaxHold)
