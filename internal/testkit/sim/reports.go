@@ -23,6 +23,7 @@ import (
 // reports are the losses that the brokers of a group have logged.
 type reports struct {
 	unread     map[reader]int // by topic and group, with queue 0
+	beginnings map[reader]int // how often a group is logged as beginning a queue after its start
 	unarchived []unarchived
 	waiting    bool // messages that waited for their delivery were removed
 	// hasCleanedSlave says that a slave's disk was filled. Until then only a master's reports count.
@@ -45,7 +46,7 @@ const (
 	endedAtSlave  = "this slave has removed messages that a group has not read; they are lost if it becomes the master"
 )
 
-// reported sees the warnings and errors of a broker, and its deletions of topics.
+// reported sees the warnings and errors of a broker, its deletions of topics, and the groups that begin late.
 func (g *group) reported(text string, attrs map[string]slog.Value) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -76,6 +77,8 @@ func (g *group) reported(text string, attrs map[string]slog.Value) {
 		if strings.Contains(attrs["err"].String(), "holds another commit log") {
 			g.reports.foreignBackup = attrs["backup"].String()
 		}
+	case beganLate:
+		g.reports.beginnings[reader{Topic: topic, Group: attrs["group"].String(), Queue: int(number("queueID"))}]++
 	case "topic deleted": // its offsets begin again
 		g.reports.unarchived = slices.DeleteFunc(g.reports.unarchived, func(u unarchived) bool { return u.topic == topic })
 	case "messages have left the log before they were known to be in the archive":

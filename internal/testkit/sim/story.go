@@ -53,7 +53,7 @@ func (c *cluster) note(what ...any) {
 // logged tells of elections, notes a failed cut, and passes on what a broker reports as lost.
 func (h *host) logged(r slog.Record) {
 	isElection := r.Message == "master elected"
-	if !isElection && r.Level < slog.LevelWarn && r.Message != "topic deleted" {
+	if !isElection && r.Level < slog.LevelWarn && r.Message != "topic deleted" && r.Message != beganLate {
 		return
 	}
 	attrs := map[string]slog.Value{}

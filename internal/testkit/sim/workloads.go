@@ -49,6 +49,7 @@ var workloads = []workload{
 	{name: "keep-unread", percent: 25, virtual: true, topics: []topic{keptTopic}, prepare: prepareKeeper, start: startKeeper},
 	{name: "purges", percent: 30, topics: topicsOf(purgedPulls), prepare: keepRetries(popRetries(purgedPops)), start: startPurges},
 	{name: "rates", percent: 25, virtual: true, topics: topicsOf(pausing), prepare: prepareRates, start: startRates},
+	{name: "newcomers", percent: 25, virtual: true, topics: []topic{{name: newcomersTopic, followsPlan: true}}, prepare: prepareNewcomers, start: startNewcomers},
 	{name: "relayed", percent: 60, needs: with(WithProxy), virtual: true, topics: topicsOf(relayed, relayedTransacted), start: startRelayed},
 	{name: "changes", percent: 50, start: func(g *group, c *crews) { c.producers.start(root, g.administer) }},
 	{name: "spare-topics", percent: 70, prepare: prepareSpareTopics, start: func(*group, *crews) {}},
