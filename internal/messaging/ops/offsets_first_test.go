@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"regexp"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -100,11 +101,25 @@ func TestAGroupThatBeginsInALaterSegmentIsLogged(t *testing.T) {
 
 // The master that has the offset may be back before the consumer commits.
 func TestASlaveLogsThatItKnowsNoOffset(t *testing.T) {
+	role := new(changingRole)
 	wantBeginnings(t, []string{"AtSlave T/0 3"}, func(r *rig) {
 		r.fillFiles(3)
 		r.want(errOf(r.ConsumerOffset("AtMaster", "T", 0, false)), ErrNoOffset)
-		r.env.Replicas = fixedRole{role: replica.Role{Slave: true}}
+		role.isSlave.Store(true)
 		r.want(errOf(r.ConsumerOffset("AtSlave", "T", 0, false)), ErrNoOffset)
 		r.want(errOf(r.ConsumerOffset("OfEmptyQueue", "T", 1, false)), ErrNoOffset)
-	})
+	}, func(o *options) { o.replicas = role })
+}
+
+// A changingRole is that of a master without slaves, until it is set to that of a slave.
+type changingRole struct {
+	fixedRole
+	isSlave atomic.Bool
+}
+
+func (*changingRole) Admit() (*replica.Quorum, error) { return nil, nil }
+
+func (c *changingRole) Role() replica.Role {
+	isSlave := c.isSlave.Load()
+	return replica.Role{Master: !isSlave, Slave: isSlave}
 }
