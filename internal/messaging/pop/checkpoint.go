@@ -192,7 +192,10 @@ func (g *groupTopic) track(k *checkPoint, off message.QueueOffset) {
 	k.queue.inFlight[off] = k
 	k.numUnacked++
 	if k.numUnacked == 1 {
-		k.due, g.latestPop = k.firstDue(g.tracker.env.Now()), max(g.latestPop, k.Time)
+		now := g.tracker.env.Now()
+		k.due, g.latestPop = k.firstDue(now), max(g.latestPop, k.Time)
+		// A clock that is ahead may be right again before the next alarm, which must notice that step.
+		g.lastClock = max(g.lastClock, now)
 		heap.Push(&g.open, k)
 	}
 }

@@ -28,3 +28,19 @@ func TestPopUnderAClockThatWasAheadIsRedeliveredInTime(t *testing.T) {
 		}
 	}
 }
+
+// The clock is right again before any alarm has read it.
+func TestPopDuringAMomentOfAWrongClockIsRedeliveredInTime(t *testing.T) {
+	for _, req := range []Request{{}, inOrder("", 1)} {
+		withRig(t, func(r *rig) {
+			r.send("a")
+			r.clockBehind.Store(-6 * time.Hour.Milliseconds())
+			r.pop(req, "a")
+			r.clockBehind.Store(0)
+			r.pass(5 * time.Second)
+			r.pop(req, "")
+			r.pass(7 * time.Second)
+			r.pop(req, "a'")
+		})
+	}
+}

@@ -144,7 +144,7 @@ type groupTopic struct {
 	alarm       *time.Timer
 	alarmAt     int64  // when onAlarm must run at the latest; 0 if the alarm is not set
 	lastRequest int64  // in ms, like all times here
-	lastClock   int64  // the time that watchClock saw last
+	lastClock   int64  // the time that watchClock saw last, or a later one of a pop
 	reads       uint32 // counts pops and peeks, for retriesFirstEvery
 	// latestPop is the highest pop time so far; it is 0 until a message is popped or the state is
 	// recovered. minPopTime is the lowest pop time that a new pop may get. A reset raises it above
