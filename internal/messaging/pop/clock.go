@@ -3,6 +3,7 @@ package pop
 import (
 	"cmp"
 	"container/heap"
+	"math"
 
 	"github.com/gantrymq/gantry/message"
 )
@@ -22,6 +23,28 @@ func (k *checkPoint) firstDue(now int64) int64 {
 	return k.visibleAt()
 }
 
+// noteClock takes a time that the clock has shown, and sets wasNearlyDue if the timer of k may have
+// been delivered by then.
+func (k *checkPoint) noteClock(shown int64) {
+	k.wasNearlyDue = k.wasNearlyDue || k.isTimer && k.visibleAt()-shown <= nearlyDue
+}
+
+// lastStoreTime returns the store time of the record before end in a revive queue, or 0 if there is none.
+//
+// A clock may be ahead so briefly that only the timers see it. The checkpoints that they deliver then
+// have that store time, and so do later records. If Compact passed such a checkpoint, recovery would
+// find neither it nor its timer, and would never redeliver its messages.
+func (t *Tracker) lastStoreTime(q reviveQueue, end message.QueueOffset) int64 {
+	if first, _ := t.queueRange(q.topic, q.id); first >= end {
+		return 0
+	}
+	at, err := t.env.Store.StoreTimeAt(q.topic, q.id, end-1)
+	if err != nil {
+		return math.MaxInt64 // no timer is then known to be pending
+	}
+	return at
+}
+
 // followClockBack moves the checkpoints that are from the future, after the clock was set back.
 func (g *groupTopic) followClockBack(now int64) {
 	for _, k := range g.open {
@@ -32,13 +55,28 @@ func (g *groupTopic) followClockBack(now int64) {
 
 // followClockInOrder does so for the ordered pop of a queue. After an error the next alarm tries again.
 func (g *groupTopic) followClockInOrder(q *queue, now int64) {
-	if q.order == nil || cmp.Or(q.order.Written, q.order.Time) <= now+farAhead || g.lastOrdered(q) == nil {
+	if q.order.isFromFuture(now) && g.lastOrdered(q) != nil {
+		_ = g.writeOrder(q, new(*q.order))
+	}
+}
+
+// isFromFuture reports whether p was written under a clock that was far ahead. p may be nil.
+func (p *orderedPop) isFromFuture(now int64) bool { return p != nil && p.writtenAt() > now+farAhead }
+
+func (p *orderedPop) writtenAt() int64 { return cmp.Or(p.Written, p.Time) }
+
+// followClock moves the invisible times that p has taken over from an earlier state, if that is from
+// the future. Every write must do so, because it replaces the time by which that can be told.
+func (p *orderedPop) followClock(earlier *orderedPop, now int64) {
+	if !earlier.isFromFuture(now) {
 		return
 	}
-	p, left := *q.order, q.order.freeAt()-cmp.Or(q.order.Written, q.order.Time)
-	p.VisibleAt = make(map[message.QueueOffset]int64)
+	moved := make(map[message.QueueOffset]int64)
 	for _, off := range p.unacked() {
-		p.VisibleAt[off] = now + max(left, 0)
+		_, isOwn := p.VisibleAt[off] // otherwise it counts from the pop time, also after a renewal
+		if moved[off] = p.visibleAt(off); moved[off] == earlier.visibleAt(off) || !isOwn && p.Time > now+farAhead {
+			moved[off] = now + max(moved[off]-earlier.writtenAt(), 0)
+		}
 	}
-	_ = g.writeOrder(q, &p)
+	p.VisibleAt = moved
 }

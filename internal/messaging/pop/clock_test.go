@@ -44,3 +44,34 @@ func TestPopDuringAMomentOfAWrongClockIsRedeliveredInTime(t *testing.T) {
 		})
 	}
 }
+
+func TestAckAfterAWrongClockDoesNotKeepItsTime(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a b")
+		r.clockBehind.Store(-6 * time.Hour.Milliseconds())
+		popped := r.pop(inOrder("", 2), "a b")
+		r.clockBehind.Store(0)
+		r.want(r.ack(popped[0]), nil)
+		r.pass(5 * time.Second)
+		r.pop(inOrder("", 2), "")
+		r.pass(7 * time.Second)
+		r.pop(inOrder("", 2), "b'")
+	})
+}
+
+// The timers deliver G's checkpoint early, while nothing of G reads the clock.
+func TestClockThatOnlyTheTimersSeeAheadLosesNoCheckPoint(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a")
+		r.pop(Request{Invisible: 10 * time.Minute}, "a")
+		r.pass(300 * time.Millisecond)
+		r.clockBehind.Store(-30 * time.Minute.Milliseconds())
+		r.pop(Request{Group: "H", Invisible: 10 * time.Minute}, "a") // its timer wakes the others
+		r.pass(100 * time.Millisecond)
+		r.clockBehind.Store(0)
+		r.save()
+		r.kill()
+		r.pass(11 * time.Minute)
+		r.pop(Request{}, "a'")
+	})
+}

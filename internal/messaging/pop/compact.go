@@ -38,9 +38,10 @@ func (t *Tracker) Compact() error {
 	// its groupTopic, so the state visited below reflects every record before these ends.
 	began := t.env.Now()
 	ends, needed := make(map[reviveQueue]message.QueueOffset), make(map[reviveQueue]message.QueueOffset)
+	storedTo := make(map[reviveQueue]int64)
 	for _, q := range t.reviveQueues {
 		_, ends[q] = t.queueRange(q.topic, q.id)
-		needed[q] = ends[q]
+		needed[q], storedTo[q] = ends[q], t.lastStoreTime(q, ends[q])
 	}
 	// Rewriting an overdue checkpoint adds to the lag of the others, so the limit grows with their number.
 	maxLag := message.QueueOffset(maxOverdueLag + 4*t.wereOpen)
@@ -52,6 +53,7 @@ func (t *Tracker) Compact() error {
 		g.assertAccounts()
 		t.wereOpen += len(g.open)
 		for _, k := range g.open {
+			k.noteClock(storedTo[k.revive])
 			g.advanceNeededFrom(k, ends[k.revive], maxLag)
 			needed[k.revive] = min(needed[k.revive], k.neededFrom)
 		}
@@ -115,7 +117,7 @@ func (g *groupTopic) watchClock() int64 {
 	now := g.tracker.env.Now()
 	if now < g.lastClock {
 		for _, k := range g.open {
-			k.wasNearlyDue = k.wasNearlyDue || k.isTimer && k.visibleAt()-g.lastClock <= nearlyDue
+			k.noteClock(g.lastClock)
 		}
 		g.followClockBack(now)
 	}

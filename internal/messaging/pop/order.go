@@ -61,13 +61,16 @@ func (p *orderedPop) next() message.QueueOffset {
 // visible again. p may be nil.
 func (p *orderedPop) freeAt() (at int64) {
 	for _, off := range p.unacked() {
-		visible, ok := p.VisibleAt[off]
-		if !ok {
-			visible = p.Time + p.Invisible
-		}
-		at = max(at, visible)
+		at = max(at, p.visibleAt(off))
 	}
 	return at
+}
+
+func (p *orderedPop) visibleAt(off message.QueueOffset) int64 {
+	if at, ok := p.VisibleAt[off]; ok {
+		return at
+	}
+	return p.Time + p.Invisible
 }
 
 func (p *orderedPop) isAttempt(attempt string) bool { return attempt != "" && attempt == p.Attempt }
@@ -120,6 +123,7 @@ func (g *groupTopic) setOrder(q *queue, p *orderedPop) {
 // the consumer offset. Waiting pops are woken when p no longer blocks the queue.
 func (g *groupTopic) writeOrder(q *queue, p *orderedPop) error {
 	p.Written = g.tracker.env.Now()
+	p.followClock(q.order, p.Written)
 	if err := g.writeQueueRecord(q, reviveRecord{tag: tagProgress, Next: p.next(), Order: p}); err != nil {
 		return err
 	}
