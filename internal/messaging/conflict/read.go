@@ -149,8 +149,14 @@ func (rd *Read) MatchRecord(v *message.View) bool {
 	case rd.wait == 0: // the attribute was removed during a long poll
 		return rd.source != Fresh
 	}
-	stored := rd.now.Add(-time.Duration(min(max(rd.referee.env.Now()-v.StoreTimestamp, 0), maxAge)) * time.Millisecond)
+	age := rd.referee.env.Now() - v.StoreTimestamp
+	stored := rd.now.Add(-time.Duration(min(max(age, 0), maxAge)) * time.Millisecond)
 	w, began := rd.wishesOf(topic), rd.beganFor(v, stored)
+	if age < -maxLead {
+		// After a wrong clock the message may have any age. If it counted as new, a version that has
+		// left would seem not to have wanted it, and the skip would not be reported.
+		stored = time.Time{}
+	}
 	by, due := w.wantedUntil(v, stored, rd.wait, began.Add(rd.wait))
 	if rd.now.Before(rd.graceEnd) || rd.now.Before(due) {
 		rd.stop = &stop{at: v.PhysicalOffset, began: began, due: later(due, rd.graceEnd), wanted: by != nil}
@@ -171,6 +177,9 @@ func (rd *Read) MatchRecord(v *message.View) bool {
 
 // maxAge, in ms, keeps the age of a record with a damaged store time within a time.Duration.
 const maxAge = 1 << 42
+
+// maxLead, in ms, is how far a store time may be ahead of the clock and still tell the age.
+const maxLead = 60_000
 
 // isOwn returns the topic of a message, and whether the asker wants it.
 func (rd *Read) isOwn(v *message.View) (topic string, own bool) {

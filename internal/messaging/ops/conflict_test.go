@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -110,6 +111,20 @@ func TestSkipsInABacklogAreCountedLater(t *testing.T) {
 		r.member("a").pulls("T", "a2", 3)
 		r.wantConflicts(0, 1)
 	})
+}
+
+func TestSkipsAreCountedWhileStoreTimesAreAhead(t *testing.T) {
+	var ahead atomic.Int64
+	deploying(t, func(r *rig) {
+		ahead.Store(6 * time.Hour.Milliseconds())
+		r.sendTags("c0")
+		ahead.Store(0)
+		r.member("a || b").leave()
+		r.sendTags("b1 c2 a3")
+		r.pass(10 * testWait)
+		r.member("a").pulls("T", "a3", 4)
+		r.wantConflicts(0, 1)
+	}, func(o *options) { o.Now = func() int64 { return time.Now().UnixMilli() + ahead.Load() } })
 }
 
 func TestEachMessageWaitsOnce(t *testing.T) {
