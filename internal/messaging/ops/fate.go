@@ -31,8 +31,8 @@ func isRemembered(q reads.Queue) bool {
 
 // noteRead records that a group has read a range of a queue through a filter, which may be nil.
 func (b *Broker) noteRead(q reads.Queue, s reads.Span, filter store.Filter) {
+	b.noteFirstRead(q, s)
 	if !isRemembered(q) {
-		b.noteFirstRead(q, s)
 		return
 	}
 	switch f := filter.(type) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/reads"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -49,11 +50,7 @@ func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bo
 	if zeroIfNew && b.isOwed(group, topic, queueID, first) {
 		return int64(first), nil
 	}
-	// A slave, or a master that waits for its slave, may lack an offset that the other has. The
-	// consumer's next commit would then move that offset, and would not be logged as a first one.
-	if !b.IsMaster() && end > first {
-		b.logBeginning(group, topic, queueID, int64(end))
-	}
+	b.noteNoOffset(reads.Queue{Group: group, Topic: topic, ID: queueID}, first, end)
 	return 0, errorf(ErrNoOffset, "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
 }
 

@@ -38,17 +38,15 @@ func (b *Broker) begin(group, topic string, queueID int32, offset int64) bool {
 
 // commit stores an offset that a consumer has committed.
 //
-// A first commit usually follows some pulls, so the history of reads tells where the group has begun.
+// A first commit usually follows some pulls, so firstReads tells where the group has begun.
 // If that has forgotten them, a group that has skipped nothing is logged.
 func (b *Broker) commit(group, topic string, queueID int32, offset int64) metadata.Committed {
 	_, hadOffset := b.env.Offsets.Query(group, topic, queueID)
 	outcome := b.env.Offsets.Commit(group, topic, queueID, offset)
 	if !hadOffset && outcome == metadata.Stored {
-		q, history := reads.Queue{Group: group, Topic: topic, ID: queueID}, b.reads
-		if !isRemembered(q) {
-			history = b.firstReads
-		}
-		b.logBeginning(group, topic, queueID, int64(history.PulledFrom(q, message.QueueOffset(offset))))
+		q := reads.Queue{Group: group, Topic: topic, ID: queueID}
+		b.logBeginning(group, topic, queueID, int64(b.firstReads.PulledFrom(q, message.QueueOffset(offset))))
+		b.firstReads.Drop(q)
 	}
 	return outcome
 }
@@ -57,13 +55,24 @@ func newFirstReads(now func() int64) *reads.History {
 	return reads.New(now, func(reads.Queue, netip.AddrPort) (clientID, ownTags string) { return "", "" })
 }
 
-// noteFirstRead records a pull of a queue that is not remembered otherwise, if commit will need it.
-// Without that, every LMQ would be logged.
+// noteFirstRead records a pull if commit will need it.
 func (b *Broker) noteFirstRead(q reads.Queue, s reads.Span) {
 	if s.Kind != waitwire.Pulled {
 		return
 	}
 	if _, ok := b.env.Offsets.Query(q.Group, q.Topic, q.ID); !ok {
 		b.firstReads.Add(q, s)
+	}
+}
+
+// noteNoOffset is called when a consumer is told that its group has no offset in a queue, whose
+// messages are those from first to end. It then chooses where to begin.
+func (b *Broker) noteNoOffset(q reads.Queue, first, end message.QueueOffset) {
+	// An earlier member may have pulled messages, and died before it has processed them.
+	b.firstReads.Drop(q)
+	// A slave, or a master that waits for its slave, may lack an offset that the other has. The
+	// consumer's next commit would then move that offset, and would not be logged as a first one.
+	if !b.IsMaster() && end > first {
+		b.logBeginning(q.Group, q.Topic, q.ID, int64(end))
 	}
 }

@@ -73,6 +73,15 @@ func TestLogSaysWhereAGroupHasBegun(t *testing.T) {
 	})
 }
 
+func TestPullsOfAMemberThatHasDiedDoNotHideASkip(t *testing.T) {
+	wantBeginnings(t, []string{"G T/0 1"}, func(r *rig) {
+		r.fillFiles(1)
+		next := r.pull(pullAt("T", 0, 0)).Next
+		r.want(errOf(r.ConsumerOffset("G", "T", 0, false)), ErrNoOffset)
+		r.commit("G", "T", 0, int64(next))
+	})
+}
+
 func TestAnLMQIsLoggedOnlyIfItsFirstMessagesWereNotPulled(t *testing.T) {
 	const lmq = "%LMQ%a"
 	wantBeginnings(t, []string{"Late " + lmq + "/0 1"}, func(r *rig) {

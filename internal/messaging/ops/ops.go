@@ -179,7 +179,7 @@ type Broker struct {
 	keeper       *lifetime.Keeper
 	unread       unreadState
 	reads        *reads.History
-	firstReads   *reads.History // of the queues that reads leaves out, before the group's first commit
+	firstReads   *reads.History // the pulls of groups that have no offset in the queue yet
 
 	referee       *conflict.Referee
 	versions      storedVersions

@@ -177,6 +177,16 @@ func (h *History) PulledFrom(key Queue, to message.QueueOffset) message.QueueOff
 	return from
 }
 
+// Drop forgets what a group has read of a queue.
+func (h *History) Drop(key Queue) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if q := h.queues[key]; q != nil {
+		h.bytes -= q.bytes
+		delete(h.queues, key)
+	}
+}
+
 // DropTopics forgets topics whose queues were removed, because their offsets begin again.
 func (h *History) DropTopics(topics []string) {
 	sorted := slices.Sorted(slices.Values(topics))
