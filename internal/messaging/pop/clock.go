@@ -3,6 +3,7 @@ package pop
 import (
 	"cmp"
 	"container/heap"
+	"maps"
 	"math"
 
 	"github.com/gantrymq/gantry/message"
@@ -72,10 +73,10 @@ func (p *orderedPop) followClock(earlier *orderedPop, now int64) {
 		return
 	}
 	moved := make(map[message.QueueOffset]int64)
+	maps.Copy(moved, p.VisibleAt)
 	for _, off := range p.unacked() {
-		_, isOwn := p.VisibleAt[off] // otherwise it counts from the pop time, also after a renewal
-		if moved[off] = p.visibleAt(off); moved[off] == earlier.visibleAt(off) || !isOwn && p.Time > now+farAhead {
-			moved[off] = now + max(moved[off]-earlier.writtenAt(), 0)
+		if at := p.visibleAt(off); at == earlier.visibleAt(off) {
+			moved[off] = now + max(at-earlier.writtenAt(), 0)
 		}
 	}
 	p.VisibleAt = moved

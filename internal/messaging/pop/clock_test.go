@@ -75,3 +75,17 @@ func TestClockThatOnlyTheTimersSeeAheadLosesNoCheckPoint(t *testing.T) {
 		r.pop(Request{}, "a'")
 	})
 }
+
+func TestRenewalAfterAWrongClockNeitherFreesNorBlocksAnOrderedQueue(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a")
+		r.clockBehind.Store(-6 * time.Hour.Milliseconds())
+		popped := r.pop(inOrder("", 1), "a")
+		r.clockBehind.Store(0)
+		r.renew(popped, 10*time.Second, 0)
+		r.pass(5 * time.Second)
+		r.pop(inOrder("", 1), "")
+		r.pass(7 * time.Second)
+		r.pop(inOrder("", 1), "a'")
+	})
+}

@@ -26,6 +26,10 @@ func (t *Tracker) Renew(group, topic string, handles []popwire.Handle, d time.Du
 		return nil, err
 	}
 	defer g.Unlock()
+	// An ordered pop is renewed by a time since the pop, which must not be in the future.
+	if q := g.queues[sourceOf(handles[0])]; q != nil {
+		g.followClockInOrder(q, g.lastRequest)
+	}
 	var held []popwire.Handle
 	for _, h := range handles {
 		if h.Pop() == handles[0].Pop() && g.isRenewable(h) {
