@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -364,6 +365,31 @@ func TestMasterWithAnEmptyDiskGetsDeletionsAndUsersBack(t *testing.T) {
 		for _, m := range []*groupMember{master, slave} {
 			m.wantNoTopic("Gone")
 			m.wantUser("alice", 0)
+		}
+	})
+}
+
+// A restored directory has no version of its tables.
+func TestMasterWithAnEmptyDiskGetsUsersAndPurgesFromARestoredSlave(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master := g.startAsInner(asSyncMaster + " inSyncReplicas=1")
+		master.set("inSyncReplicas", "2")
+		slave := g.startAsInner(asSlave)
+		master.awaitSlaves(1)
+		master.Send("T", 0, "purged")
+		master.Answered(0, remoting.ReqPurgeTopic, "", "topic", "T", "timestamp", fmt.Sprint(time.Now().Add(time.Millisecond).UnixMilli()))
+		master.newUser("alice", "Topic:T Get")
+		master.stop()
+		disk := slave.stop()
+		slave.must(disk.Remove(versionFile))
+		_ = disk.Remove(versionFile + ".bak") // there may be none
+		g.start(disk, asSlave+withInnerUser)
+
+		master = g.startAsInner(asSyncMaster)
+		master.awaitSlaves(1)
+		master.wantUser("alice", 0)
+		if first, end := master.b.ops.QueueRange("T", 0); first != 1 || end != 1 {
+			t.Errorf("the purged queue has the offsets from %d to %d", first, end)
 		}
 	})
 }

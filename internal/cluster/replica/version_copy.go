@@ -123,8 +123,11 @@ func (n *Node) catchUpTables(ctx context.Context, slave remoteLog, theirs Versio
 		}
 		return n.version.set(theirs)
 	}
-	if theirs.Version > 0 {
-		if err := n.env.Broker.CompleteTables(ctx, slave.Peer, lost || theirs.Version == own.Version); err != nil {
+	// A slave that was restored from a back-up has no version, but has the users, removals and purges
+	// that belong to its log. One of an early release does not know the request.
+	if theirs.Version > 0 || lost && !slave.java {
+		err := n.env.Broker.CompleteTables(ctx, slave.Peer, lost || theirs.Version == own.Version)
+		if err != nil && (theirs.Version > 0 || !IsUnknownRequest(err)) {
 			return err
 		}
 	}
