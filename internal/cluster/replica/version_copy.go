@@ -106,14 +106,14 @@ func (n *Node) copyVersion(ctx context.Context, master Peer, m ExactMirror, thei
 }
 
 // catchUpTables takes from a slave what a starting master lacks outside the log. lost says
-// that the end of the log was just fetched from that slave.
+// that the end of the log was just fetched from that slave, and wasEmpty that all of it was.
 //
 // A slave with a newer version and the whole log has everything, and its tables replace the local
 // ones. So do those of a slave with a shorter log, if only this broker has missed changes; the
 // slave's offsets then repeat messages. The version is saved last, so a crash repeats that. A
 // slave with an older version has missed a change. Its offsets may be from before a reset or a
 // deletion, and would make consumers skip messages.
-func (n *Node) catchUpTables(ctx context.Context, slave remoteLog, theirs VersionResponse, lost bool) error {
+func (n *Node) catchUpTables(ctx context.Context, slave remoteLog, theirs VersionResponse, lost, wasEmpty bool) error {
 	own := n.version.current()
 	unknown := own.Version == 0 && n.version.isShared() // the last master had no versions
 	missed := n.goesOnFrom(theirs.Lineage, own.Lineage) && own.Lineage.lacksChangeOf(theirs.Lineage) && !theirs.Lineage.lacksChangeOf(own.Lineage)
@@ -124,10 +124,15 @@ func (n *Node) catchUpTables(ctx context.Context, slave remoteLog, theirs Versio
 		return n.version.set(theirs)
 	}
 	// A slave that was restored from a back-up has no version, but has the users, removals and purges
-	// that belong to its log. One of an early release does not know the request.
+	// that belong to its log. Neither has one that has followed a master of an early release, and its
+	// removals may be undone ones. So those count only for a log that has wholly come from that slave.
 	if theirs.Version > 0 || lost && !slave.java {
-		err := n.env.Broker.CompleteTables(ctx, slave.Peer, lost || theirs.Version == own.Version)
-		if err != nil && (theirs.Version > 0 || !IsUnknownRequest(err)) {
+		removals := lost || theirs.Version == own.Version
+		if theirs.Version == 0 {
+			removals = wasEmpty
+		}
+		err := n.env.Broker.CompleteTables(ctx, slave.Peer, removals)
+		if err != nil && (theirs.Version > 0 || !IsUnknownRequest(err)) { // an early release lacks the request
 			return err
 		}
 	}
