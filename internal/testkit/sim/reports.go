@@ -213,7 +213,8 @@ func (g *group) explains(f doctor.Finding) bool {
 		return g.hasCleanedByForce() || g.hasGivenUp
 	case doctor.ArchiveErased:
 		// A snapshot does not know the later runs of its broker, nor why they have erased messages.
-		return g.hasRunSnapshot || g.wasErasedByCopy && f.Topic == longTopic.name
+		// Neither does a promoted slave that was away from its ASYNC_MASTER.
+		return g.hasRunSnapshot || g.hasPromotedAsyncSlave || g.wasErasedByCopy && f.Topic == longTopic.name
 	case doctor.ArchiveLacks:
 		// A fail-over that undoes a deletion brings back no message from before the new master's log.
 		return len(g.ledger.Joins()) > 0 && g.mayHaveLostDeletion(f.Topic)
