@@ -216,7 +216,11 @@ def slow(use):  # the server must keep a message hidden while a push consumer wo
 def steady(use):  # only when named: restart or kill the server meanwhile
     got = Listener(lambda *_: True)
     p = use(producer("steady"))
-    use(push("steady", got))
+    try:
+        use(push("steady", got))
+    except Exception as e:  # a start has 3 s, and this scenario is not repeated as the others are
+        print("first start:", describe(e), file=sys.stderr)
+        use(push("steady", got))
     sent, failed, end = set(), 0, time.time() + 60
     i = 0
     while time.time() < end:
@@ -363,13 +367,18 @@ ALL = {f.__name__.rstrip("_"): f for f in (produce, simple_, invisible, wakeup, 
                                            fifosimple, delay, recall, transaction, sql, errors)}
 
 
+def describe(e: BaseException) -> str:
+    """Names the cause too, because the clean-up of a failed start raises an error of its own."""
+    return f"{type(e).__name__} {e}" + (f", after {describe(e.__context__)}" if e.__context__ else "")
+
+
 def run(name):
     try:
         with ExitStack() as s:
             note = ALL[name](s.enter_context)
         line, bad = f"python.{name} pass  {note or ''}", 0
     except Exception as e:
-        line, bad = f"python.{name} fail  {type(e).__name__} {e}".replace("\n", " "), 1
+        line, bad = f"python.{name} fail  {describe(e)}".replace("\n", " "), 1
     print(line.strip() + "\n", end="", flush=True)  # one write: threads do not mix their lines
     return bad
 
