@@ -191,9 +191,17 @@ func (l *Ledger) CheckRestored(topic string, by int64, idAt func(queue int, offs
 			return violation(Restoring, m, "restored to %d, the store has the later", by)
 		case id == "" && m.ended == "" && !l.isBeforeJoinLocked(m) && !l.mayHaveLeftLogLocked(m) && !l.mayBePurgedLocked(m, time.UnixMilli(by+1).Add(behind)):
 			return violation(Restoring, m, "restored to %d, the store begins after", by)
+		case id != m.ID && latest > by && l.wasReplacedLocked(id, m):
+			// A clock that was ahead has shown that time while the offset still had the message that was lost later.
 		case id != "" && id != m.ID:
 			return violation(Restoring, m, "restored to %d, the store has %s in place of", by, id)
 		}
 	}
 	return nil
+}
+
+// wasReplacedLocked reports whether an accepted loss may have taken the message with an id before m was sent.
+func (l *Ledger) wasReplacedLocked(id string, m *Message) bool {
+	earlier := l.byID[id]
+	return earlier != nil && l.mayBeLostLocked(earlier) && earlier.Sent.Before(m.Sent)
 }
