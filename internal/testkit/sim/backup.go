@@ -245,6 +245,7 @@ func (n *nemesis) restoreGroup(*host) {
 		for _, t := range n.topics() {
 			n.undone = append(n.undone, t.name)
 		}
+		n.undone = append(n.undone, n.archivedRetries...)
 	}
 }
 

@@ -49,6 +49,7 @@ type group struct {
 	wasErasedByCopy       bool                       // the archive of longTopic
 	wasDrained            bool                       // and that drain has ended
 	offsetsAtCleanings    []remoting.ConsumerOffsets // at the start of each forced cleaning
+	archivedRetries       []string                   // see keepRetries
 	givenUp               []string                   // the topics that the operator has given up for a lost object
 	hasGivenUp            bool
 	expiredEarlyTo        int64    // the highest start of a log whose broker's clock has just been far ahead
