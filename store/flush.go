@@ -124,10 +124,8 @@ func (s *Store) checkpointWith(ctx context.Context, clean bool, syncQueues func(
 	}
 	// Queues may be gone although their removal could not be saved, as on a full disk. If a checkpoint
 	// counted the queues without them, a crash would leave records that are neither removed nor in a queue.
-	if s.removalsUnsaved {
-		if err := s.saveRemovals(); err != nil {
-			return fmt.Errorf("save the removal of topics: %w", err)
-		}
+	if err := s.saveUnsavedRemovals(); err != nil {
+		return err
 	}
 	at, queueCount, queueHash := s.dispatcher.Snapshot() // step: take-position
 	v, old := s.checkpoint.Load()

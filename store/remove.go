@@ -186,6 +186,17 @@ func (s *Store) saveRemovals() error {
 	return err
 }
 
+// saveUnsavedRemovals repeats a saveRemovals that has failed.
+func (s *Store) saveUnsavedRemovals() error {
+	if !s.removalsUnsaved {
+		return nil
+	}
+	if err := s.saveRemovals(); err != nil {
+		return fmt.Errorf("save the removal of topics: %w", err)
+	}
+	return nil
+}
+
 func (s *Store) allLogDirs() []string {
 	return slices.Concat(s.opts.CommitLogDirs, s.opts.ReadOnlyCommitLogDirs)
 }

@@ -247,6 +247,10 @@ func (s *Store) saveEnds() error {
 		if err := s.log.Flush(context.Background()); err != nil {
 			return err
 		}
+		// Or its topic was removed. A crash undoes a removal that is not saved, and the queue then needs its end.
+		if err := s.saveUnsavedRemovals(); err != nil {
+			return err
+		}
 		if err := queueends.Save(&s.ends.saver, s.fs, s.dir, ends); err != nil {
 			return fmt.Errorf("save the ends of the queues: %w", err)
 		}

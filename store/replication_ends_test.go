@@ -233,6 +233,21 @@ func TestEndGoesWithItsTopicAtEveryCrash(t *testing.T) {
 	}
 }
 
+func TestEndOutlastsARemovalThatCouldNotBeSaved(t *testing.T) {
+	clock, disk := newClock(), memfs.NewCrashable(1)
+	fs := faultfs.New(disk)
+	leader, s := openForEnds(t, memfs.New(), clock, false), openForEnds(t, fs, clock, true)
+	putIdle(t, leader)
+	expireAll(t, leader, clock)
+	join(t, leader, s, leader.log.Min())
+	must(t, s.Replication().Lead(t.Context()))
+	fs.Fail(faultfs.OpWrite, "removedTopics.json*", faultfs.ErrNoSpace)
+	if err := s.RemoveTopic(t.Context(), "Idle"); !errors.Is(err, ErrDiskFull) {
+		t.Fatalf("the removal: %v", err)
+	}
+	wantEmptyAt(t, openForEnds(t, disk.CrashClone(memfs.LoseUnsynced), clock, false), idleEnds...)
+}
+
 func TestEndOutlastsAnUndoneRemovalInALogThatBeginsEarlier(t *testing.T) {
 	clock, disk := newClock(), memfs.New()
 	leader, s := openForEnds(t, memfs.New(), clock, false), openForEnds(t, disk, clock, true)
