@@ -51,7 +51,7 @@ func (l *Log) copyFile(f *mappedfile.File, from int64, dir string) error {
 // end. A log that is cut at its start has no file afterwards and ends at 0.
 //
 // The log must be flushed, and nothing may append or remove files meanwhile. After
-// an error it has to be opened again.
+// a full disk the call may be repeated. After another error the log has to be opened again.
 func (l *Log) Cut(end message.PhysicalOffset, storeTime int64, dir string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -3,16 +3,18 @@ package indexfile
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
 
 // TruncateFrom removes all entries at or past phy, durably, because the log
 // was cut there. Messages that are put next may have any position from there
-// on. A lookup that runs meanwhile may miss messages. After an error the index
-// takes no more entries.
+// on. A lookup that runs meanwhile may miss messages. After an error that wraps
+// base.ErrReadOnly the index takes no more entries; after another, repeat the call.
 func (x *Index) TruncateFrom(phy message.PhysicalOffset) error {
 	x.syncMu.Lock()
 	defer x.syncMu.Unlock()
@@ -30,8 +32,10 @@ func (x *Index) TruncateFrom(phy message.PhysicalOffset) error {
 	if x.mu.lastPhy < phy {
 		return nil
 	}
-	if err := x.settleLocked(); err != nil {
-		return x.failLocked(err)
+	if err := x.settleLocked(); errors.Is(err, base.ErrReadOnly) {
+		return err
+	} else if err != nil {
+		return fmt.Errorf("%w: %w", base.ErrDiskFull, err) // a mapping does not say why it has failed
 	}
 	if err := x.truncateLocked(phy); err != nil {
 		return x.failLocked(err)

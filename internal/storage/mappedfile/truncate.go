@@ -259,7 +259,7 @@ func (q *Queue) MoveBack(off int64, save func(*File) error) error {
 		q.replaceFiles(func(list []*File) []*File { return list[:len(list)-1] })
 		q.lowerFlushed(f.start)
 		if err := f.Remove(); err != nil {
-			return err
+			return q.sh.fail.set(err) // the file is off the list, and its records could come back
 		}
 	}
 	return nil
