@@ -122,6 +122,9 @@ func (s *Store) checkpointWith(ctx context.Context, clean bool, syncQueues func(
 	if err := s.failure(); err != nil {
 		return fmt.Errorf("%w: %w", ErrReadOnly, err)
 	}
+	if err := s.replication.checkNotInterrupted(); err != nil {
+		return err
+	}
 	// Queues may be gone although their removal could not be saved, as on a full disk. If a checkpoint
 	// counted the queues without them, a crash would leave records that are neither removed nor in a queue.
 	if err := s.saveUnsavedRemovals(); err != nil {
@@ -241,6 +244,9 @@ func (s *Store) finish() error {
 	defer cancel()
 	if err := s.log.Flush(context.Background()); err != nil {
 		return fmt.Errorf("flush the commit log: %w", err)
+	}
+	if err := s.replication.checkNotInterrupted(); err != nil {
+		return err
 	}
 	if err := s.dispatcher.Drain(ctx); err != nil {
 		return err

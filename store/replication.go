@@ -27,6 +27,8 @@ type Replication struct {
 	copier  *dispatch.Copier // made by the first append
 	// endsUnsaved is set while the queues have ends that could not be saved.
 	endsUnsaved bool
+
+	interrupted atomic.Pointer[interruption] // changed under mu and Store.checkpointMu
 }
 
 var errLeading = errors.New("the store takes puts: call Follow first")

@@ -20,8 +20,8 @@ const divergedDir = "diverged"
 // is kept in a new directory below diverged/, which Cut returns, and which
 // "gantry store export" reads. The name is empty if the log ends at to.
 //
-// After a crash the log ends at to or behind it. If a write fails half way, the
-// store is read-only until it is opened again.
+// After a crash the log ends at to or behind it. If the disk fills up half way, see
+// Resume. After another failed write the store is read-only until it is opened again.
 func (r *Replication) Cut(ctx context.Context, to message.PhysicalOffset) (dir string, err error) {
 	return r.cut(ctx, to, true)
 }
@@ -66,11 +66,27 @@ func (r *Replication) cut(ctx context.Context, to message.PhysicalOffset, keep b
 			return "", fmt.Errorf("keep the commit log from %d on in %s: %w", to, dir, err)
 		}
 	}
-	cut := func() error { return s.cut(end, files) }
-	if err := s.timers.Cut(to, func() error { return s.withoutDispatcher(cut) }); err != nil {
+	if err := r.cutAllLocked(end, files); err != nil {
 		return dir, err
 	}
 	return dir, s.writeCheckpoint(ctx, false)
+}
+
+// cutAllLocked cuts timers, queues, index and log. It may be repeated after a full disk.
+func (r *Replication) cutAllLocked(end dispatch.Position, asideDir string) error {
+	s := r.s
+	if first := s.log.Min(); end.To <= first { // retention may have passed an interrupted cut
+		end = dispatch.Position{To: first, Last: -1}
+	}
+	return s.timers.Cut(end.To, func() error {
+		return s.withoutDispatcher(func() error {
+			err := s.cut(end, asideDir)
+			if err != nil {
+				err = fmt.Errorf("cut the commit log at %d: %w", end.To, err)
+			}
+			return r.endChange(err, func() error { return r.cutAllLocked(end, asideDir) })
+		})
+	})
 }
 
 // newDivergedDir returns an unused name.
@@ -88,7 +104,11 @@ func (s *Store) newDivergedDir(from message.PhysicalOffset) (string, error) {
 // withoutDispatcher calls f while neither dispatcher nor checkpoints run.
 func (s *Store) withoutDispatcher(f func() error) error {
 	s.dispatching.stop()
-	defer s.dispatching.start()
+	defer func() {
+		if s.replication.interrupted.Load() == nil {
+			s.dispatching.start()
+		}
+	}()
 	s.checkpointMu.Lock()
 	defer s.checkpointMu.Unlock()
 	s.dispatcher.Lock()
@@ -99,18 +119,15 @@ func (s *Store) withoutDispatcher(f func() error) error {
 // cut withdraws the checkpoint first, so that a crash leads to a replay of whatever
 // is left of the log, and cuts the log last.
 func (s *Store) cut(end dispatch.Position, asideDir string) (err error) {
-	defer func() {
-		if err != nil {
-			err = fmt.Errorf("cut the commit log at %d: %w", end.To, err)
-			s.fail(err)
-		}
-	}()
 	if err := s.withdrawCheckpoint(end); err != nil {
 		return err
 	}
 	s.dispatcher.Forget()
 	if end.To == s.log.Min() {
-		end.To, err = 0, s.queues.RemoveAll()
+		end.To = 0
+		if err = s.queues.RemoveAll(); err != nil { // a second call would not know the files that are left
+			err = fmt.Errorf("%w: %w", ErrReadOnly, err)
+		}
 		s.timers.QueueRestarted()
 	} else {
 		err = s.queues.TruncateFrom(context.Background(), end.To)
@@ -155,7 +172,7 @@ func (s *Store) withdrawCheckpoint(end dispatch.Position) error {
 // appended from end on.
 func (s *Store) cutRemovals(end message.PhysicalOffset) error {
 	next, changed := s.removed.Until(end)
-	if !changed {
+	if !changed && !s.removalsUnsaved {
 		return nil
 	}
 	s.removed = next

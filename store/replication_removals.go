@@ -34,6 +34,9 @@ func (s *Store) currentRemovals() removals.Table {
 // end takes effect up to that end; call again when the log has reached it. AddRemovals
 // returns the topics whose position has moved.
 func (r *Replication) AddRemovals(ctx context.Context, theirs map[string]message.PhysicalOffset) (topics []string, err error) {
+	if err := r.resume(ctx); err != nil { // the positions of an interrupted call no longer count as lacking
+		return nil, err
+	}
 	lacking := r.s.lackingRemovals(theirs, maps.Keys(theirs))
 	for batch := range slices.Chunk(slices.Sorted(maps.Keys(lacking)), removalBatch) {
 		if err := r.s.awaitCheckpoint(); err != nil {
@@ -82,6 +85,9 @@ func (r *Replication) addRemovals(ctx context.Context, theirs removals.Table, ba
 // removal was made under an earlier leader and never reached this one, which has gone on
 // using the topic. UndoRemovals returns the topics that have got messages back.
 func (r *Replication) UndoRemovals(ctx context.Context, theirs map[string]message.PhysicalOffset, first message.PhysicalOffset) (topics []string, err error) {
+	if err := r.resume(ctx); err != nil { // as in AddRemovals
+		return nil, err
+	}
 	topics, err = r.undoRemovals(ctx, theirs, first)
 	return topics, r.checkpointAfter(ctx, topics, err)
 }
@@ -144,8 +150,8 @@ func (s *Store) dropIdleRemovals(ctx context.Context, moved, theirs removals.Tab
 }
 
 // moveRemovalsLocked puts new positions into s.removed, and calls prepare and apply while the
-// dispatcher is held. If prepare fails, nothing has changed. If apply fails, the store is
-// read-only until it is opened again.
+// dispatcher is held. If prepare fails, nothing has changed. If apply fails, endChange
+// decides, so apply must be able to begin again.
 func (r *Replication) moveRemovalsLocked(ctx context.Context, moved removals.Table, prepare, apply func() error) error {
 	s := r.s
 	if len(moved) == 0 {
@@ -169,13 +175,21 @@ func (r *Replication) moveRemovalsLocked(ctx context.Context, moved removals.Tab
 			s.removed = before
 			return err
 		}
-		if err := apply(); err != nil {
-			err = fmt.Errorf("repeat the leader's removals of topics: %w", err)
-			s.fail(err)
-			return err
-		}
-		return s.saveEnds()
+		return r.applyRemovalsLocked(apply)
 	})
+}
+
+// applyRemovalsLocked is the part of moveRemovalsLocked that cannot be taken back.
+func (r *Replication) applyRemovalsLocked(apply func() error) error {
+	err := apply()
+	if err != nil {
+		err = fmt.Errorf("repeat the leader's removals of topics: %w", err)
+	}
+	repeat := func() error { return r.s.withoutDispatcher(func() error { return r.applyRemovalsLocked(apply) }) }
+	if err := r.endChange(err, repeat); err != nil {
+		return err
+	}
+	return r.s.saveEnds()
 }
 
 // checkpointAfter writes a checkpoint if the queues of topics have changed without an error.

@@ -142,7 +142,7 @@ func (s *Store) Stats() Stats {
 // takes its leader's messages is writable.
 func (s *Store) Writable() error { return s.mayPut(false) }
 
-// mayChange returns the lasting reason for refusing every change, or nil.
+// mayChange returns the reason for refusing every change, or nil.
 func (s *Store) mayChange() error {
 	if s.closed.Load() {
 		return ErrClosed
@@ -153,7 +153,7 @@ func (s *Store) mayChange() error {
 	if err := s.failure(); err != nil {
 		return fmt.Errorf("%w: %w", ErrReadOnly, err)
 	}
-	return nil
+	return s.replication.checkNotInterrupted()
 }
 
 // Dir returns the directory the store was opened on.
