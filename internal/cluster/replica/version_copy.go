@@ -123,9 +123,9 @@ func (n *Node) catchUpTables(ctx context.Context, slave remoteLog, theirs Versio
 		}
 		return n.version.set(theirs)
 	}
-	// A slave that was restored from a back-up has no version, but has the users, removals and purges
-	// that belong to its log. Neither has one that has followed a master of an early release, and its
-	// removals may be undone ones. So those count only for a log that has wholly come from that slave.
+	// Two kinds of slave have no version. One that was restored from a back-up has the users, removals
+	// and purges that belong to its log. One that has followed a master of an early release may have
+	// removals that were undone. So removals count only if the whole log has come from that slave.
 	if theirs.Version > 0 || lost && !slave.java {
 		removals := lost || theirs.Version == own.Version
 		if theirs.Version == 0 {
