@@ -73,7 +73,10 @@ func (n *Node) returnAsMaster(ctx context.Context) error {
 func (n *Node) finishReturn(ctx context.Context) {
 	var failures base.RefusalLog
 	for interval := minRetry; base.Sleep(ctx, interval); interval = min(2*interval, maxRetry) {
-		err := n.tryReturn(ctx)
+		err := n.finishCut(ctx)
+		if err == nil {
+			err = n.tryReturn(ctx)
+		}
 		if ctx.Err() != nil {
 			return
 		}

@@ -39,12 +39,13 @@ func (n *Node) dropExpired(ctx context.Context, master *profile, theirs remoteLo
 	if err := n.env.Broker.Rewind(ctx, theirs.Peer, first); err != nil {
 		return fmt.Errorf("lower the consumer offsets to the master's: %w", err)
 	}
-	ctx = context.WithoutCancel(ctx) // as in cut
-	if err := n.env.Log.Discard(ctx); err != nil {
+	report := func() {
+		n.env.Logger.Warn("the master's retention has passed the log, which was deleted", "first", first, "end", end, "master", theirs.Addr, "masterFirst", theirs.first)
+	}
+	if err := n.shorten(ctx, n.env.Log.Discard, report, func(context.Context) error { return n.epochs.set(nil) }); err != nil {
 		return fmt.Errorf("delete the expired log: %w", err)
 	}
-	n.env.Logger.Warn("the master's retention has passed the log, which was deleted", "first", first, "end", end, "master", theirs.Addr, "masterFirst", theirs.first)
-	return n.epochs.set(nil)
+	return nil
 }
 
 // after returns where the first epoch that is newer than e starts, or unlimited.

@@ -73,6 +73,8 @@ type Node struct {
 	claiming        atomic.Bool  // see Claims
 	diverged        atomic.Int64 // bytes moved to diverged/
 	confirmed       atomic.Int64 // see lastConfirmed
+	// openCut is a cut of the log that the broker's state and the epoch file have not followed yet, or nil.
+	openCut atomic.Pointer[openCut]
 	// diskCheck is when the running check of the disk began, or nil.
 	diskCheck atomic.Pointer[time.Time]
 	promoting atomic.Bool // BecomeMaster is running
@@ -241,6 +243,9 @@ func (n *Node) BecomeMaster(ctx context.Context, id int64, epoch, setEpoch int32
 func (n *Node) prepareEpoch(ctx context.Context, role Role) error {
 	if last := n.epochs.get().last().Number; last > role.Epoch {
 		return fmt.Errorf("the controller names epoch %d, but %s has epoch %d; if the controller has lost its data, remove that file and its .bak from every broker of the group", role.Epoch, n.epochs.path, last)
+	}
+	if err := n.finishCut(ctx); err != nil {
+		return err
 	}
 	if !n.caughtUp.Load() {
 		if _, err := n.catchUpFromSlaves(ctx, n.group.lookup(ctx), role.ID); err != nil {

@@ -94,6 +94,7 @@ type Log interface {
 	Flush(ctx context.Context) error
 	Cut(ctx context.Context, to offset) (dir string, err error)
 	Discard(ctx context.Context) error
+	Resume(ctx context.Context) error
 	Restore(ctx context.Context, at offset)
 	Confirm(to offset)
 

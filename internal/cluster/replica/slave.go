@@ -61,6 +61,9 @@ func (n *Node) runSlave(ctx context.Context) {
 // replicateOnce connects to the master, truncates what has diverged from its log, and
 // then appends the master's log and copies its metadata until the connection breaks.
 func (n *Node) replicateOnce(ctx context.Context) error {
+	if err := n.finishCut(ctx); err != nil {
+		return err
+	}
 	if err := n.env.Log.CopyFailure(); err != nil {
 		return err
 	}
@@ -238,22 +241,6 @@ func (n *Node) truncateDiverged(ctx context.Context, master *profile, theirEpoch
 		n.caughtUp.Store(true)
 	}
 	return theirs, nil
-}
-
-// cut truncates the log at to, and corrects the broker's state and the epoch file to
-// match. It ignores the cancellation of ctx: a change of role in the middle would leave
-// the three inconsistent.
-func (n *Node) cut(ctx context.Context, to offset, theirs remoteLog) error {
-	ctx, end := context.WithoutCancel(ctx), endOf(n.env.Log)
-	base.Assert(!n.Role().Master, "a master cuts its log from %d to %d", end, to)
-	dir, err := n.env.Log.Cut(ctx, to)
-	if err != nil {
-		return err
-	}
-	n.diverged.Add(int64(end - to))
-	n.env.Logger.Error("the log has diverged from the master's, or ends before it; that part was set aside",
-		"dir", dir, "physicalOffset", to, "bytes", end-to, "master", theirs.Addr, "masterFirst", theirs.first, "masterEnd", theirs.end)
-	return errors.Join(n.env.Broker.LogCut(ctx), n.epochs.set(n.epochs.get().upTo(endOf(n.env.Log)-1)))
 }
 
 // keepMirroring polls a master whose tables have no versions until ctx ends. The

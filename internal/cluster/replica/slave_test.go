@@ -22,6 +22,8 @@ func (stalledLog) Failure() error { return nil }
 
 func (stalledLog) CopyFailure() error { return nil }
 
+func (stalledLog) Resume(context.Context) error { return nil }
+
 func (stalledLog) Flush(context.Context) error { return nil }
 
 func (l stalledLog) Wait(ctx context.Context, beyond offset) error {
