@@ -101,10 +101,6 @@ func (g *group) awaitHealth() (master *host) {
 	var p *probe
 	g.eventually(healing, func() error {
 		for _, h := range g.hosts() {
-			if h.hasFailedCut.Load() && h.isUp() {
-				g.note(h.name, "is restarted, because a cut of its log has failed")
-				h.stop()
-			}
 			if h.hasEnded() || !h.isUp() {
 				h.start()
 			}

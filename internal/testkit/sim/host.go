@@ -3,7 +3,6 @@ package sim
 import (
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"time"
 )
 
@@ -22,8 +21,6 @@ type host struct {
 	impaired  [resources]bool
 	skew      time.Duration // of its clock, for good
 	snapshots []snapshot    // the oldest first
-	// hasFailedCut says that a full disk has interrupted a cut of its log. It is read-only until it restarts.
-	hasFailedCut atomic.Bool
 }
 
 // A resource is what an outage takes from a host. Each has one outage at a time.
@@ -53,7 +50,6 @@ func (h *host) isUp() bool { return h.ended != nil }
 
 func (h *host) start() {
 	h.mayEnd = h.isFull
-	h.hasFailedCut.Store(false)
 	if h.group != nil {
 		h.group.starts.Add(1)
 	}

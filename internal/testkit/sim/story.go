@@ -67,9 +67,6 @@ func (h *host) logged(r slog.Record) {
 				h.cluster.note(h.name, "elects", b.name)
 			}
 		}
-	} else if r.Message == "store is read-only from now on" {
-		cause := attrs["err"].String()
-		h.hasFailedCut.Store(strings.HasPrefix(cause, "cut the commit log at") && strings.Contains(cause, "disk full"))
 	} else if h.group != nil {
 		h.group.reported(r.Message, attrs)
 	}
