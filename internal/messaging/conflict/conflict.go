@@ -24,6 +24,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -82,6 +83,7 @@ type Referee struct {
 	env       Env
 	lines     base.RefusalLog
 	incidents base.Incidents
+	doubtedTo atomic.Int64 // see DoubtTimesBefore
 
 	mu       sync.Mutex
 	graceEnd time.Time

@@ -88,6 +88,7 @@ type stop struct {
 // skips are the wanted messages that one read has skipped.
 type skips struct {
 	any      bool // also if all were counted before
+	overdue  bool // one was surely wanted, so the following messages wait less; see beganFor
 	count    int64
 	first    message.QueueOffset
 	wantedBy string
@@ -149,14 +150,8 @@ func (rd *Read) MatchRecord(v *message.View) bool {
 	case rd.wait == 0: // the attribute was removed during a long poll
 		return rd.source != Fresh
 	}
-	age := rd.referee.env.Now() - v.StoreTimestamp
-	stored := rd.now.Add(-time.Duration(min(max(age, 0), maxAge)) * time.Millisecond)
+	stored := rd.timeOf(v.StoreTimestamp)
 	w, began := rd.wishesOf(topic), rd.beganFor(v, stored)
-	if age < -maxLead {
-		// After a wrong clock the message may have any age. If it counted as new, a version that has
-		// left would seem not to have wanted it, and the skip would not be reported.
-		stored = time.Time{}
-	}
 	by, due := w.wantedUntil(v, stored, rd.wait, began.Add(rd.wait))
 	if rd.now.Before(rd.graceEnd) || rd.now.Before(due) {
 		rd.stop = &stop{at: v.PhysicalOffset, began: began, due: later(due, rd.graceEnd), wanted: by != nil}
@@ -171,15 +166,10 @@ func (rd *Read) MatchRecord(v *message.View) bool {
 		return true
 	default:
 		rd.dropped = true
+		rd.countIfOlder(v, w, stored)
 	}
 	return false
 }
-
-// maxAge, in ms, keeps the age of a record with a damaged store time within a time.Duration.
-const maxAge = 1 << 42
-
-// maxLead, in ms, is how far a store time may be ahead of the clock and still tell the age.
-const maxLead = 60_000
 
 // isOwn returns the topic of a message, and whether the asker wants it.
 func (rd *Read) isOwn(v *message.View) (topic string, own bool) {
@@ -240,8 +230,13 @@ func later(a, b time.Time) time.Time {
 }
 
 func (rd *Read) skip(v *message.View, began time.Time, wantedBy string) {
+	rd.skips.overdue, rd.progress.began, rd.progress.skipper = true, began, rd.asker.Name
+	rd.count(v, wantedBy)
+}
+
+func (rd *Read) count(v *message.View, wantedBy string) {
 	p, s := &rd.progress, &rd.skips
-	s.any, p.began, p.skipper = true, began, rd.asker.Name
+	s.any = true
 	if rd.source != Offered && v.PhysicalOffset < p.countedTo {
 		return
 	}
@@ -314,10 +309,11 @@ func (rd *Read) record(got *store.GetResult, stopped bool) (isNews bool) {
 	default:
 		return isNews
 	}
-	if rd.skips.any {
-		p.seen = rd.now
-	} else if waited && !p.waits { // a member that wants the message has got it
+	if !rd.skips.overdue && waited && !p.waits { // a member that wants the message has got it
 		p.skipper = ""
+	}
+	if rd.skips.overdue || rd.skips.any && p.skipper == "" {
+		p.seen = rd.now
 	}
 	rd.referee.save(rd.queue, *p, due)
 	if rd.skips.count > 0 {

@@ -36,6 +36,13 @@ func newReferee(b *Broker) *conflict.Referee {
 	return r
 }
 
+// noteTimesAhead tells the referee of store times that are ahead, while the clock still shows that.
+func (b *Broker) noteTimesAhead() {
+	if st := b.env.Store.Stats(); st.TimesAhead > 0 {
+		b.referee.DoubtTimesBefore(st.EndOffset)
+	}
+}
+
 // wakeGroup makes a group's long polls read a queue again.
 func (b *Broker) wakeGroup(q conflict.Queue) {
 	b.holds.wakeQueue(q.Group, q.Topic, q.ID)

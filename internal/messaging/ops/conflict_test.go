@@ -113,18 +113,70 @@ func TestSkipsInABacklogAreCountedLater(t *testing.T) {
 	})
 }
 
-func TestSkipsAreCountedWhileStoreTimesAreAhead(t *testing.T) {
-	var ahead atomic.Int64
+func TestSkipsAreCountedAfterAClockWasAhead(t *testing.T) {
+	for name, c := range map[string]struct {
+		lead, sentAfter, readAfter time.Duration
+		producerIsAhead, restarts  bool
+	}{
+		"still ahead":                {lead: 6 * time.Hour, readAfter: 10 * testWait},
+		"caught up":                  {lead: 3 * testWait, readAfter: 10 * testWait},
+		"caught up, and restarted":   {lead: 3 * testWait, readAfter: 10 * testWait, restarts: true},
+		"the producer was ahead too": {lead: 3 * testWait, readAfter: 10 * testWait, producerIsAhead: true},
+		"by seconds":                 {lead: 30 * time.Second, sentAfter: testWait - 10*time.Second, readAfter: 15 * time.Second},
+		"by seconds, and caught up":  {lead: 30 * time.Second, sentAfter: testWait - 10*time.Second, readAfter: testWait},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var ahead atomic.Int64
+			now := func() int64 { return time.Now().UnixMilli() + ahead.Load() }
+			deploying(t, func(r *rig) {
+				send := func(word string) {
+					req := request("T", word, message.PropTags, word[:1])
+					req.Message.BornTimestamp = now()
+					r.put(req)
+				}
+				r.member("a || b").leave()
+				r.pass(c.sentAfter)
+				ahead.Store(c.lead.Milliseconds())
+				send("c0")
+				if !c.producerIsAhead {
+					ahead.Store(0)
+				}
+				send("b1")
+				ahead.Store(0)
+				r.pass(c.readAfter)
+				if c.restarts {
+					r.restart()
+					r.pass(conflict.Grace)
+				}
+				send("a2")
+				r.member("a").pulls("T", "a2", 3)
+				r.wantConflicts(0, 1)
+
+				r.pass(max(c.lead, 2*time.Minute))
+				send("b3") // nobody wants it any more
+				r.member("a").pulls("T", "", 4)
+				r.wantConflicts(0, 1)
+			}, func(o *options) { o.Now = now })
+		})
+	}
+}
+
+func TestSkipThatIsCountedOnADoubtShortensNoWait(t *testing.T) {
 	deploying(t, func(r *rig) {
-		ahead.Store(6 * time.Hour.Milliseconds())
-		r.sendTags("c0")
-		ahead.Store(0)
-		r.member("a || b").leave()
-		r.sendTags("b1 c2 a3")
-		r.pass(10 * testWait)
-		r.member("a").pulls("T", "a3", 4)
-		r.wantConflicts(0, 1)
-	}, func(o *options) { o.Now = func() int64 { return time.Now().UnixMilli() + ahead.Load() } })
+		born := time.Now().UnixMilli()
+		r.member("a || c").leave()
+		r.pass(2 * testWait)
+		old, fresh := r.member("a"), r.member("a || b")
+		late := request("T", "c0", message.PropTags, "c")
+		late.Message.BornTimestamp = born
+		r.put(late)
+		old.pulls("T", "", 1)
+		r.sendTags("b1 a2")
+		r.pass(testWait)
+		fresh.beat()
+		old.beat().pulls("T", "", 1)
+		r.wantConflicts(1, 1)
+	})
 }
 
 func TestEachMessageWaitsOnce(t *testing.T) {
