@@ -111,8 +111,9 @@ func (r *Replication) undoRemovals(ctx context.Context, theirs removals.Table, f
 	if err := s.dropIdleRemovals(ctx, moved, theirs, first); err != nil {
 		return nil, err
 	}
+	filled := len(topics) == 0
 	return topics, r.moveRemovalsLocked(ctx, moved, func() error { return nil }, func() error {
-		if len(topics) == 0 {
+		if filled { // a save that has failed may have replaced the file, so the queues must stay
 			return s.saveRemovals()
 		}
 		if err := s.removeQueues(topics); err != nil {
@@ -126,6 +127,7 @@ func (r *Replication) undoRemovals(ctx context.Context, theirs removals.Table, f
 		if err := s.queues.Sync(context.Background()); err != nil {
 			return err
 		}
+		filled = true
 		return s.saveRemovals()
 	})
 }

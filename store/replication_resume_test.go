@@ -121,3 +121,31 @@ func TestFollowerGoesOnWhenAFullDiskHasRoomAgain(t *testing.T) {
 		})
 	}
 }
+
+// The file of removals is in place although its save has failed. A crash while the disk is still full
+// must find the queues, because nothing would tell recovery that they are missing.
+func TestResumeKeepsTheQueuesThatAnUndoneRemovalHasFilled(t *testing.T) {
+	mem := memfs.NewCrashable(1)
+	fs := faultfs.New(mem)
+	leader, s := openReplica(t, newClock(), false), mustOpen(t, replicaOptions(fs, newClock(), true))
+	putNamed(t, leader, "kept", 5)
+	copyLog(t, leader, s, 0, 3000)
+	waitDispatched(t, s)
+	must(t, s.RemoveTopic(t.Context(), "TopicTest"))
+	fs.Inject(faultfs.Rule{Ops: faultfs.OpRename, Name: "removedTopics.json.tmp", Count: 1, Hook: func(faultfs.Call) {
+		fs.Fail(faultfs.OpSyncDir, "config", faultfs.ErrNoSpace)
+		fs.Fail(faultfs.OpMkdirAll|faultfs.OpCreate, "", faultfs.ErrNoSpace)
+	}})
+	_, err := s.Replication().UndoRemovals(t.Context(), nil, 0)
+	for _, err := range []error{err, s.Replication().Resume(t.Context())} {
+		if !errors.Is(err, ErrDiskFull) {
+			t.Fatalf("the disk is full, but the error is %v", err)
+		}
+	}
+	s.abandon()
+	s = mustOpen(t, replicaOptions(mem.CrashClone(memfs.KeepAll), newClock(), true))
+	defer mustClose(t, s)
+	_, err = s.Replication().UndoRemovals(t.Context(), nil, 0)
+	must(t, err)
+	sameMessages(t, leader, s)
+}
