@@ -73,10 +73,7 @@ func (n *Node) returnAsMaster(ctx context.Context) error {
 func (n *Node) finishReturn(ctx context.Context) {
 	var failures base.RefusalLog
 	for interval := minRetry; base.Sleep(ctx, interval); interval = min(2*interval, maxRetry) {
-		err := n.finishCut(ctx)
-		if err == nil {
-			err = n.tryReturn(ctx)
-		}
+		err := errors.Join(n.finishCut(ctx), n.tryReturn(ctx)) // a store that refuses changes must still notice another master
 		if ctx.Err() != nil {
 			return
 		}
