@@ -263,6 +263,39 @@ func TestDivergedEndIsSetAside(t *testing.T) {
 	}
 }
 
+func TestSlaveFinishesACutWhenItsDiskHasRoomAgain(t *testing.T) {
+	for when, full := range map[string]faultfs.Rule{
+		"before the queues are cut": {Ops: faultfs.OpWrite, Name: "checkpoint"},
+		"while log files are moved": {Ops: faultfs.OpRename | faultfs.OpCreate, Name: "0*", Nth: 2},
+		"after the log is cut":      {Ops: faultfs.OpWrite, Name: "checkpoint", Nth: 3},
+	} {
+		runWithGroup(t, when, func(t *testing.T, g *replicaGroup) {
+			master, slave := g.pair()
+			master.Send("T", 0, "a")
+			master.must(master.b.store.Sync(t.Context()))
+			older, common := master.snapshot(), master.logEnd()
+			master.Send("T", 0, "b")
+			master.fill(2)
+			slave.awaitLogOf(master)
+			end, o := slave.logEnd(), g.options(slave.stop(), asSlave)
+			master.stop()
+
+			master = g.start(older, "")
+			master.Send("T", 0, "B")
+			disk := faultfs.New(o.FS)
+			o.FS, full.Err = disk, faultfs.ErrNoSpace
+			disk.Inject(faultfs.Rule{Ops: faultfs.OpMkdirAll, Name: "/store/diverged/*/commitlog", Count: 1, Hook: func(faultfs.Call) { disk.Inject(full) }})
+			slave = g.startWith(o)
+			slave.awaitLogged("disk full")
+			disk.Clear()
+			slave.awaitBodies("a", "B")
+			if n := strings.Count(slave.logText(), "set aside"); n != 1 || slave.b.replica.Status().SetAside != end-common {
+				t.Errorf("%d lines and %d bytes, want 1 and %d", n, slave.b.replica.Status().SetAside, end-common)
+			}
+		})
+	}
+}
+
 // A Java slave does not compare. Here a broker that cannot follow stands for its port.
 func TestMasterRefusesASlaveWithAnotherHistory(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
