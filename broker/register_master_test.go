@@ -14,6 +14,10 @@ func TestSecondDefaultMasterStaysOutOfTheRoutes(t *testing.T) {
 		if second.CreateTopic("T", 1); second.routedMaster() != first.b.addr {
 			t.Error("the second master has taken the route")
 		}
+		first.must(first.b.registrar.Stop(t.Context()))
+		if err := second.b.registrar.RegisterAll(t.Context()); err == nil {
+			t.Error("the second master takes the route while the name server has lost the first, which runs")
+		}
 		first.stop()
 		if second.must(second.b.registrar.RegisterAll(t.Context())); second.routedMaster() != second.b.addr {
 			t.Error("the second master stays out although the first has gone")

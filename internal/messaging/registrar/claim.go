@@ -1,6 +1,7 @@
 package registrar
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -38,7 +39,8 @@ func (r *Registrar) claimName(ctx context.Context, s *nameServer, role replica.R
 	}
 	var info remoting.ClusterInfo
 	if resp.Err() == nil && remoting.DecodeBody(resp.Body, &info) == nil {
-		addr := nameservers.Master(&info, r.env.BrokerName)
+		// The other master may be out of the routes for a moment, as after a restart of the name server.
+		addr := cmp.Or(nameservers.Master(&info, r.env.BrokerName), s.claim.duplicate)
 		if err := r.env.CheckMaster(ctx, addr); err != nil {
 			if s.claim.duplicate != addr {
 				r.env.Log.Error("this broker stays out of the routes while another master has its name", "nameServer", s.addr, "err", err)
