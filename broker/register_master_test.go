@@ -3,6 +3,7 @@ package broker
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestSecondDefaultMasterStaysOutOfTheRoutes(t *testing.T) {
@@ -21,6 +22,19 @@ func TestSecondDefaultMasterStaysOutOfTheRoutes(t *testing.T) {
 		first.stop()
 		if second.must(second.b.registrar.RegisterAll(t.Context())); second.routedMaster() != second.b.addr {
 			t.Error("the second master stays out although the first has gone")
+		}
+	})
+}
+
+func TestSecondMasterTakesARouteThatTheFirstHasLeftForGood(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		first := g.start(nil, "")
+		first.must(first.b.registrar.RegisterAll(t.Context()))
+		second := g.start(nil, "")
+		second.awaitLogged("the group has a master already")
+		first.must(first.b.registrar.Stop(t.Context()))
+		if time.Sleep(3 * time.Minute); second.routedMaster() != second.b.addr {
+			t.Error("the group has no master in the routes")
 		}
 	})
 }

@@ -1,7 +1,6 @@
 package registrar
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -15,12 +14,17 @@ import (
 // question out of most registrations of new topics.
 const claimInterval = 5 * time.Second
 
+// rivalAbsence is how long another master that responds keeps its name while a name server does not
+// list it, as after a restart of that server. For longer, it has moved to other name servers or is cut off.
+const rivalAbsence = 2 * time.Minute
+
 var errNothingToServe = errors.New("this master is empty and waits for its slaves")
 
 // claimState is the result of the last claimName at one name server.
 type claimState struct {
 	granted   time.Time
-	duplicate string // the address of the other master that was logged
+	duplicate string    // the address of the other master that was logged
+	listed    time.Time // when the name server last had a master
 }
 
 // claimName returns an error if the broker must not register as the master of its name.
@@ -39,8 +43,12 @@ func (r *Registrar) claimName(ctx context.Context, s *nameServer, role replica.R
 	}
 	var info remoting.ClusterInfo
 	if resp.Err() == nil && remoting.DecodeBody(resp.Body, &info) == nil {
-		// The other master may be out of the routes for a moment, as after a restart of the name server.
-		addr := cmp.Or(nameservers.Master(&info, r.env.BrokerName), s.claim.duplicate)
+		addr := nameservers.Master(&info, r.env.BrokerName)
+		if addr != "" {
+			s.claim.listed = time.Now()
+		} else if time.Since(s.claim.listed) < rivalAbsence {
+			addr = s.claim.duplicate
+		}
 		if err := r.env.CheckMaster(ctx, addr); err != nil {
 			if s.claim.duplicate != addr {
 				r.env.Log.Error("this broker stays out of the routes while another master has its name", "nameServer", s.addr, "err", err)
