@@ -145,6 +145,8 @@ type Broker interface {
 	// tables have no versions, or have them.
 	Mirror(master Peer) Mirror
 	ExactMirror(master Peer) ExactMirror
+	// CatchUpRestoredMark makes an empty store count as restored from a back-up if a slave's does.
+	CatchUpRestoredMark(ctx context.Context, slave Peer) error
 	// TakeTables replaces all tables by those of a slave, whose log begins at first, and
 	// saves them.
 	TakeTables(ctx context.Context, slave Peer, first offset) error

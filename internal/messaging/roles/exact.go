@@ -88,6 +88,8 @@ func (m *exactMirror) copy(ctx context.Context, all bool) error {
 		errs = append(errs, err, m.copyUsers(c.Users, req.Challenge), m.copyLedger(c))
 		if m.ofMaster {
 			errs = append(errs, m.copyRestoredMark(c.Restored))
+		} else {
+			errs = append(errs, m.regainRestoredMark(c.Restored))
 		}
 	}
 	return errors.Join(append(errs, m.copyTopics(ctx, c), m.copyGroupsAndVersions(ctx, c), m.copyModes(ctx, m.source))...)

@@ -2,10 +2,12 @@ package roles
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io/fs"
 	"path/filepath"
 
+	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
@@ -23,6 +25,26 @@ func (r *Roles) restoredMark() ([]byte, error) {
 		return nil, nil
 	}
 	return mark, err
+}
+
+// CatchUpRestoredMark implements replica.Broker.
+func (r *Roles) CatchUpRestoredMark(ctx context.Context, slave replica.Peer) error {
+	c, err := askWithRemovals(ctx, slave, ChangesRequest{Removals: true}, nil)
+	if err != nil {
+		return err
+	}
+	return r.regainRestoredMark(c.Restored)
+}
+
+// regainRestoredMark is for a master that catches up from a slave. If it has lost its disk and stayed
+// without the mark, its slaves would drop theirs, and the group would take the original's archive for its own.
+// It keeps a mark of its own. One from another slave gives way, because that slave may not have joined yet.
+func (r *Roles) regainRestoredMark(theirs []byte) error {
+	if own, err := r.restoredMark(); err != nil || own != nil && !r.markIsOfSlave {
+		return err
+	}
+	r.markIsOfSlave = true
+	return r.copyRestoredMark(theirs)
 }
 
 func (r *Roles) copyRestoredMark(theirs []byte) error {

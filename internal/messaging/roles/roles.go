@@ -54,7 +54,8 @@ type Roles struct {
 	Env
 	stopWork func() // of a master; nil while there is none
 
-	hasQueueEnds bool // since the start, the ends of the queues were copied for the present log
+	hasQueueEnds  bool // since the start, the ends of the queues were copied for the present log
+	markIsOfSlave bool // since the start, the mark of a restore was taken from a slave
 	// pendingResets are the master's resets that no pull had taken at the last copy.
 	// They take effect with a promotion.
 	pendingResets metadata.OffsetTable

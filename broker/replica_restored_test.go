@@ -1,0 +1,35 @@
+package broker
+
+import (
+	"testing"
+
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/vfs"
+)
+
+func TestGroupStaysRestoredWhenItsMasterLosesItsDisk(t *testing.T) {
+	const name, mark = "/store/" + checkpoint.RestoredName, `{"restoredAt":1}`
+	for kind, hasVersion := range map[string]bool{"a slave of the restored master": true, "the restored store": false} {
+		runWithGroup(t, kind, func(t *testing.T, g *replicaGroup) {
+			master, slave := g.pair()
+			master.Send("T", 0, "a")
+			master.stop()
+			disk := slave.stop()
+			slave.must(vfs.WriteFileAtomic(disk, name, []byte(mark)))
+			if !hasVersion {
+				slave.must(disk.Remove(versionFile))
+				_ = disk.Remove(versionFile + ".bak") // there may be none
+			}
+			slave = g.start(disk, asSlave)
+
+			master = g.start(nil, asSyncMaster)
+			master.awaitSlaves(1)
+			master.CreateTopic("U", 1) // the slave has copied the tables when this returns
+			for _, m := range []*groupMember{master, slave} {
+				if got, err := vfs.ReadFile(m.b.opts.FS, name, 100); string(got) != mark {
+					t.Errorf("%s has the mark %q: %v", m.b.addr, got, err)
+				}
+			}
+		})
+	}
+}
