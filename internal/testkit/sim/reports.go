@@ -26,6 +26,8 @@ type reports struct {
 	beginnings map[reader]int // how often a group is logged as beginning a queue after its start
 	unarchived []unarchived
 	waiting    bool // messages that waited for their delivery were removed
+	// lostPops is the number of revive records that a starting master has lacked.
+	lostPops int
 	// hasCleanedSlave says that a slave's disk was filled. Until then only a master's reports count.
 	hasCleanedSlave bool
 	// foreignBackup is the last location that a master has refused, because it has another log.
@@ -43,6 +45,7 @@ type unarchived struct {
 
 const (
 	endedInFlight = "unacknowledged message is expired or damaged and cannot be redelivered"
+	lacksRevive   = "the log lacks revive records, as after syncFromLastFile; popped messages that were not acknowledged may come again only after an offset reset"
 	endedAtSlave  = "this slave has removed messages that a group has not read; they are lost if it becomes the master"
 )
 
@@ -67,6 +70,8 @@ func (g *group) reported(text string, attrs map[string]slog.Value) {
 		g.reports.unread[r] += max(int(number("messages")), 1)
 	case "removed a file with messages that still waited for delivery":
 		g.reports.waiting = true
+	case lacksRevive:
+		g.reports.lostPops += int(number("records"))
 	case "cannot check a transaction": // a closed connection has this text too
 		g.reports.waiting = g.reports.waiting || strings.Contains(attrs["err"].String(), "the half message is lost")
 	case "the log has diverged from the master's, or ends before it; that part was set aside":
@@ -112,7 +117,12 @@ func (g *group) checkForcedLossesReported() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for r, n := range unread {
-		if counted := g.reports.unread[r]; counted < n && g.wasKnownAtCleanings(r) && !(g.reports.waiting && slices.Contains(waiting, r)) {
+		counted := g.reports.unread[r]
+		// An archived message outlasts the record that it is in flight, and is then not counted for its group.
+		if g.plan.archives() && slices.Contains([]reader{popped, jobs, purgedPops, deployedPops, pausing}, r) {
+			counted += g.reports.lostPops
+		}
+		if counted < n && g.wasKnownAtCleanings(r) && !(g.reports.waiting && slices.Contains(waiting, r)) {
 			return fmt.Errorf("forced cleaning has taken %d messages of %s from %s, and has reported %d", n, r.Topic, r.Group, counted)
 		}
 	}
