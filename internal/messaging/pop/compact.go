@@ -38,9 +38,9 @@ func (t *Tracker) Compact() error {
 	// its groupTopic, so the state visited below reflects every record before these ends.
 	began := t.env.Now()
 	ends, needed := make(map[reviveQueue]message.QueueOffset), make(map[reviveQueue]message.QueueOffset)
-	storedTo := make(map[reviveQueue]int64)
+	firsts, storedTo := make(map[reviveQueue]message.QueueOffset), make(map[reviveQueue]int64)
 	for _, q := range t.reviveQueues {
-		_, ends[q] = t.queueRange(q.topic, q.id)
+		firsts[q], ends[q] = t.queueRange(q.topic, q.id)
 		needed[q], storedTo[q] = ends[q], t.lastStoreTime(q, ends[q])
 	}
 	// Rewriting an overdue checkpoint adds to the lag of the others, so the limit grows with their number.
@@ -54,7 +54,7 @@ func (t *Tracker) Compact() error {
 		t.wereOpen += len(g.open)
 		for _, k := range g.open {
 			k.noteClock(storedTo[k.revive])
-			g.advanceNeededFrom(k, ends[k.revive], maxLag)
+			g.advanceNeededFrom(k, firsts[k.revive], ends[k.revive], maxLag)
 			needed[k.revive] = min(needed[k.revive], k.neededFrom)
 		}
 		g.rewriteOrders()
@@ -92,16 +92,18 @@ func (p *passedRecords) advance(needed message.QueueOffset, now reviveMark) {
 	}
 }
 
-// advanceNeededFrom lets recovery skip as much of k's revive queue as is safe. end is the end of
-// that queue. A direct checkpoint is rewritten as a timer, and a pending timer can only be
+// advanceNeededFrom lets recovery skip as much of k's revive queue as is safe. first and end are the
+// range of that queue. A direct checkpoint is rewritten as a timer, and a pending timer can only be
 // delivered at or after end. A checkpoint that is nearly due is left alone: its timer may already
 // lie in the queue before end, where recovery would no longer find it.
 //
 // An overdue checkpoint, whose messages are offered in place, may stay open for days. It is written
-// to the queue again when it lags by more than maxLag records.
-func (g *groupTopic) advanceNeededFrom(k *checkPoint, end, maxLag message.QueueOffset) {
+// to the queue again when it lags by more than maxLag records. So is one whose record a full disk has
+// removed, because the archive may still have its messages.
+func (g *groupTopic) advanceNeededFrom(k *checkPoint, first, end, maxLag message.QueueOffset) {
+	isRemoved := k.neededFrom < first && (!k.isTimer || k.visibleAt() <= g.tracker.env.Now())
 	switch {
-	case end-k.neededFrom > maxLag && k.queue.offered[k.unacked()[0]]:
+	case isRemoved || end-k.neededFrom > maxLag && k.queue.offered[k.unacked()[0]]:
 		_ = g.rewrite(k, 0) // after a failure neededFrom stays, which is safe
 	case k.wasNearlyDue || k.visibleAt()-g.tracker.env.Now() <= nearlyDue:
 	case k.isTimer:

@@ -121,6 +121,19 @@ func TestReviveOffsetBeyondItsQueueHidesNothing(t *testing.T) {
 	})
 }
 
+func TestCheckPointOutlastsTheRemovalOfItsRecord(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.send("a")
+		r.pop(Request{}, "a")
+		r.pass(8 * time.Second) // it is nearly due, so Compact would leave it alone
+		must(r.store.Purge(r.t.Context(), store.Purge{Topic: reviveTopic, Before: math.MaxInt64}))
+		r.save()
+		r.kill()
+		r.pass(10 * time.Second)
+		r.pop(Request{}, "a'")
+	})
+}
+
 func TestMissingReviveRecordsAreReported(t *testing.T) {
 	for _, needed := range []bool{false, true} {
 		withRig(t, func(r *rig) {
