@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 // brokers are down. It has never heard of that member, and must still keep its message.
 func (n *nemesis) subscribeElsewhere(master *host) {
 	other := n.groups[1-slices.Index(n.groups, n.group)]
+	defer other.keepLog(math.MaxInt32)() // the ledger does not know the message, and would let it expire
 	name := fmt.Sprint("Elsewhere-", n.name, "-", n.lastID.Add(1))
 	r := reader{Topic: name, Group: name}
 	create := func(g *group) error {
