@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -111,7 +112,15 @@ func startPurges(g *group, c *crews) {
 }
 
 // repeatFailedPurge is the manual's remedy. On a full share, a purge may delete its segments and then fail.
-func (g *group) repeatFailedPurge() error {
+func (g *group) repeatFailedPurge(wasFull bool) error {
+	for _, s := range g.subjects {
+		hasFailed := slices.ContainsFunc(s.changes, func(c change) bool { return c.what == sendAndPurge && !c.done })
+		if hasFailed && !s.isUnknown && wasFull {
+			if err := g.operator.purgeTopic(g.operator.master(), s.name, model.All); err != nil {
+				return err
+			}
+		}
+	}
 	if before := g.failedPurge.Load(); before != 0 {
 		return g.operator.purgeTopic(g.operator.master(), purgedPulls.Topic, before)
 	}

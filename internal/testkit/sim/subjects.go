@@ -29,6 +29,8 @@ var (
 	userKind      = &subjectKind{"user", (*group).changeUser, (*tables).user}
 )
 
+const sendAndPurge = "send and purge"
+
 // changeTopic creates, updates, deletes, purges or sends to a topic.
 func (g *group) changeTopic(c *client, addr, name string, e entry) (what string, after entry, err error) {
 	switch lot := rand.IntN(6); {
@@ -46,7 +48,7 @@ func (g *group) changeTopic(c *client, addr, name string, e entry) (what string,
 		defer g.mu.Unlock()
 		g.purged = append(g.purged, purgedMessage{name, position(sent.At), time.Now()})
 	}
-	return "send and purge", e, err
+	return sendAndPurge, e, err
 }
 
 func (g *group) updateSubjectTopic(c *client, addr, name string, e entry) (what string, after entry, err error) {
