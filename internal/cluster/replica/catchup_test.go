@@ -52,6 +52,24 @@ func TestMasterThatMayLackMessagesWaitsForSilentSlaves(t *testing.T) {
 	}
 }
 
+// The archive counts messages as lost only if no member that is away may have them.
+func TestFormerMasterCountsAsASlaveUntilItIsRetired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env := testEnv(func(*remoting.Command) (*remoting.Command, error) { return nil, io.EOF })
+		env.Log = stalledLog{end: 1}
+		if err := openGroup(env).save(view{Members: map[int64]string{0: "former master"}}); err != nil {
+			t.Fatal(err)
+		}
+		n := &Node{env: *env, group: openGroup(env), protocol: controlled}
+		n.state.Store(&roleState{Role: Role{Master: true}, quorum: n.slaveQuorum()})
+		away := n.Slaves(t.Context())
+		n.group.forget(t.Context(), func(string) bool { return true })
+		if retired := n.Slaves(t.Context()); away != 1 || retired != 0 {
+			t.Errorf("%d slaves while it is away and %d after it is retired, want 1 and 0", away, retired)
+		}
+	})
+}
+
 // The list of members names the broker's own address after it has moved to that of a
 // slave, or when its store is a copy of the master's.
 func TestMasterAtTheAddressOfASlave(t *testing.T) {

@@ -95,7 +95,16 @@ func (set *syncSet) electable() []int64 {
 }
 
 // Slaves counts the other members that this broker knows of, also those that are away.
-func (n *Node) Slaves(ctx context.Context) int { return n.knownSlaves(ctx, n.state.Load().quorum) }
+//
+// A former master that has not come back is still known by the id 0. Under controllers it counts,
+// because it stays a member until it is retired.
+func (n *Node) Slaves(ctx context.Context) int {
+	slaves := n.knownSlaves(ctx, n.state.Load().quorum)
+	if n.protocol == controlled {
+		return max(slaves, len(n.env.others(maps.Values(n.group.known(ctx).Members))))
+	}
+	return slaves
+}
 
 // knownSlaves counts the other slaves of a classic group. The result is too low once ctx has ended.
 func (n *Node) knownSlaves(ctx context.Context, q *Quorum) (slaves int) {
