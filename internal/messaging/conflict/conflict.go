@@ -24,7 +24,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -83,7 +82,6 @@ type Referee struct {
 	env       Env
 	lines     base.RefusalLog
 	incidents base.Incidents
-	doubtedTo atomic.Int64 // see DoubtTimesBefore
 
 	mu       sync.Mutex
 	graceEnd time.Time

@@ -65,13 +65,13 @@ type Read struct {
 
 // wishes are the versions of one topic with their filters.
 type wishes struct {
-	others       []wish
-	unknown      bool
-	doubtedUntil time.Time
+	others    []wish
+	unknown   bool
+	doubtedTo message.PhysicalOffset
 }
 
 // isIncomplete reports whether there may be other versions than the known ones.
-func (w *wishes) isIncomplete() bool { return w.unknown || !w.doubtedUntil.IsZero() }
+func (w *wishes) isIncomplete() bool { return w.unknown || w.doubtedTo > 0 }
 
 type wish struct {
 	membership.Version
@@ -88,7 +88,6 @@ type stop struct {
 // skips are the wanted messages that one read has skipped.
 type skips struct {
 	any      bool // also if all were counted before
-	overdue  bool // one was surely wanted, so the following messages wait less; see beganFor
 	count    int64
 	first    message.QueueOffset
 	wantedBy string
@@ -110,7 +109,7 @@ func (rd *Read) wishesOf(topic string) *wishes {
 		return w
 	}
 	versions := rd.referee.env.Versions(rd.queue.Group, topic)
-	w := &wishes{unknown: versions.Unknown, doubtedUntil: versions.DoubtedUntil}
+	w := &wishes{unknown: versions.Unknown, doubtedTo: versions.DoubtedTo}
 	for _, v := range versions.All {
 		if filter, err := rd.referee.env.Filter(topic, v.Subscription); err == nil { // its members get the error, and no message
 			w.others = append(w.others, wish{v, filter})
@@ -160,15 +159,22 @@ func (rd *Read) MatchRecord(v *message.View) bool {
 	switch {
 	case by != nil:
 		rd.skip(v, began, by.Data().SubString)
-	case w.unknown || rd.source == Fresh && stored.Before(w.doubtedUntil) || rd.source != Fresh && len(w.others) > 0:
+	case w.unknown || rd.source == Fresh && v.PhysicalOffset < w.doubtedTo || rd.source != Fresh && len(w.others) > 0:
 		rd.skip(v, began, "unknown")
 	case rd.source != Fresh: // nothing is known about its topic, and a delivery loses nothing
 		return true
 	default:
 		rd.dropped = true
-		rd.countIfOlder(v, w, stored)
 	}
 	return false
+}
+
+// maxAge, in ms, keeps the age of a record with a damaged time within a time.Duration.
+const maxAge = 1 << 42
+
+// timeOf returns the moment of a record's time, but none after the read's.
+func (rd *Read) timeOf(ms int64) time.Time {
+	return rd.now.Add(-time.Duration(min(max(rd.referee.env.Now()-ms, 0), maxAge)) * time.Millisecond)
 }
 
 // isOwn returns the topic of a message, and whether the asker wants it.
@@ -198,7 +204,7 @@ func (w *wishes) wantedUntil(v *message.View, stored time.Time, wait time.Durati
 	for _, o := range w.others {
 		ends := o.Left.Add(wait)
 		present := o.Left.IsZero()
-		if !present && !ends.After(stored) || !matches(o.filter, v) {
+		if v.PhysicalOffset >= o.LogEnd && !ends.After(stored) || !matches(o.filter, v) {
 			continue
 		}
 		if present || ends.After(limit) {
@@ -230,13 +236,8 @@ func later(a, b time.Time) time.Time {
 }
 
 func (rd *Read) skip(v *message.View, began time.Time, wantedBy string) {
-	rd.skips.overdue, rd.progress.began, rd.progress.skipper = true, began, rd.asker.Name
-	rd.count(v, wantedBy)
-}
-
-func (rd *Read) count(v *message.View, wantedBy string) {
 	p, s := &rd.progress, &rd.skips
-	s.any = true
+	s.any, p.began, p.skipper = true, began, rd.asker.Name
 	if rd.source != Offered && v.PhysicalOffset < p.countedTo {
 		return
 	}
@@ -309,10 +310,10 @@ func (rd *Read) record(got *store.GetResult, stopped bool) (isNews bool) {
 	default:
 		return isNews
 	}
-	if !rd.skips.overdue && waited && !p.waits { // a member that wants the message has got it
+	if !rd.skips.any && waited && !p.waits { // a member that wants the message has got it
 		p.skipper = ""
 	}
-	if rd.skips.overdue || rd.skips.any && p.skipper == "" {
+	if rd.skips.any {
 		p.seen = rd.now
 	}
 	rd.referee.save(rd.queue, *p, due)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -18,6 +19,7 @@ type Members struct {
 
 	// mu guards these too; see TrackVersions.
 	waitOf func(group string) time.Duration
+	logEnd func() message.PhysicalOffset
 	former map[string]*formerVersions // by group
 }
 

@@ -17,6 +17,9 @@ type Version struct {
 	*Subscription
 	// Left is when its last member left it. It is zero while a member has it.
 	Left time.Time
+	// LogEnd is where the log ended when the version stopped counting, and NoLogEnd until then. It tells
+	// which messages the version may have wanted even if a wrong clock has made their store times too late.
+	LogEnd message.PhysicalOffset
 }
 
 // Counts reports whether a member has the version, or has left it less than wait ago.
@@ -27,18 +30,10 @@ type Versions struct {
 	All []Version
 	// Unknown says that there is also a member whose subscriptions are not known yet.
 	Unknown bool
-	// DoubtedUntil is zero, or says that a message stored before it may be wanted by a version that
+	// DoubtedTo says that a message before this position may be wanted by a version that
 	// only another broker knows. Members never sets it.
-	DoubtedUntil time.Time
+	DoubtedTo message.PhysicalOffset
 }
-
-// formerKept is how long a version is remembered after it has stopped counting. A backlog may still
-// have messages that it wanted, and their skips have to be reported.
-const formerKept = 24 * time.Hour
-
-// maxFormerCost bounds the memory for the former versions of one group. Those that were left
-// first are forgotten first.
-const maxFormerCost = 4 << 20
 
 // ownSubs are the subscriptions of one member, by topic.
 type ownSubs struct {
@@ -48,19 +43,13 @@ type ownSubs struct {
 	cost  int64 // part of the member's cost
 }
 
-// formerVersions are the versions of one group that members have left. They outlive the group.
-type formerVersions struct {
-	byTopic map[string][]Version
-	cost    int64
-}
-
 // TrackVersions makes ms keep the subscriptions of each member, in the groups for which waitOf
-// returns more than 0. That is how long a version counts after its last member has left. waitOf is
-// called with the lock of ms held.
-func (ms *Members) TrackVersions(waitOf func(group string) time.Duration) {
+// returns more than 0. That is how long a version counts after its last member has left. logEnd
+// returns the end of the commit log. Both are called with the lock of ms held.
+func (ms *Members) TrackVersions(waitOf func(group string) time.Duration, logEnd func() message.PhysicalOffset) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	ms.waitOf = waitOf
+	ms.waitOf, ms.logEnd = waitOf, logEnd
 }
 
 // selectsSame reports whether s and o choose the same messages, in whatever order they name tags.
@@ -182,72 +171,7 @@ func (ms *Members) leaveVersionsLocked(m *member[consumerGroup]) {
 
 func (ms *Members) leaveVersionLocked(m *member[consumerGroup], sub *Subscription) {
 	if !onlyNames(m, sub) {
-		ms.rememberLocked(m.group.name, Version{sub, ms.now()})
-	}
-}
-
-func (ms *Members) rememberLocked(groupName string, v Version) {
-	if v.Topic() == message.RetryPrefix+groupName {
-		return
-	}
-	f := ms.former[groupName]
-	if f == nil {
-		f = &formerVersions{byTopic: make(map[string][]Version)}
-		ms.former[groupName] = f
-	}
-	all := f.byTopic[v.Topic()]
-	if i := indexOfVersion(all, v.Subscription); i >= 0 {
-		if v.Left.After(all[i].Left) {
-			all[i].Left = v.Left
-		}
-		return
-	}
-	f.byTopic[v.Topic()], f.cost = append(all, v), f.cost+v.cost
-	for f.cost > maxFormerCost {
-		f.forgetUntil(f.firstLeft())
-	}
-}
-
-func (f *formerVersions) firstLeft() (first time.Time) {
-	for _, all := range f.byTopic {
-		for _, v := range all {
-			if first.IsZero() || v.Left.Before(first) {
-				first = v.Left
-			}
-		}
-	}
-	return first
-}
-
-// forgetUntil forgets the versions that were left at t or before.
-func (f *formerVersions) forgetUntil(t time.Time) {
-	for topic, all := range f.byTopic {
-		kept := all[:0]
-		for _, v := range all {
-			if v.Left.After(t) {
-				kept = append(kept, v)
-			} else {
-				f.cost -= v.cost
-			}
-		}
-		clear(all[len(kept):])
-		f.byTopic[topic] = kept
-		if len(kept) == 0 {
-			delete(f.byTopic, topic)
-		}
-	}
-}
-
-// expireVersions forgets old versions, and those of groups that no longer ask for them.
-func (ms *Members) expireVersions() {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	for name, f := range ms.former {
-		wait := ms.waitOf(name)
-		f.forgetUntil(ms.now().Add(-wait - formerKept))
-		if wait == 0 || len(f.byTopic) == 0 {
-			delete(ms.former, name)
-		}
+		ms.rememberLocked(m.group.name, Version{sub, ms.now(), NoLogEnd})
 	}
 }
 
@@ -312,29 +236,12 @@ func (ms *Members) AllVersions(groupName string) (all []Version) {
 	return all
 }
 
-// Remember adds a version that this broker has not seen itself, if its group waits. left is when its
-// last member left it; zero, or a time ahead, means now.
-func (ms *Members) Remember(groupName string, data remoting.Subscription, left time.Time) error {
-	if err := checkSubscription(&data); err != nil {
-		return err
-	}
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	if now := ms.now(); left.IsZero() || left.After(now) {
-		left = now
-	}
-	if ms.waitOf(groupName) > 0 {
-		ms.rememberLocked(groupName, Version{subscribed(&data), left})
-	}
-	return nil
-}
-
 func (ms *Members) versionsLocked(groupName string, members []*member[consumerGroup], topic string) (v Versions) {
 	for _, m := range members {
 		if m.own == nil {
 			v.Unknown = true
 		} else if sub := m.own.subs[topic]; sub != nil && !onlyNames(m, sub) && indexOfVersion(v.All, sub) < 0 {
-			v.All = append(v.All, Version{Subscription: sub})
+			v.All = append(v.All, Version{Subscription: sub, LogEnd: NoLogEnd})
 		}
 	}
 	if f := ms.former[groupName]; f != nil {
@@ -388,7 +295,7 @@ func (ms *Members) Asked(groupName string, sub *Subscription, wait time.Duration
 	}
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	ms.rememberLocked(groupName, Version{sub, ms.now().Add(wait)})
+	ms.rememberLocked(groupName, Version{sub, ms.now().Add(wait), NoLogEnd})
 	return i < 0 || !all[i].Counts(ms.waitOf(groupName))
 }
 

@@ -32,6 +32,8 @@ type Version struct {
 	// Left is when its last member left it, in ms since 1970. It is 0 for as long as the version
 	// counts, so that members can come and go without a change of the table.
 	Left int64 `json:"left,omitempty"`
+	// LogEnd is where the commit log ended when it stopped counting. It means nothing to a broker of another name.
+	LogEnd int64 `json:"logEnd,omitempty"`
 }
 
 // VersionOf returns a subscription as a version that counts.
@@ -43,7 +45,7 @@ func VersionOf(s remoting.Subscription) Version {
 }
 
 // Size is about the number of bytes that a version has in the file.
-func (v Version) Size() int { return 100 + len(v.Topic) + 2*len(v.Expression) + 12*len(v.Codes) }
+func (v Version) Size() int { return 120 + len(v.Topic) + 2*len(v.Expression) + 12*len(v.Codes) }
 
 // Subscription is the reverse of VersionOf.
 func (v Version) Subscription() remoting.Subscription {

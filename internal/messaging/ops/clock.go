@@ -17,7 +17,6 @@ func (b *Broker) CorrectStoreTimes(ctx context.Context, witness int64) (ahead ti
 			own.Format(time.RFC3339), theirs.Format(time.RFC3339))
 	}
 	err = b.Administer(ctx, func() (err error) {
-		b.noteTimesAhead()
 		ahead, err = b.env.Store.CorrectTimes(ctx)
 		return err
 	})

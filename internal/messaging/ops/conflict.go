@@ -16,7 +16,7 @@ import (
 // newReferee returns the part that serves groups with subscription.conflict=wait.
 func newReferee(b *Broker) *conflict.Referee {
 	members := b.env.Clients.Members
-	members.TrackVersions(b.subscriptionWait)
+	members.TrackVersions(b.subscriptionWait, b.logEnd)
 	b.versions.b = b
 	b.versions.read()
 	b.inquiries = inquiries{b: b, begun: make(chan struct{}, 1), open: make(map[groupTopic]inquiry)}
@@ -36,11 +36,9 @@ func newReferee(b *Broker) *conflict.Referee {
 	return r
 }
 
-// noteTimesAhead tells the referee of store times that are ahead, while the clock still shows that.
-func (b *Broker) noteTimesAhead() {
-	if st := b.env.Store.Stats(); st.TimesAhead > 0 {
-		b.referee.DoubtTimesBefore(st.EndOffset)
-	}
+func (b *Broker) logEnd() message.PhysicalOffset {
+	_, end := b.env.Store.Range()
+	return end
 }
 
 // wakeGroup makes a group's long polls read a queue again.

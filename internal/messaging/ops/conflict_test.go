@@ -116,67 +116,54 @@ func TestSkipsInABacklogAreCountedLater(t *testing.T) {
 func TestSkipsAreCountedAfterAClockWasAhead(t *testing.T) {
 	for name, c := range map[string]struct {
 		lead, sentAfter, readAfter time.Duration
-		producerIsAhead, restarts  bool
+		restarts                   bool
 	}{
-		"still ahead":                {lead: 6 * time.Hour, readAfter: 10 * testWait},
-		"caught up":                  {lead: 3 * testWait, readAfter: 10 * testWait},
-		"caught up, and restarted":   {lead: 3 * testWait, readAfter: 10 * testWait, restarts: true},
-		"the producer was ahead too": {lead: 3 * testWait, readAfter: 10 * testWait, producerIsAhead: true},
-		"by seconds":                 {lead: 30 * time.Second, sentAfter: testWait - 10*time.Second, readAfter: 15 * time.Second},
-		"by seconds, and caught up":  {lead: 30 * time.Second, sentAfter: testWait - 10*time.Second, readAfter: testWait},
+		"still ahead":               {lead: 6 * time.Hour, readAfter: 10 * testWait},
+		"caught up":                 {lead: 3 * testWait, readAfter: 10 * testWait},
+		"caught up, and restarted":  {lead: 3 * testWait, readAfter: 10 * testWait, restarts: true},
+		"by seconds":                {lead: 30 * time.Second, sentAfter: testWait - 10*time.Second, readAfter: 15 * time.Second},
+		"by seconds, and caught up": {lead: 30 * time.Second, sentAfter: testWait - 10*time.Second, readAfter: testWait},
+		"by seconds, and restarted": {lead: 2 * time.Second, sentAfter: testWait - time.Second, readAfter: testWait, restarts: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var ahead atomic.Int64
 			now := func() int64 { return time.Now().UnixMilli() + ahead.Load() }
 			deploying(t, func(r *rig) {
-				send := func(word string) {
-					req := request("T", word, message.PropTags, word[:1])
-					req.Message.BornTimestamp = now()
-					r.put(req)
-				}
 				r.member("a || b").leave()
 				r.pass(c.sentAfter)
 				ahead.Store(c.lead.Milliseconds())
-				send("c0")
-				if !c.producerIsAhead {
-					ahead.Store(0)
-				}
-				send("b1")
+				wanted := request("T", "b0", message.PropTags, "b")
+				wanted.Message.BornTimestamp = now()
+				r.put(wanted)
 				ahead.Store(0)
 				r.pass(c.readAfter)
 				if c.restarts {
 					r.restart()
 					r.pass(conflict.Grace)
 				}
-				send("a2")
+				r.sendTags("b1 a2") // nobody wants b1
 				r.member("a").pulls("T", "a2", 3)
-				r.wantConflicts(0, 1)
-
-				r.pass(max(c.lead, 2*time.Minute))
-				send("b3") // nobody wants it any more
-				r.member("a").pulls("T", "", 4)
 				r.wantConflicts(0, 1)
 			}, func(o *options) { o.Now = now })
 		})
 	}
 }
 
-func TestSkipThatIsCountedOnADoubtShortensNoWait(t *testing.T) {
+func TestSkipsAreCountedAgainAfterAVersionHasComeBack(t *testing.T) {
+	var ahead atomic.Int64
 	deploying(t, func(r *rig) {
-		born := time.Now().UnixMilli()
-		r.member("a || c").leave()
+		r.member("a || b").leave()
 		r.pass(2 * testWait)
-		old, fresh := r.member("a"), r.member("a || b")
-		late := request("T", "c0", message.PropTags, "c")
-		late.Message.BornTimestamp = born
-		r.put(late)
-		old.pulls("T", "", 1)
-		r.sendTags("b1 a2")
-		r.pass(testWait)
-		fresh.beat()
-		old.beat().pulls("T", "", 1)
-		r.wantConflicts(1, 1)
-	})
+		r.member("a || b").leave()
+		ahead.Store(time.Hour.Milliseconds())
+		r.sendTags("b0")
+		ahead.Store(0)
+		r.pass(testWait + time.Millisecond)
+		r.sendTags("b1")
+		r.pass(2 * time.Hour)
+		r.member("a").pulls("T", "", 2)
+		r.wantConflicts(0, 1)
+	}, func(o *options) { o.Now = func() int64 { return time.Now().UnixMilli() + ahead.Load() } })
 }
 
 func TestEachMessageWaitsOnce(t *testing.T) {

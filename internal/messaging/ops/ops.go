@@ -223,7 +223,6 @@ func (b *Broker) uptime() time.Duration { return time.Since(b.start) }
 
 // Save writes what has changed of topics, groups, offsets, filters and subscriptions.
 func (b *Broker) Save() error {
-	b.noteTimesAhead()
 	b.transactions.CommitOffsets()
 	return errors.Join(b.compactReviveLog(), b.SaveOffsets(), b.env.Filters.Save(), b.versions.save())
 }

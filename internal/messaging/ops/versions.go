@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
 )
 
 // storedVersions keeps the subscriptions of the groups with subscription.conflict=wait in a table.
@@ -44,6 +45,16 @@ func (s *storedVersions) read() {
 	}
 }
 
+// learn is remember for the versions of a broker of another name. One that no longer counts and is
+// new here may have wanted any message so far.
+func (s *storedVersions) learn(group string, versions []metadata.Version) error {
+	versions = slices.Clone(versions)
+	for i := range versions {
+		versions[i].LogEnd = int64(membership.NoLogEnd)
+	}
+	return s.remember(group, versions)
+}
+
 // remember adds versions to those of a group's members. One that counts does so for a whole
 // subscription.wait from now, because its members may have been unable to reach this broker.
 func (s *storedVersions) remember(group string, versions []metadata.Version) (err error) {
@@ -52,7 +63,7 @@ func (s *storedVersions) remember(group string, versions []metadata.Version) (er
 		if v.Left != 0 {
 			left = time.UnixMilli(v.Left)
 		}
-		err = errors.Join(err, s.b.env.Clients.Members.Remember(group, v.Subscription(), left))
+		err = errors.Join(err, s.b.env.Clients.Members.Remember(group, v.Subscription(), left, message.PhysicalOffset(v.LogEnd)))
 	}
 	return err
 }
@@ -83,8 +94,8 @@ func (s *storedVersions) listOf(group string) (versions []metadata.Version) {
 			s.lines.Note(s.b.env.Log, slog.LevelWarn, group, "a group has too many subscriptions to store; a restart forgets those that were left first", "group", group, "subscriptions", len(all))
 			break
 		}
-		if !known.Counts(wait) {
-			v.Left = known.Left.UnixMilli()
+		if !known.Counts(wait) && known.LogEnd != membership.NoLogEnd {
+			v.Left, v.LogEnd = known.Left.UnixMilli(), int64(known.LogEnd)
 		}
 		versions = append(versions, v)
 	}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -77,6 +78,8 @@ type inquiry struct {
 	waitsUntil time.Time
 	// doubtsUntil is when a subscription that has not reached this broker can no longer count.
 	doubtsUntil time.Time
+	// logEnd is where the log ended then, and membership.NoLogEnd before.
+	logEnd *atomic.Int64
 	// ends are the ends of the queues soon after doubtsUntil. The inquiry is given up when the group has passed them.
 	ends []message.QueueOffset
 }
@@ -112,6 +115,7 @@ func (in *inquiries) begin(group, topic string) (q inquiry, isOpen bool) {
 	now := time.Now()
 	in.serial++
 	q = inquiry{serial: in.serial, began: now, waitsUntil: now.Add(conflict.Grace), doubtsUntil: now.Add(conflict.SpreadGrace + wait)}
+	q.logEnd = in.logEndAt(q.doubtsUntil)
 	if !slices.ContainsFunc(in.stored[group], func(v metadata.Version) bool { return v.Topic == topic }) {
 		q.waitsUntil = q.doubtsUntil // this broker knows none of the group's subscriptions to the topic
 	}
@@ -121,6 +125,13 @@ func (in *inquiries) begin(group, topic string) (q inquiry, isOpen bool) {
 	in.open[key], in.patientUntil = q, now.Add(inquiryPatience)
 	base.Signal(in.begun)
 	return q, true
+}
+
+func (in *inquiries) logEndAt(t time.Time) *atomic.Int64 {
+	end := new(atomic.Int64)
+	end.Store(int64(membership.NoLogEnd))
+	time.AfterFunc(time.Until(t), func() { end.Store(int64(in.b.logEnd())) })
+	return end
 }
 
 // AwaitInquiries waits briefly for the other brokers, if they have just been asked for subscriptions.
@@ -139,9 +150,11 @@ func (b *Broker) AwaitInquiries() {
 
 // versions implements conflict.Env.Versions.
 func (in *inquiries) versions(group, topic string) membership.Versions {
-	q, _ := in.begin(group, topic) // an inquiry adds its versions before it is done
+	q, isOpen := in.begin(group, topic) // an inquiry adds its versions before it is done
 	v := in.b.env.Clients.Members.Versions(group, topic)
-	v.Unknown, v.DoubtedUntil = v.Unknown || time.Now().Before(q.waitsUntil), q.doubtsUntil
+	if isOpen {
+		v.Unknown, v.DoubtedTo = v.Unknown || time.Now().Before(q.waitsUntil), message.PhysicalOffset(q.logEnd.Load())
+	}
 	return v
 }
 
@@ -184,7 +197,7 @@ func (in *inquiries) attempt(ctx context.Context) (after time.Duration) {
 			return 0
 		}
 		wait := in.b.subscriptionWait(key.group)
-		problem := errors.Join(err, refusal, s.checkMemory(wait), in.b.versions.remember(key.group, versions))
+		problem := errors.Join(err, refusal, s.checkMemory(wait), in.b.versions.learn(key.group, versions))
 		if problem != nil {
 			in.lines.Note(in.b.env.Log, slog.LevelWarn, key.group+" "+key.topic, "cannot learn from the topic's other brokers which subscriptions a group has", "group", key.group, "topic", key.topic, "err", problem)
 		}

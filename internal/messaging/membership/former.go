@@ -1,0 +1,163 @@
+package membership
+
+import (
+	"math"
+	"time"
+
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// NoLogEnd is the LogEnd of a version that may want messages anywhere in the log.
+const NoLogEnd = message.PhysicalOffset(math.MaxInt64)
+
+// formerKept is how long a version is remembered after it has stopped counting. A backlog may still
+// have messages that it wanted, and their skips have to be reported.
+const formerKept = 24 * time.Hour
+
+// maxFormerCost bounds the memory for the former versions of one group. Those that were left
+// first are forgotten first.
+const maxFormerCost = 4 << 20
+
+// formerVersions are the versions of one group that members have left. They outlive the group.
+type formerVersions struct {
+	byTopic map[string][]Version
+	cost    int64
+	alarm   *time.Timer // calls reviewLocked at due
+	due     time.Time   // zero if the alarm is not set
+}
+
+// Remember adds a version that this broker has not seen itself, if its group waits. left is when its
+// last member left it; zero, or a time ahead, means now. logEnd is NoLogEnd unless it is of this broker's log.
+func (ms *Members) Remember(groupName string, data remoting.Subscription, left time.Time, logEnd message.PhysicalOffset) error {
+	if err := checkSubscription(&data); err != nil {
+		return err
+	}
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	if now := ms.now(); left.IsZero() || left.After(now) {
+		left = now
+	}
+	if ms.waitOf(groupName) > 0 {
+		ms.rememberLocked(groupName, Version{subscribed(&data), left, logEnd})
+	}
+	return nil
+}
+
+func (ms *Members) rememberLocked(groupName string, v Version) {
+	if v.Topic() == message.RetryPrefix+groupName {
+		return
+	}
+	f := ms.former[groupName]
+	if f == nil {
+		f = &formerVersions{byTopic: make(map[string][]Version)}
+		ms.former[groupName] = f
+	}
+	all, wait := f.byTopic[v.Topic()], ms.waitOf(groupName)
+	i := indexOfVersion(all, v.Subscription)
+	if i < 0 {
+		i, all = len(all), append(all, v)
+		f.byTopic[v.Topic()], f.cost = all, f.cost+v.cost
+	}
+	all[i].merge(v, wait)
+	ms.noteLogEndLocked(groupName, f, &all[i], wait)
+	for f.cost > maxFormerCost {
+		f.forgetUntil(f.firstLeft())
+	}
+}
+
+// merge adds what is known of the same version from elsewhere. A member leaves each broker at a
+// slightly different time, so only a leave after the wait makes the LogEnd out of date.
+func (v *Version) merge(other Version, wait time.Duration) {
+	if other.LogEnd != NoLogEnd || other.Left.After(v.Left.Add(wait)) {
+		v.LogEnd = max(v.LogEnd, other.LogEnd)
+	}
+	if other.Left.After(v.Left) {
+		v.Left = other.Left
+	}
+}
+
+// noteLogEndLocked gives a version that no longer counts its LogEnd, or sets the alarm for that moment.
+func (ms *Members) noteLogEndLocked(groupName string, f *formerVersions, v *Version, wait time.Duration) {
+	ends, now := v.Left.Add(wait), ms.now()
+	if !ends.After(now) {
+		if v.LogEnd == NoLogEnd {
+			v.LogEnd = ms.logEnd()
+		}
+		return
+	}
+	v.LogEnd = NoLogEnd
+	if f.due.IsZero() || ends.Before(f.due) {
+		f.stopAlarm()
+		f.due, f.alarm = ends, time.AfterFunc(ends.Sub(now), func() {
+			ms.mu.Lock()
+			defer ms.mu.Unlock()
+			ms.reviewLocked(groupName)
+		})
+	}
+}
+
+func (f *formerVersions) stopAlarm() {
+	if f.alarm != nil {
+		f.alarm.Stop()
+	}
+	f.due = time.Time{}
+}
+
+// expireVersions reviews all groups. Their waits may have changed since their alarms were set.
+func (ms *Members) expireVersions() {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	for name := range ms.former {
+		ms.reviewLocked(name)
+	}
+}
+
+// reviewLocked forgets a group's old versions, or all if it no longer asks for them, and notes the log ends of the others.
+func (ms *Members) reviewLocked(groupName string) {
+	f, wait := ms.former[groupName], ms.waitOf(groupName)
+	if f == nil {
+		return
+	}
+	f.stopAlarm()
+	f.forgetUntil(ms.now().Add(-wait - formerKept))
+	if wait == 0 || len(f.byTopic) == 0 {
+		delete(ms.former, groupName)
+		return
+	}
+	for _, all := range f.byTopic {
+		for i := range all {
+			ms.noteLogEndLocked(groupName, f, &all[i], wait)
+		}
+	}
+}
+
+func (f *formerVersions) firstLeft() (first time.Time) {
+	for _, all := range f.byTopic {
+		for _, v := range all {
+			if first.IsZero() || v.Left.Before(first) {
+				first = v.Left
+			}
+		}
+	}
+	return first
+}
+
+// forgetUntil forgets the versions that were left at t or before.
+func (f *formerVersions) forgetUntil(t time.Time) {
+	for topic, all := range f.byTopic {
+		kept := all[:0]
+		for _, v := range all {
+			if v.Left.After(t) {
+				kept = append(kept, v)
+			} else {
+				f.cost -= v.cost
+			}
+		}
+		clear(all[len(kept):])
+		f.byTopic[topic] = kept
+		if len(kept) == 0 {
+			delete(f.byTopic, topic)
+		}
+	}
+}
