@@ -60,7 +60,7 @@ func TestFormerMasterCountsAsASlaveUntilItIsRetired(t *testing.T) {
 		if err := openGroup(env).save(view{Members: map[int64]string{0: "former master"}}); err != nil {
 			t.Fatal(err)
 		}
-		n := &Node{env: *env, group: openGroup(env), protocol: controlled}
+		n := &Node{env: *env, group: openGroup(env)}
 		n.state.Store(&roleState{Role: Role{Master: true}, quorum: n.slaveQuorum()})
 		away := n.Slaves(t.Context())
 		n.group.forget(t.Context(), func(string) bool { return true })

@@ -96,14 +96,11 @@ func (set *syncSet) electable() []int64 {
 
 // Slaves counts the other members that this broker knows of, also those that are away.
 //
-// A former master that has not come back is still known by the id 0. Under controllers it counts,
-// because it stays a member until it is retired.
+// A former master that has not come back is still known by the id 0. It counts until it is retired,
+// or the operator removes the list of replicas.
 func (n *Node) Slaves(ctx context.Context) int {
 	slaves := n.knownSlaves(ctx, n.state.Load().quorum)
-	if n.protocol == controlled {
-		return max(slaves, len(n.env.others(maps.Values(n.group.known(ctx).Members))))
-	}
-	return slaves
+	return max(slaves, len(n.env.others(maps.Values(n.group.known(ctx).Members))))
 }
 
 // knownSlaves counts the other slaves of a classic group. The result is too low once ctx has ended.
