@@ -172,8 +172,8 @@ func (s *Store) withdrawCheckpoint(end dispatch.Position) error {
 // appended from end on.
 func (s *Store) cutRemovals(end message.PhysicalOffset) error {
 	next, changed := s.removed.Until(end)
-	if !changed && !s.removalsUnsaved {
-		return nil
+	if !changed {
+		return s.saveUnsavedRemovals()
 	}
 	s.removed = next
 	return s.saveRemovals()
