@@ -151,7 +151,7 @@ func (rd *Read) MatchRecord(v *message.View) bool {
 	}
 	stored := rd.timeOf(v.StoreTimestamp)
 	w, began := rd.wishesOf(topic), rd.beganFor(v, stored)
-	by, due := w.wantedUntil(v, stored, rd.wait, began.Add(rd.wait))
+	by, due := w.wantedUntil(v, rd.sentAt(v), rd.wait, began.Add(rd.wait))
 	if rd.now.Before(rd.graceEnd) || rd.now.Before(due) {
 		rd.stop = &stop{at: v.PhysicalOffset, began: began, due: later(due, rd.graceEnd), wanted: by != nil}
 		return true
@@ -177,6 +177,14 @@ func (rd *Read) timeOf(ms int64) time.Time {
 	return rd.now.Add(-time.Duration(min(max(rd.referee.env.Now()-ms, 0), maxAge)) * time.Millisecond)
 }
 
+// sentAt returns when a message was sent. A timer or a transaction enters its queue only later.
+func (rd *Read) sentAt(v *message.View) time.Time {
+	if v.BornTimestamp > 0 {
+		return rd.timeOf(min(v.BornTimestamp, v.StoreTimestamp))
+	}
+	return rd.timeOf(v.StoreTimestamp)
+}
+
 // isOwn returns the topic of a message, and whether the asker wants it.
 func (rd *Read) isOwn(v *message.View) (topic string, own bool) {
 	if rd.asker.Member == nil {
@@ -195,16 +203,16 @@ func (rd *Read) isOwn(v *message.View) (topic string, own bool) {
 	return topic, err != nil || matches(filter, v)
 }
 
-// wantedUntil returns a version that wanted a message when it was stored, or nil, and until when the
+// wantedUntil returns a version that wanted a message when it was sent, or nil, and until when the
 // message waits: while such a version counts, but at most until limit.
-func (w *wishes) wantedUntil(v *message.View, stored time.Time, wait time.Duration, limit time.Time) (by *membership.Subscription, until time.Time) {
+func (w *wishes) wantedUntil(v *message.View, sent time.Time, wait time.Duration, limit time.Time) (by *membership.Subscription, until time.Time) {
 	if w.unknown {
 		until = limit
 	}
 	for _, o := range w.others {
 		ends := o.Left.Add(wait)
 		present := o.Left.IsZero()
-		if v.PhysicalOffset >= o.LogEnd && !ends.After(stored) || !matches(o.filter, v) {
+		if v.PhysicalOffset >= o.LogEnd && !ends.After(sent) || !matches(o.filter, v) {
 			continue
 		}
 		if present || ends.After(limit) {

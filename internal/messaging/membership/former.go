@@ -81,9 +81,7 @@ func (v *Version) merge(other Version, wait time.Duration) {
 func (ms *Members) noteLogEndLocked(groupName string, f *formerVersions, v *Version, wait time.Duration) {
 	ends, now := v.Left.Add(wait), ms.now()
 	if !ends.After(now) {
-		if v.LogEnd == NoLogEnd {
-			v.LogEnd = ms.logEnd()
-		}
+		v.LogEnd = min(v.LogEnd, ms.logEnd()) // a fail-over may also have shortened the log
 		return
 	}
 	v.LogEnd = NoLogEnd

@@ -166,6 +166,20 @@ func TestSkipsAreCountedAgainAfterAVersionHasComeBack(t *testing.T) {
 	}, func(o *options) { o.Now = func() int64 { return time.Now().UnixMilli() + ahead.Load() } })
 }
 
+// A timer enters its queue long after it was sent.
+func TestSkipIsCountedIfAVersionWantedTheMessageWhenItWasSent(t *testing.T) {
+	deploying(t, func(r *rig) {
+		late := request("T", "b0", message.PropTags, "b")
+		late.Message.BornTimestamp = time.Now().UnixMilli()
+		r.member("a || b").leave()
+		r.pass(2 * testWait)
+		r.put(late)
+		r.sendTags("b1")
+		r.member("a").pulls("T", "", 2)
+		r.wantConflicts(0, 1)
+	})
+}
+
 func TestEachMessageWaitsOnce(t *testing.T) {
 	deploying(t, func(r *rig) {
 		old, fresh := r.member("a"), r.member("a || b")

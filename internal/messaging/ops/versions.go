@@ -45,8 +45,8 @@ func (s *storedVersions) read() {
 	}
 }
 
-// learn is remember for the versions of a broker of another name. One that no longer counts and is
-// new here may have wanted any message so far.
+// learn is remember for the versions of a broker of another name. One that has counted there at a
+// time unknown here may have wanted any message so far.
 func (s *storedVersions) learn(group string, versions []metadata.Version) error {
 	versions = slices.Clone(versions)
 	for i := range versions {

@@ -78,7 +78,7 @@ type inquiry struct {
 	waitsUntil time.Time
 	// doubtsUntil is when a subscription that has not reached this broker can no longer count.
 	doubtsUntil time.Time
-	// logEnd is where the log ended then, and membership.NoLogEnd before.
+	// logEnd is where the log ended then, and membership.NoLogEnd before. It is nil until an attempt has failed.
 	logEnd *atomic.Int64
 	// ends are the ends of the queues soon after doubtsUntil. The inquiry is given up when the group has passed them.
 	ends []message.QueueOffset
@@ -115,7 +115,6 @@ func (in *inquiries) begin(group, topic string) (q inquiry, isOpen bool) {
 	now := time.Now()
 	in.serial++
 	q = inquiry{serial: in.serial, began: now, waitsUntil: now.Add(conflict.Grace), doubtsUntil: now.Add(conflict.SpreadGrace + wait)}
-	q.logEnd = in.logEndAt(q.doubtsUntil)
 	if !slices.ContainsFunc(in.stored[group], func(v metadata.Version) bool { return v.Topic == topic }) {
 		q.waitsUntil = q.doubtsUntil // this broker knows none of the group's subscriptions to the topic
 	}
@@ -153,7 +152,10 @@ func (in *inquiries) versions(group, topic string) membership.Versions {
 	q, isOpen := in.begin(group, topic) // an inquiry adds its versions before it is done
 	v := in.b.env.Clients.Members.Versions(group, topic)
 	if isOpen {
-		v.Unknown, v.DoubtedTo = v.Unknown || time.Now().Before(q.waitsUntil), message.PhysicalOffset(q.logEnd.Load())
+		v.Unknown, v.DoubtedTo = v.Unknown || time.Now().Before(q.waitsUntil), membership.NoLogEnd
+	}
+	if q.logEnd != nil {
+		v.DoubtedTo = message.PhysicalOffset(q.logEnd.Load())
 	}
 	return v
 }
@@ -214,6 +216,9 @@ func (in *inquiries) attempt(ctx context.Context) (after time.Duration) {
 		// A refusal lasts, so it is only worth waiting for the members that run: they tell their subscriptions themselves.
 		if heard := q.began.Add(conflict.SpreadGrace); err == nil && heard.Before(q.waitsUntil) {
 			q.waitsUntil = heard
+		}
+		if q.logEnd == nil {
+			q.logEnd = in.logEndAt(q.doubtsUntil)
 		}
 		in.keep(key, q)
 		// One more attempt follows the end of the wait, to wake the queues.
