@@ -107,8 +107,14 @@ func (b *Backup) bracketOf(ctx context.Context, ms, now int64) (k bracket, err e
 	} else {
 		k, err = b.chooseBracket(ctx, periods, ms)
 	}
-	if err == nil && !k.isSteady(ms) && ms <= now && k.after.Moment() > now+clockSlack {
+	switch {
+	case err != nil || k.isSteady(ms):
+	case ms <= now && k.after.Moment() > now+clockSlack:
 		err = errUnclear("the broker's clock has jumped to a time that has not come yet", k)
+	case k.before.Clock != 0 && k.before.Time <= k.after.Moment():
+		// The earlier period would contradict the bracket, but may have been pruned. The store times
+		// stood still while the clock was behind, so they would let later messages in.
+		err = errUnclear("the broker's clock was behind, and has jumped over that time", k)
 	}
 	return k, err
 }

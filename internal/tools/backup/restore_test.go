@@ -71,6 +71,29 @@ func TestTimesAcrossAClockThatJumps(t *testing.T) {
 	wantLines(t, contentsOn(t, b.restore(RestoreOptions{Time: points[len(points)-1].Moment()}), 0), s.contents())
 }
 
+func TestTimeThatAClockHasSpentBehindIsRefusedAfterPruning(t *testing.T) {
+	t.Parallel()
+	s, b := newSource(t), newTarget(t)
+	s.put("T", 3)
+	s.take(b)
+	by := s.clock.Load() + 10_000
+	s.clock.Add(-7200_000)
+	s.put("T", 3)
+	s.take(b)
+	s.clock.Add(3600_000)
+	s.put("T", 3) // an hour after by, with a store time before it
+	s.clock.Add(7200_000)
+	s.take(b)
+	_, err := b.Prune(t.Context(), func(c *Point) bool { return c.Number > 2 }, false)
+	must(t, err)
+	if first := b.points()[0]; first.Number != 2 {
+		t.Fatalf("the oldest copy is %d", first.Number)
+	}
+	if _, _, err := b.tryRestore(RestoreOptions{Time: by}); !errors.Is(err, ErrNotCovered) || !strings.Contains(err.Error(), "was behind") {
+		t.Errorf("the restore: %v", err)
+	}
+}
+
 func TestTopicThatIsCreatedAgainBetweenCopies(t *testing.T) {
 	t.Parallel()
 	s, b := newSource(t), newTarget(t)
