@@ -102,13 +102,13 @@ func (n *nemesis) promote(slave *host) {
 		master.start()
 	}
 	if n.plan.has(Async) {
-		since := n.copiedAt
+		since, keptTo := n.copiedAt, slave.logEnd()-largestRecord
 		n.hasPromotedAsyncSlave = true
 		// It has deleted a log that had expired at the master and got nothing since, or has begun to with its queues.
 		if v := slave.volume(); slave.logEnd() == 0 || len(filesBelow(v.fs, filepath.Join(v.dir, "consumequeue"))) == 0 {
-			since = time.UnixMilli(0)
+			since, keptTo = time.UnixMilli(0), 0
 		}
-		goBack([]*group{n.group}, since, slave.logEnd()-largestRecord, func() {
+		goBack([]*group{n.group}, since, keptTo, func() {
 			takeOver()
 			n.awaitStart(slave)
 		})
