@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
@@ -77,6 +79,28 @@ func TestReplacedMasterDoesNotUndoWhatItsSuccessorConfirmed(t *testing.T) {
 		if !bytes.Equal(c.logBytes(), before) {
 			t.Error("the log has changed")
 		}
+	})
+}
+
+func TestFormerMasterFollowsASlaveThatWasPromotedWithAFullDisk(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.pair()
+		a.Send("T", 0, "a")
+		a.CreateTopic("Both", 1)
+		bDisk, aDisk := b.stop(), a.stop()
+		a = g.start(aDisk, asAsyncMaster)
+		a.Send("T", 0, "lost")
+		a.CreateTopic("Lost", 1)
+		a.stop()
+
+		o, disk := g.options(bDisk, asAsyncMaster), faultfs.New(bDisk)
+		full := disk.Inject(faultfs.Rule{Ops: faultfs.OpCreate, Err: syscall.ENOSPC, Match: func(c faultfs.Call) bool { return strings.Contains(c.Name, "tablesVersion") }})
+		o.FS = disk
+		b = g.startWith(o)
+		b.awaitLogged("cannot save the version of the tables")
+		b.Send("T", 0, "later")
+		full.Remove()
+		g.start(aDisk, asSlave).awaitBodies("a", "later")
 	})
 }
 

@@ -259,10 +259,13 @@ func (n *Node) BeginChange() (*Change, error) {
 // the change is saved.
 func (c *Change) Publish() (err error) {
 	c.version, err = c.node.version.advance(c.node.epochs.get().last().Number, true)
-	q := c.quorum
-	q.update(func() { q.tables.version = max(q.tables.version, c.version) })
-	q.tables.published.Wake()
+	c.quorum.publish(c.version)
 	return err
+}
+
+func (q *Quorum) publish(version int64) {
+	q.update(func() { q.tables.version = max(q.tables.version, version) })
+	q.tables.published.Wake()
 }
 
 // Await waits until every slave that a send would wait for has saved the published change.

@@ -301,6 +301,9 @@ func (n *Node) enterRole(role Role, q *Quorum) *roleState {
 	rs := &roleState{Role: role, quorum: q, tasks: newTasks(), since: time.Now()}
 	n.state.Store(rs)
 	n.promotionErr.Store(nil)
+	if role.Master && !n.version.isOwn() {
+		rs.tasks.run(func(ctx context.Context) { n.savePromotion(ctx, q) })
+	}
 	return rs
 }
 

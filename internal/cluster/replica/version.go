@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -147,4 +149,15 @@ func (n *Node) nextVersion() int64 {
 		n.env.Logger.Warn("cannot save the version of the tables", "err", err)
 	}
 	return version
+}
+
+// savePromotion repeats a nextVersion that has failed, until the disk has room. Without that step the
+// former master takes this broker for an old snapshot, and does not follow it.
+func (n *Node) savePromotion(ctx context.Context, q *Quorum) {
+	const interval = 100 * time.Millisecond
+	for !n.version.isOwn() && base.Sleep(ctx, interval) {
+		if version, err := n.version.advance(n.epochs.get().last().Number, false); err == nil {
+			q.publish(version)
+		}
+	}
 }
