@@ -114,7 +114,7 @@ func (b *Backup) bracketOf(ctx context.Context, ms, now int64) (k bracket, err e
 	case k.before.Clock != 0 && k.before.Time <= k.after.Moment():
 		// The earlier period would contradict the bracket, but may have been pruned. The store times
 		// stood still while the clock was behind, so they would let later messages in.
-		err = errUnclear("the broker's clock was behind, and has jumped over that time", k)
+		err = errUnclear("the store times were ahead of the broker's clock, which may have jumped over that time", k)
 	}
 	return k, err
 }

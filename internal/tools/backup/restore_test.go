@@ -89,7 +89,7 @@ func TestTimeThatAClockHasSpentBehindIsRefusedAfterPruning(t *testing.T) {
 	if first := b.points()[0]; first.Number != 2 {
 		t.Fatalf("the oldest copy is %d", first.Number)
 	}
-	if _, _, err := b.tryRestore(RestoreOptions{Time: by}); !errors.Is(err, ErrNotCovered) || !strings.Contains(err.Error(), "was behind") {
+	if _, _, err := b.tryRestore(RestoreOptions{Time: by}); !errors.Is(err, ErrNotCovered) || !strings.Contains(err.Error(), "may have jumped") {
 		t.Errorf("the restore: %v", err)
 	}
 }
