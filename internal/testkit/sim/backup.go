@@ -121,7 +121,10 @@ func (g *group) moments(r *rand.Rand, count int) (moments []int64) {
 	first, last := series[len(series)-1].First.Moment(), series[len(series)-1].Last.Moment()
 	acknowledged := g.ledger.Acknowledgements(faultsTopic)
 	for range min(count-1, len(acknowledged)) { // a group that has gone back may have none
-		moments = append(moments, min(max(pick(r, acknowledged...).Answered.UnixMilli(), first, g.preparedAt), last))
+		at := max(pick(r, acknowledged...).Answered.UnixMilli(), g.preparedAt)
+		if at >= first || g.ledger.ClockError() <= time.Minute { // otherwise first may be the time of a wrong clock
+			moments = append(moments, min(max(at, first), last))
+		}
 	}
 	slices.Sort(moments)
 	return append(moments, last)
