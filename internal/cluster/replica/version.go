@@ -94,6 +94,23 @@ func (f *versionFile) isShared() bool {
 func (f *versionFile) advance(epoch int32, isChange bool) (int64, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	return f.advanceLocked(epoch, isChange)
+}
+
+// repeatPromotion is advance for a promotion whose step was not saved. A failure changes nothing,
+// or the tables of a master that is cut off would seem newer with each attempt.
+func (f *versionFile) repeatPromotion(epoch int32) (int64, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	before := f.now
+	version, err := f.advanceLocked(epoch, false)
+	if err != nil {
+		f.now = before
+	}
+	return version, err
+}
+
+func (f *versionFile) advanceLocked(epoch int32, isChange bool) (int64, error) {
 	f.now.Version = max(f.now.Version+1, time.Now().UnixMilli())
 	next := f.now
 	if next.Run == "" {
@@ -156,7 +173,7 @@ func (n *Node) nextVersion() int64 {
 func (n *Node) savePromotion(ctx context.Context, q *Quorum) {
 	const interval = 100 * time.Millisecond
 	for !n.version.isOwn() && base.Sleep(ctx, interval) {
-		if version, err := n.version.advance(n.epochs.get().last().Number, false); err == nil {
+		if version, err := n.version.repeatPromotion(n.epochs.get().last().Number); err == nil {
 			q.publish(version)
 		}
 	}
