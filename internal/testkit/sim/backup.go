@@ -242,13 +242,8 @@ func (n *nemesis) restoreGroup(*host) {
 		})
 		n.awaitHealth()
 	})
-	// Only the original knew what forced cleaning had taken, if its archive was not told yet. Readers
-	// of the restored broker get an error there, which names the remedy.
-	if n.hasCleanedByForce() && n.plan.archives() {
-		for _, t := range n.topics() {
-			n.undone = append(n.undone, t.name)
-		}
-		n.undone = append(n.undone, n.archivedRetries...)
+	if n.hasCleanedByForce() {
+		n.forgetForcedLosses()
 	}
 }
 

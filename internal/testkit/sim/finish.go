@@ -81,10 +81,7 @@ func (g *group) awaitDelivery() {
 	// If forced cleaning has left a slave only some of what its master lacks, the rest is an error
 	// until that slave's log has expired too. By the clock, that takes longer than a run.
 	if g.plan.has(ByAge) && g.plan.archives() && g.reports.hasCleanedSlave && g.poll(time.Minute, g.ledger.CheckDelivered) != nil {
-		for _, t := range g.topics() {
-			g.giveUp(t.name)
-		}
-		for _, name := range g.archivedRetries {
+		for _, name := range g.archivedTopics() {
 			g.giveUp(name)
 		}
 	}

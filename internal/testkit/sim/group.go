@@ -53,6 +53,7 @@ type group struct {
 	givenUp               []string                   // the topics that the operator has given up for a lost object
 	hasGivenUp            bool
 	expiredEarlyTo        int64    // the highest start of a log whose broker's clock has just been far ahead
+	hasForgottenLosses    bool     // see forgetForcedLosses
 	undone                []string // the topics in which an accepted loss may have undone a purge, or the record of a loss
 	hasSkippedIndex       bool     // a member has run without an index, so the indexes may differ
 

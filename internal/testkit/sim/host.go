@@ -15,6 +15,8 @@ type host struct {
 	name, ip string
 
 	ended <-chan error // nil while it is down
+	// wasCleanedByForce says that its store may have the only record of a loss.
+	wasCleanedByForce bool
 	// mayEnd says that the server has a reason to end by itself, such as a start on a full disk.
 	mayEnd    bool
 	isFull    bool // its disk

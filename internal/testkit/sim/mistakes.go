@@ -112,6 +112,7 @@ const byForce = "forced cleaning"
 // consumers are away. Half of the time the archive is away too.
 func (n *nemesis) cleanByForce(h *host) {
 	n.count(h)
+	h.wasCleanedByForce = true
 	stopCrews(n.crews.consumers)
 	if n.chance(2) && n.plan.has(Archive) {
 		n.impair(h, share, func() func() { return h.virtual().ImpairShare(ShareAway) })
