@@ -14,9 +14,8 @@ import (
 // Whoever adds a file below config/ has to decide how a replica gets its content.
 func TestEveryFileBelowConfigIsOnTheListOfState(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
-		a, b := g.startAsInner(asControlled), g.startAsInner(asControlled)
+		a, b := g.startAsInner(asControlled), g.startWithOwnUser("replaced")
 		a.lead(1, 1)
-		b.newUser("replaced")
 		b.join(a)
 		a.consumed()
 		a.Send("Gone", 0, "timer", "TIMER_DELAY_SEC", "3600")

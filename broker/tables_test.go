@@ -270,6 +270,15 @@ func (g *replicaGroup) startAsInner(settings string) *groupMember {
 	return m
 }
 
+// startWithOwnUser starts a member under a controller, with a user from before it was one.
+func (g *replicaGroup) startWithOwnUser(name string) *groupMember {
+	m := g.startAsInner(asSlave)
+	m.newUser(name, "Topic:T Get")
+	m = g.start(m.stop(), asControlled+withInnerUser)
+	m.Peer = m.as("inner")
+	return m
+}
+
 // wantUser checks whether a user may read the topic T.
 func (m *groupMember) wantUser(name string, want int32) {
 	m.t.Helper()
@@ -279,11 +288,10 @@ func (m *groupMember) wantUser(name string, want int32) {
 // replicas 7
 func TestUsersAreTheGroups(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
-		a, b := g.startAsInner(asControlled), g.startAsInner(asControlled)
+		a, b := g.startAsInner(asControlled), g.startWithOwnUser("local")
 		a.lead(1, 1)
 		a.newUser("alice", "Topic:T Get")
 		a.newUser("dismissed", "Topic:T Get")
-		b.newUser("local", "Topic:T Get")
 		b.join(a)
 		b.awaitLogged("users=[local]")
 		b.wantUser("dismissed", 0)
@@ -305,6 +313,7 @@ func TestUsersAreTheGroups(t *testing.T) {
 func TestSlaveWithoutUsersRefusesAChangeUntilItHasReachedItsMaster(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		b := g.startAsInner(asControlled)
+		b.Answered(remoting.CodeSystemError, access.ReqDeleteUser, "", "username", "dismissed") // it has no role yet
 		if err := b.b.replica.BecomeSlave(t.Context(), 2, 1, "127.0.0.1:1"); err != nil {
 			t.Fatal(err)
 		}
@@ -338,9 +347,8 @@ func TestChangeOfUsersMayBeSentToEveryMember(t *testing.T) {
 
 func TestMasterWithoutAccessControlLeavesASlavesUsersAlone(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
-		a, b := g.start(nil, asControlled), g.startAsInner(asControlled)
+		a, b := g.start(nil, asControlled), g.startWithOwnUser("early")
 		a.lead(1, 1)
-		b.newUser("early", "Topic:T Get")
 		b.join(a)
 		b.newUser("late", "Topic:T Get")
 		a.CreateTopic("T", 1)

@@ -43,9 +43,10 @@ type Env struct {
 	// Forward sends a client's request to the master, which judges it as the client's.
 	Forward func(ctx context.Context, master string, client netip.Addr, req *remoting.Command) (*remoting.Command, error)
 
-	InGroup   bool // the store was opened as a follower, because there may be other replicas
-	MayFollow bool // the settings let the broker be a slave
-	Log       *slog.Logger
+	InGroup    bool // the store was opened as a follower, because there may be other replicas
+	MayFollow  bool // the settings let the broker be a slave
+	Controlled bool // a controller gives the broker its role
+	Log        *slog.Logger
 }
 
 // Roles implements replica.Broker. The operations need the replica.Node, which needs

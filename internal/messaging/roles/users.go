@@ -23,8 +23,9 @@ func (r *Roles) ChangeUsers(ctx context.Context, from netip.Addr, req *remoting.
 	master := r.usersFrom.Load()
 	_, end := r.Store.Range()
 	switch {
-	// Only a new member takes changes before it has reached a master. Its first copy may undo them.
-	case master == nil && (r.Access.HasGroupUsers() || r.Role().Epoch > 0 || end > 0):
+	// Only a new slave takes changes before it has reached a master. Its first copy may undo them.
+	// Under a controller, an empty member may be at the address of the last master, where tools send their changes.
+	case master == nil && (r.Controlled || r.Access.HasGroupUsers() || end > 0):
 		return errUsersAtMaster
 	case master == nil || *master == "":
 		return change(false)
