@@ -1,9 +1,9 @@
 package sim
 
 import (
-	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/tools/inspect"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -110,10 +111,19 @@ func (g *group) checkDiverged(b *host) error {
 			continue
 		}
 		for _, m := range g.ledger.Acknowledgements(faultsTopic) {
-			if at := m.At - start; at >= 0 && at < int64(len(data)) && bytes.Contains(data[at:min(at+200, int64(len(data)))], []byte(m.ID)) {
+			if at := m.At - start; at >= 0 && at < int64(len(data)) && beginsWithMessage(data[at:], m.ID) {
 				return &model.Violation{Promise: space, Text: fmt.Sprintf("%s keeps in %s the confirmed", b.name, strings.TrimPrefix(path, v.dir)), Message: m}
 			}
 		}
 	}
 	return nil
+}
+
+// beginsWithMessage reports whether data begins with the record of the message with an id.
+func beginsWithMessage(data []byte, id string) bool {
+	if len(data) < 4 {
+		return false
+	}
+	m, err := message.Decode(data[:min(int(binary.BigEndian.Uint32(data)), len(data))])
+	return err == nil && idOf(m) == id
 }
