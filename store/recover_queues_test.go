@@ -78,6 +78,26 @@ func TestRecoverMissingQueues(t *testing.T) {
 }
 
 // Upstream fault L8.
+// A new replica can fill several files of a queue before its first checkpoint.
+func TestRecoverEmptyQueueFileAfterACrashWithoutCheckpoint(t *testing.T) {
+	eachVariant(t, oppositeVariants, func(t *testing.T, c *site) {
+		c.opts.ConsumeQueueFileSize = 400
+		s := c.open()
+		c.putMany(s, "A", 0, 70)
+		c.stop(s, stopClean)
+		const second = "consumequeue/A/0/00000000000000000400"
+		c.remove("checkpoint")
+		c.remove(second)
+		c.create(second, nil)
+		c.create("abort", nil)
+		for range 2 {
+			s = c.open()
+			c.verify(s)
+			c.stop(s, stopClean)
+		}
+	})
+}
+
 func TestRecoverOneMissingQueue(t *testing.T) {
 	eachVariant(t, []variant{inMemory, allVariants[1], allVariants[3]}, func(t *testing.T, base *site) {
 		base.opts.ConsumeQueueFileSize = 400
