@@ -68,6 +68,29 @@ func (b *Broker) reportUnread(ranges []store.Expiry) {
 	b.logUnread("unread messages have ended for a group that has only its offsets here; if a fail-over has lost the group, start its consumer; if it was deleted, delete its offsets too", missing, cause)
 }
 
+// LogUnreadAfterCrash is called at the start. Losses are reported only after their log files are gone,
+// so a crash in between would leave them untold. A topic with an archive keeps a record of its own.
+func (b *Broker) LogUnreadAfterCrash() {
+	if b.env.Store.Recovery().CleanStop {
+		return
+	}
+	lost := make(map[groupTopic]int64)
+	for group, topics := range b.env.Offsets.TopicsByGroup() {
+		for _, topic := range topics {
+			if t, _ := b.env.Topics.Get(topic); metadata.IsSystemGroup(group) || t != nil && t.Attributes[metadata.AttrArchiveID] != "" {
+				continue
+			}
+			for id := range b.env.Offsets.Queues(group, topic) {
+				first, _, err := b.env.Store.QueueRange(topic, id)
+				if n := b.unreadIn(group, store.Expiry{Topic: topic, QueueID: id, To: first}); err == nil && n > 0 {
+					lost[groupTopic{CountedAs(group), CountedAs(topic)}] += n
+				}
+			}
+		}
+	}
+	b.logUnread("after a crash, a group is behind the start of its queues; the loss may have been reported before", sortedCounts(lost), "they have expired or were purged")
+}
+
 func (b *Broker) logUnread(text string, counts []UnreadCount, cause string) {
 	for _, c := range counts[:min(len(counts), maxUnreadLines)] {
 		b.env.Log.Warn(text, "group", c.Group, "topic", c.Topic, "messages", c.Messages, "cause", cause)

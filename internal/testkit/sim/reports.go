@@ -46,6 +46,7 @@ type unarchived struct {
 const (
 	endedInFlight = "unacknowledged message is expired or damaged and cannot be redelivered"
 	lacksRevive   = "the log lacks revive records, as after syncFromLastFile; popped messages that were not acknowledged may come again only after an offset reset"
+	endedAtCrash  = "after a crash, a group is behind the start of its queues; the loss may have been reported before"
 	endedAtSlave  = "this slave has removed messages that a group has not read; they are lost if it becomes the master"
 )
 
@@ -58,7 +59,7 @@ func (g *group) reported(text string, attrs map[string]slog.Value) {
 		return n
 	}
 	switch topic := attrs["topic"].String(); text {
-	case "messages have ended that a group has not read", endedInFlight, endedAtSlave:
+	case "messages have ended that a group has not read", endedInFlight, endedAtSlave, endedAtCrash:
 		if text == endedAtSlave && !g.reports.hasCleanedSlave {
 			break
 		}
