@@ -69,7 +69,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 		Ops: b.ops, Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Modes: b.modes, Versions: b.versions, Static: b.static,
 		Registrar: &b.registrar, Role: b.replica.Role, InGroup: b.inGroup, MayFollow: b.config().mayFollow(), Log: b.log,
 		Controlled: b.config().EnableControllerMode,
-		Access: b.access, Clients: b.clients, Paused: b.replica.Paused, Forward: b.forwarder.Once,
+		Access:     b.access, Clients: b.clients, Paused: b.replica.Paused, Forward: b.forwarder.Once,
 	}
 	b.access.SetGroup(b.roles)
 	if err = b.takeRole(ctx); err != nil {
