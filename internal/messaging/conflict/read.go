@@ -88,6 +88,7 @@ type stop struct {
 // skips are the wanted messages that one read has skipped.
 type skips struct {
 	any      bool // also if all were counted before
+	overdue  bool // one has had its wait, so the following messages wait less; see beganFor
 	count    int64
 	first    message.QueueOffset
 	wantedBy string
@@ -151,7 +152,7 @@ func (rd *Read) MatchRecord(v *message.View) bool {
 	}
 	stored := rd.timeOf(v.StoreTimestamp)
 	w, began := rd.wishesOf(topic), rd.beganFor(v, stored)
-	by, due := w.wantedUntil(v, rd.sentAt(v), rd.wait, began.Add(rd.wait))
+	by, due := w.wantedUntil(v, stored, rd.wait, began.Add(rd.wait))
 	if rd.now.Before(rd.graceEnd) || rd.now.Before(due) {
 		rd.stop = &stop{at: v.PhysicalOffset, began: began, due: later(due, rd.graceEnd), wanted: by != nil}
 		return true
@@ -165,6 +166,11 @@ func (rd *Read) MatchRecord(v *message.View) bool {
 		return true
 	default:
 		rd.dropped = true
+		// Nothing has waited for a message that was wanted only when it was sent. So it is counted, but
+		// the following ones keep their whole wait.
+		if by, _ := w.wantedUntil(v, rd.sentAt(v), rd.wait, rd.now); by != nil {
+			rd.count(v, by.Data().SubString)
+		}
 	}
 	return false
 }
@@ -203,16 +209,16 @@ func (rd *Read) isOwn(v *message.View) (topic string, own bool) {
 	return topic, err != nil || matches(filter, v)
 }
 
-// wantedUntil returns a version that wanted a message when it was sent, or nil, and until when the
+// wantedUntil returns a version that wanted a message at a moment, or nil, and until when the
 // message waits: while such a version counts, but at most until limit.
-func (w *wishes) wantedUntil(v *message.View, sent time.Time, wait time.Duration, limit time.Time) (by *membership.Subscription, until time.Time) {
+func (w *wishes) wantedUntil(v *message.View, at time.Time, wait time.Duration, limit time.Time) (by *membership.Subscription, until time.Time) {
 	if w.unknown {
 		until = limit
 	}
 	for _, o := range w.others {
 		ends := o.Left.Add(wait)
 		present := o.Left.IsZero()
-		if v.PhysicalOffset >= o.LogEnd && !ends.After(sent) || !matches(o.filter, v) {
+		if v.PhysicalOffset >= o.LogEnd && !ends.After(at) || !matches(o.filter, v) {
 			continue
 		}
 		if present || ends.After(limit) {
@@ -244,8 +250,13 @@ func later(a, b time.Time) time.Time {
 }
 
 func (rd *Read) skip(v *message.View, began time.Time, wantedBy string) {
+	rd.skips.overdue, rd.progress.began, rd.progress.skipper = true, began, rd.asker.Name
+	rd.count(v, wantedBy)
+}
+
+func (rd *Read) count(v *message.View, wantedBy string) {
 	p, s := &rd.progress, &rd.skips
-	s.any, p.began, p.skipper = true, began, rd.asker.Name
+	s.any = true
 	if rd.source != Offered && v.PhysicalOffset < p.countedTo {
 		return
 	}
@@ -318,10 +329,10 @@ func (rd *Read) record(got *store.GetResult, stopped bool) (isNews bool) {
 	default:
 		return isNews
 	}
-	if !rd.skips.any && waited && !p.waits { // a member that wants the message has got it
+	if !rd.skips.overdue && waited && !p.waits { // a member that wants the message has got it
 		p.skipper = ""
 	}
-	if rd.skips.any {
+	if rd.skips.overdue || rd.skips.any && p.skipper == "" {
 		p.seen = rd.now
 	}
 	rd.referee.save(rd.queue, *p, due)

@@ -180,6 +180,24 @@ func TestSkipIsCountedIfAVersionWantedTheMessageWhenItWasSent(t *testing.T) {
 	})
 }
 
+func TestSkipThatIsCountedOnADoubtShortensNoWait(t *testing.T) {
+	deploying(t, func(r *rig) {
+		born := time.Now().UnixMilli()
+		r.member("a || c").leave()
+		r.pass(2 * testWait)
+		old, fresh := r.member("a"), r.member("a || b")
+		late := request("T", "c0", message.PropTags, "c")
+		late.Message.BornTimestamp = born
+		r.put(late)
+		old.pulls("T", "", 1)
+		r.sendTags("b1 a2")
+		r.pass(testWait)
+		fresh.beat()
+		old.beat().pulls("T", "", 1)
+		r.wantConflicts(1, 1)
+	})
+}
+
 func TestEachMessageWaitsOnce(t *testing.T) {
 	deploying(t, func(r *rig) {
 		old, fresh := r.member("a"), r.member("a || b")
