@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // check makes sure that the view is that of the archive, that the archive continues this broker's
@@ -67,6 +68,38 @@ func (q *queue) check(ctx context.Context) (err error) {
 		q.s.forgetAbsences(q.name)
 	}
 	q.checked = true
+	return nil
+}
+
+// reportUnstoredQueues warns of archived messages whose queue the store lacks, once for each promotion.
+//
+// A member that was promoted with an empty log has no such queue to check, and its readers find the
+// queue empty. Nothing is changed, because the operator may yet go back to the member that has the log.
+func (t *topic) reportUnstoredQueues(ctx context.Context) error {
+	promotion := t.s.promotions.Load() + 1
+	if t.listedIn == promotion {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	queues, err := t.own.ListQueues(ctx)
+	if err != nil {
+		return err
+	}
+	for _, q := range queues {
+		if _, _, err := t.s.Store.QueueRange(t.name, q.ID); !errors.Is(err, store.ErrNotFound) {
+			continue
+		}
+		state, err := t.own.Queue(q.ID).State(ctx)
+		if err != nil {
+			return err
+		}
+		if state.End > state.First && t.isCurrent() {
+			t.s.env.Log.Warn("the archive has messages of a queue that this store lacks, so consumers do not get them; before producers send to it, go back to the member or directory that has the log",
+				"topic", t.name, "queueID", q.ID, "archiveFirst", state.First, "archiveEnd", state.End)
+		}
+	}
+	t.listedIn = promotion
 	return nil
 }
 

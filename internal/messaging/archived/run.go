@@ -155,6 +155,8 @@ func (p *pass) prepareTopics(ctx context.Context, topics []*topic) (queues []*qu
 			return err
 		}) {
 			continue
+		} else {
+			p.try(ctx, &t.listedIn, t.name, func() error { return t.reportUnstoredQueues(ctx) })
 		}
 		queues = append(queues, t.storedQueues()...)
 	}

@@ -28,6 +28,8 @@ type topic struct {
 	description atomic.Pointer[archive.Description] // of own, once that was found
 	writable    atomic.Bool                         // the last call of prepare has succeeded
 	diverged    atomic.Bool                         // own continues another log, so the topic needs a new generation
+	// listedIn is Store.promotions plus 1 when reportUnstoredQueues last succeeded. Only Run uses it.
+	listedIn uint64
 }
 
 // topicOf returns nil for a topic that has nothing to do with the archive.

@@ -1,12 +1,14 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -120,6 +122,28 @@ func (g Generation) Adopt(ctx context.Context, group string) (string, error) {
 func (g Generation) Queue(id int32) Queue {
 	folder := strconv.Itoa(int(id)) + "/"
 	return Queue{objects: g.Objects, folder: g.Folder() + folder, place: checksum([]byte(g.ID + "/" + folder)), reader: owner{g.Claims}}
+}
+
+// A ListedQueue has a directory in a generation, or a begin note, or both.
+type ListedQueue struct {
+	ID    int32
+	noted bool // it has its begin note
+}
+
+// ListQueues returns the generation's queues by id.
+func (g Generation) ListQueues(ctx context.Context) (queues []ListedQueue, _ error) {
+	for o, err := range g.Objects.List(ctx, g.Folder(), "") {
+		if err != nil {
+			return nil, err
+		}
+		name := strings.TrimSuffix(strings.TrimSuffix(o.Name, "/"), beginSuffix)
+		if id, err := strconv.ParseUint(name, 10, 31); err == nil && fmt.Sprint(id) == name && name != o.Name {
+			queues = append(queues, ListedQueue{int32(id), name+beginSuffix == o.Name})
+		}
+	}
+	queues = slices.CompactFunc(queues, func(a, b ListedQueue) bool { return a.ID == b.ID }) // the note is listed just before the directory
+	slices.SortFunc(queues, func(a, b ListedQueue) int { return cmp.Compare(a.ID, b.ID) })
+	return queues, nil
 }
 
 // Delete deletes the generation. After an error it can be called again.

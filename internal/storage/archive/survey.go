@@ -5,11 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"sort"
-	"strconv"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -174,17 +172,13 @@ func surveyGeneration(ctx context.Context, place objects.Store, folder string) (
 		return nil, err
 	}
 	g.Created, g.Follows, g.Group, g.Damage = d.Created, d.Follows, d.Group, err
-	for o, err := range place.List(ctx, folder, "") { // a queue whose directory is absent has its begin note
-		if err != nil {
-			return nil, err
-		}
-		name := strings.TrimSuffix(strings.TrimSuffix(o.Name, "/"), beginSuffix)
-		if id, err := strconv.ParseUint(name, 10, 31); err == nil && fmt.Sprint(id) == name && name != o.Name {
-			g.Queues = append(g.Queues, &Extent{Queue: g.Queue(int32(id)), ID: int32(id), topic: g.Topic, noted: name+beginSuffix == o.Name})
-		}
+	queues, err := g.ListQueues(ctx)
+	if err != nil {
+		return nil, err
 	}
-	g.Queues = slices.CompactFunc(g.Queues, func(a, b *Extent) bool { return a.ID == b.ID }) // the note is listed just before the directory
-	slices.SortFunc(g.Queues, func(a, b *Extent) int { return cmp.Compare(a.ID, b.ID) })
+	for _, q := range queues {
+		g.Queues = append(g.Queues, &Extent{Queue: g.Queue(q.ID), ID: q.ID, topic: g.Topic, noted: q.noted})
+	}
 	return g, nil
 }
 
