@@ -102,6 +102,14 @@ func (f *formerVersions) stopAlarm() {
 	f.due = time.Time{}
 }
 
+func (ms *Members) stopAlarms() {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	for _, f := range ms.former {
+		f.stopAlarm()
+	}
+}
+
 // expireVersions reviews all groups. Their waits may have changed since their alarms were set.
 func (ms *Members) expireVersions() {
 	ms.mu.Lock()

@@ -98,6 +98,7 @@ func New(opts Options) *Registry {
 func (r *Registry) Close() {
 	r.stop.Do(func() { close(r.quit) })
 	r.done.Wait()
+	r.Members.stopAlarms()
 	r.notifier.close()
 }
 
