@@ -76,7 +76,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 		b.clients.Close()
 		return errors.Join(err, b.closeReplica(ctx))
 	}
-	b.ops.LogUnreadAfterCrash()
+	b.ops.LogUnreadAtStart()
 	b.keeper.Prune()
 	return nil
 }

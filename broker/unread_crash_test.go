@@ -15,21 +15,23 @@ func TestUnreadMessagesThatEndedBeforeACrashAreLogged(t *testing.T) {
 		}
 		m.b.offsets.Commit("Late", "T", 0, 1)
 		m.b.offsets.Commit("Current", "T", 0, 3)
+		m.b.offsets.Commit("Elsewhere", "T", 1, 0)
 		m.must(m.b.ops.Save())
 		m.fill(2)
 		m.set("fileReservedTime", "0")
 		m.expireTo(1)
 		crashed := m.b.opts.FS.(*memfs.FS).CrashClone(memfs.KeepAll)
 
-		const line = "behind the start of its queues"
-		m = g.start(m.stop(), "")
-		if strings.Contains(m.logText(), line) {
-			t.Error("the loss is logged again after a clean stop")
+		wantLines := func(m *groupMember, start string) {
+			t.Helper()
+			text := m.logText()
+			if strings.Count(text, start+" is behind the start of its queues") != 2 ||
+				!strings.Contains(text, "group=Late topic=T messages=2") || !strings.Contains(text, "group=Elsewhere topic=T messages=3") {
+				t.Errorf("want two lines with %s:\n%s", start, text)
+			}
+			m.stop()
 		}
-		m.stop()
-		text := g.start(crashed, "").logText()
-		if strings.Count(text, line) != 1 || !strings.Contains(text, "group=Late topic=T messages=2") {
-			t.Errorf("after the crash:\n%s", text)
-		}
+		wantLines(g.start(m.stop(), ""), `INFO msg="a group`)
+		wantLines(g.start(crashed, ""), `WARN msg="after a crash, a group`)
 	})
 }

@@ -2,6 +2,8 @@ package ops
 
 import (
 	"cmp"
+	"context"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -63,40 +65,46 @@ func (b *Broker) reportUnread(ranges []store.Expiry) {
 			b.unread.removedAsSlave.Add(c.Messages)
 		}
 	}
-	b.logUnread(text, counts, cause)
+	b.logUnread(slog.LevelWarn, text, counts, cause)
 	// Most missing groups were deleted, so they stay out of the metrics, on which operators are called.
-	b.logUnread("unread messages have ended for a group that has only its offsets here; if a fail-over has lost the group, start its consumer; if it was deleted, delete its offsets too", missing, cause)
+	b.logUnread(slog.LevelWarn, "unread messages have ended for a group that has only its offsets here; if a fail-over has lost the group, start its consumer; if it was deleted, delete its offsets too", missing, cause)
 }
 
-// LogUnreadAfterCrash is called at the start. Losses are reported only after their log files are gone,
-// so a crash in between would leave them untold. A topic with an archive keeps a record of its own.
-func (b *Broker) LogUnreadAfterCrash() {
-	if b.env.Store.Recovery().CleanStop {
-		return
-	}
-	lost := make(map[groupTopic]int64)
-	for group, topics := range b.env.Offsets.TopicsByGroup() {
-		for _, topic := range topics {
-			if t, _ := b.env.Topics.Get(topic); metadata.IsSystemGroup(group) || t != nil && t.Attributes[metadata.AttrArchiveID] != "" {
-				continue
-			}
-			for id := range b.env.Offsets.Queues(group, topic) {
-				first, _, err := b.env.Store.QueueRange(topic, id)
-				if n := b.unreadIn(group, store.Expiry{Topic: topic, QueueID: id, To: first}); err == nil && n > 0 {
-					lost[groupTopic{CountedAs(group), CountedAs(topic)}] += n
-				}
+// LogUnreadAtStart logs the groups that are behind the start of their queues.
+//
+// Losses are reported only after their log files are gone, so a crash in between would leave them
+// untold. A clean stop proves nothing, because a tool may have recovered or cleaned the store since.
+// A topic with an archive keeps a record of its own.
+func (b *Broker) LogUnreadAtStart() {
+	var ended []store.Expiry
+	for topic := range b.keeper.Readers(func(string) bool { return true }) {
+		if t, _ := b.env.Topics.Get(topic); t != nil && t.Attributes[metadata.AttrArchiveID] != "" {
+			continue
+		}
+		for _, q := range b.env.Store.TopicQueues(topic) {
+			if q.MinOffset > 0 {
+				ended = append(ended, store.Expiry{Topic: topic, QueueID: q.QueueID, To: q.MinOffset})
 			}
 		}
 	}
-	b.logUnread("after a crash, a group is behind the start of its queues; the loss may have been reported before", sortedCounts(lost), "they have expired or were purged")
+	lost, ofMissing := b.unreadAmong(ended)
+	for k, n := range ofMissing {
+		lost[k] += n
+	}
+	level, text := slog.LevelInfo, "a group is behind the start of its queues; the loss may have been reported before"
+	if !b.env.Store.Recovery().CleanStop {
+		level, text = slog.LevelWarn, "after a crash, "+text
+	}
+	b.logUnread(level, text, sortedCounts(lost), "they have expired or were purged")
 }
 
-func (b *Broker) logUnread(text string, counts []UnreadCount, cause string) {
+func (b *Broker) logUnread(level slog.Level, text string, counts []UnreadCount, cause string) {
+	ctx := context.Background()
 	for _, c := range counts[:min(len(counts), maxUnreadLines)] {
-		b.env.Log.Warn(text, "group", c.Group, "topic", c.Topic, "messages", c.Messages, "cause", cause)
+		b.env.Log.Log(ctx, level, text, "group", c.Group, "topic", c.Topic, "messages", c.Messages, "cause", cause)
 	}
 	if more := len(counts) - maxUnreadLines; more > 0 {
-		b.env.Log.Warn("further groups have lost unread messages; the master's metrics name those that exist", "count", more)
+		b.env.Log.Log(ctx, level, "further groups have lost unread messages; the master's metrics name those that exist", "count", more)
 	}
 }
 
