@@ -71,15 +71,11 @@ func (q *queue) check(ctx context.Context) (err error) {
 	return nil
 }
 
-// reportUnstoredQueues warns of archived messages whose queue the store lacks, once for each promotion.
+// reportUnstoredQueues warns of archived messages whose queue the store lacks.
 //
 // A member that was promoted with an empty log has no such queue to check, and its readers find the
 // queue empty. Nothing is changed, because the operator may yet go back to the member that has the log.
 func (t *topic) reportUnstoredQueues(ctx context.Context) error {
-	promotion := t.s.promotions.Load() + 1
-	if t.listedIn == promotion {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	queues, err := t.own.ListQueues(ctx)
@@ -99,7 +95,6 @@ func (t *topic) reportUnstoredQueues(ctx context.Context) error {
 				"topic", t.name, "queueID", q.ID, "archiveFirst", state.First, "archiveEnd", state.End)
 		}
 	}
-	t.listedIn = promotion
 	return nil
 }
 

@@ -136,6 +136,7 @@ func (p *pass) run(ctx context.Context) bool {
 	if p.wantsHelp.Swap(false) && p.publishLedger(ctx, func(c *ledgerContent) { c.Calls++ }) != nil {
 		p.wantsHelp.Store(p.env.IsMaster())
 	}
+	p.listTopics(ctx, topics)
 	p.tidyLedger(topics)
 	p.rest.endRound(len(queues))
 	return more.Load()
@@ -155,8 +156,6 @@ func (p *pass) prepareTopics(ctx context.Context, topics []*topic) (queues []*qu
 			return err
 		}) {
 			continue
-		} else {
-			p.try(ctx, &t.listedIn, t.name, func() error { return t.reportUnstoredQueues(ctx) })
 		}
 		queues = append(queues, t.storedQueues()...)
 	}
@@ -174,6 +173,21 @@ func (p *pass) prepareTopics(ctx context.Context, topics []*topic) (queues []*qu
 		p.namedAt = time.Now()
 	}
 	return queues
+}
+
+// listTopics calls reportUnstoredQueues once for each topic and promotion. It begins no request after
+// passInterval, so that thousands of topics hold up no copy.
+func (p *pass) listTopics(ctx context.Context, topics []*topic) {
+	promotion, began := p.promotions.Load()+1, time.Now()
+	due := slices.DeleteFunc(slices.Clone(topics), func(t *topic) bool { return t.listedIn == promotion || !t.writable.Load() })
+	_ = base.Parallel(ctx, viewsAtOnce, len(due), func(_, i int) error { // the tasks report their own errors
+		if t := due[i]; time.Since(began) > passInterval {
+			p.rest.stir()
+		} else if p.try(ctx, &t.listedIn, t.name, func() error { return t.reportUnstoredQueues(ctx) }) {
+			t.listedIn = promotion
+		}
+		return nil
+	})
 }
 
 // smallTable is the number of topics below which a new generation waits for no interval.

@@ -28,7 +28,7 @@ type topic struct {
 	description atomic.Pointer[archive.Description] // of own, once that was found
 	writable    atomic.Bool                         // the last call of prepare has succeeded
 	diverged    atomic.Bool                         // own continues another log, so the topic needs a new generation
-	// listedIn is Store.promotions plus 1 when reportUnstoredQueues last succeeded. Only Run uses it.
+	// listedIn is Store.promotions plus 1 when reportUnstoredQueues last succeeded. Only listTopics uses it.
 	listedIn uint64
 }
 
