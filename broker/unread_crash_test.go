@@ -25,7 +25,7 @@ func TestUnreadMessagesThatEndedBeforeACrashAreLogged(t *testing.T) {
 		wantLines := func(m *groupMember, start string) {
 			t.Helper()
 			text := m.logText()
-			if strings.Count(text, start+" is behind the start of its queues") != 2 ||
+			if strings.Count(text, start+" is behind the start of its queues") != 1 || strings.Count(text, start+" has no offset in queues") != 1 ||
 				!strings.Contains(text, "group=Late topic=T messages=2") || !strings.Contains(text, "group=Elsewhere topic=T messages=3") {
 				t.Errorf("want two lines with %s:\n%s", start, text)
 			}

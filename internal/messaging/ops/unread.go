@@ -76,26 +76,33 @@ func (b *Broker) reportUnread(ranges []store.Expiry) {
 // untold. A clean stop proves nothing, because a tool may have recovered or cleaned the store since.
 // A topic with an archive keeps a record of its own.
 func (b *Broker) LogUnreadAtStart() {
-	var ended []store.Expiry
-	for topic := range b.keeper.Readers(func(string) bool { return true }) {
+	behind, withoutOffset := make(map[groupTopic]int64), make(map[groupTopic]int64)
+	for topic, groups := range b.keeper.Readers(func(string) bool { return true }) {
 		if t, _ := b.env.Topics.Get(topic); t != nil && t.Attributes[metadata.AttrArchiveID] != "" {
 			continue
 		}
 		for _, q := range b.env.Store.TopicQueues(topic) {
-			if q.MinOffset > 0 {
-				ended = append(ended, store.Expiry{Topic: topic, QueueID: q.QueueID, To: q.MinOffset})
+			for _, group := range groups {
+				if q.MinOffset == 0 || metadata.IsSystemGroup(group) {
+					continue
+				}
+				counts := behind
+				if _, ok := b.env.Offsets.Query(group, topic, q.QueueID); !ok {
+					counts = withoutOffset
+				}
+				if n := b.unreadIn(group, store.Expiry{Topic: topic, QueueID: q.QueueID, To: q.MinOffset}); n > 0 {
+					counts[groupTopic{CountedAs(group), CountedAs(topic)}] += n
+				}
 			}
 		}
 	}
-	lost, ofMissing := b.unreadAmong(ended)
-	for k, n := range ofMissing {
-		lost[k] += n
-	}
-	level, text := slog.LevelInfo, "a group is behind the start of its queues; the loss may have been reported before"
+	const cause = "they have expired or were purged"
+	level, prefix := slog.LevelInfo, ""
 	if !b.env.Store.Recovery().CleanStop {
-		level, text = slog.LevelWarn, "after a crash, "+text
+		level, prefix = slog.LevelWarn, "after a crash, "
 	}
-	b.logUnread(level, text, sortedCounts(lost), "they have expired or were purged")
+	b.logUnread(level, prefix+"a group is behind the start of its queues; the loss may have been reported before", sortedCounts(behind), cause)
+	b.logUnread(level, prefix+"a group has no offset in queues whose first messages have ended; they may be older than the group", sortedCounts(withoutOffset), cause)
 }
 
 func (b *Broker) logUnread(level slog.Level, text string, counts []UnreadCount, cause string) {
