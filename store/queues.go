@@ -54,6 +54,27 @@ func (s *Store) openQueues(ctx context.Context, discardFrom message.PhysicalOffs
 	return misfits, err
 }
 
+// openQueuesWithoutLoggedUnits answers the damage that openQueues has found after a crash without a
+// checkpoint. Nothing says which units had reached the disk, so a later file may have while an earlier
+// one is still empty. The log has the records of all such units, and replay writes them again.
+//
+// It returns the damage where replay would give other queues: it would bring back the lite topics that
+// a Java broker has let expire, and it writes light queues only if they are switched on.
+func (s *Store) openQueuesWithoutLoggedUnits(ctx context.Context, plan *recoveryPlan, damage error) (misfits bool, err error) {
+	if v, ours := s.checkpoint.Load(); ours == nil && v.LogicsTime != 0 {
+		return false, damage
+	}
+	if misfits, err = s.openQueues(ctx, s.log.Min()); err != nil {
+		return false, err
+	}
+	if !s.opts.LightQueues && s.queues.Simple.LightLen() > 0 {
+		return false, damage
+	}
+	s.repaired("the consume queues are built from the log again, after a crash without a checkpoint: %v", damage)
+	plan.replayFrom = s.log.Min()
+	return misfits, nil
+}
+
 // emptyMixedQueues empties the queues that have units of a topic which differs from theirs
 // only in case; replay fills them again. Earlier releases let such topics share a folder
 // where names ignore case. Queues that fit the checkpoint's fingerprint are not mixed.

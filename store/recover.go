@@ -66,11 +66,7 @@ func (s *Store) recover(ctx context.Context) error {
 	}
 	misfits, err := s.openQueues(ctx, min(plan.discardFrom, tail.End))
 	if errors.Is(err, ErrCorrupt) && plan.ext == nil && !s.recovery.CleanStop {
-		// No checkpoint says which units had reached the disk, so a later file may have while an
-		// earlier one is still empty. The log has the records of all such units.
-		s.repaired("the consume queues are built from the log again, after a crash without a checkpoint: %v", err)
-		plan.replayFrom = s.log.Min()
-		misfits, err = s.openQueues(ctx, s.log.Min())
+		misfits, err = s.openQueuesWithoutLoggedUnits(ctx, &plan, err)
 	}
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -77,7 +78,6 @@ func TestRecoverMissingQueues(t *testing.T) {
 	}
 }
 
-// Upstream fault L8.
 // A new replica can fill several files of a queue before its first checkpoint.
 func TestRecoverEmptyQueueFileAfterACrashWithoutCheckpoint(t *testing.T) {
 	eachVariant(t, oppositeVariants, func(t *testing.T, c *site) {
@@ -98,6 +98,38 @@ func TestRecoverEmptyQueueFileAfterACrashWithoutCheckpoint(t *testing.T) {
 	})
 }
 
+func TestRecoverRebuildsNoQueuesThatReplayWouldChange(t *testing.T) {
+	for name, leave := range map[string]func(*site){
+		"by Java": func(c *site) {
+			f, err := checkpoint.Open(c.fs, c.path("checkpoint"), c.options().Now)
+			must(t, err)
+			v, _ := f.Load()
+			must(t, errors.Join(f.Save(v, nil), f.Close()))
+		},
+		"with light queues switched off": func(c *site) {
+			c.remove("checkpoint")
+			c.opts.LightQueues = false
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachVariant(t, []variant{inMemory}, func(t *testing.T, c *site) {
+				c.opts.ConsumeQueueFileSize, c.opts.LightQueues = 400, true
+				s := c.open()
+				c.putMany(s, "A", 0, 70)
+				mustPut(t, s, toTopic("Talk", "0", message.PropInnerMultiDispatch, liteA))
+				c.stop(s, stopClean)
+				c.resize("consumequeue/A/0/00000000000000000400", 0)
+				c.create("abort", nil)
+				leave(c)
+				if err := c.refused(); !errors.Is(err, ErrCorrupt) {
+					t.Errorf("got %v", err)
+				}
+			})
+		})
+	}
+}
+
+// Upstream fault L8.
 func TestRecoverOneMissingQueue(t *testing.T) {
 	eachVariant(t, []variant{inMemory, allVariants[1], allVariants[3]}, func(t *testing.T, base *site) {
 		base.opts.ConsumeQueueFileSize = 400
