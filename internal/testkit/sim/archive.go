@@ -52,14 +52,14 @@ func (g *group) giveUp(topic string) {
 	g.hasGivenUp = true
 	if ranges := g.lacking(topic, true); len(ranges) > 0 {
 		g.note("the operator gives up", topic, ranges)
-		g.excuse(topic, ranges)
+		g.excuse(model.GivenUp, topic, ranges)
 		g.lacking(topic, false)
 	}
 }
 
-func (g *group) excuse(topic string, ranges []archivewire.Range) {
+func (g *group) excuse(e model.Excuse, topic string, ranges []archivewire.Range) {
 	for _, r := range ranges {
-		g.ledger.GiveUp(topic, int(r.QueueID), r.From, r.To)
+		g.ledger.GiveUp(e, topic, int(r.QueueID), r.From, r.To)
 	}
 }
 
@@ -144,7 +144,7 @@ func (n *nemesis) restoreTopic(name, slip string) {
 		n.must(tools, fmt.Errorf("restoreTopic: %w", err))
 	}
 	n.note("the operator restores", name, restored)
-	n.excuse(name, restored.Gaps)
+	n.excuse(model.NotArchived, name, restored.Gaps)
 	n.restartMaster()
 }
 

@@ -215,7 +215,7 @@ func (n *nemesis) restoreGroup(*host) {
 		h.kill()
 		h.emptyDisk()
 	}
-	n.goBack(n.restore(first, by), func() {
+	n.goBack(model.Restore, n.restore(first, by), func() {
 		n.setBackup(n.newBackupLocation())
 		n.setMaster(first)
 		if n.plan.isControlled() {

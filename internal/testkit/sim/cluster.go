@@ -45,7 +45,7 @@ type cluster struct {
 
 // newCluster creates the machines.
 func newCluster(w World, p *Plan, o Options) *cluster {
-	c := &cluster{Options: o, plan: p, world: w, outcome: Outcome{Faults: Tally{}, Messages: Tally{}, Changes: Tally{}}}
+	c := &cluster{Options: o, plan: p, world: w, outcome: Outcome{Faults: Tally{}, Messages: Tally{}, Changes: Tally{}, Excused: Tally{}}}
 	size := sizes[p.Shape]
 	c.names, c.controllers = c.newHosts(2, NameServer, "namesrv-", 9876), c.newHosts(size.controllers, Controller, "controller-", 9878)
 	if p.has(WithProxy) {

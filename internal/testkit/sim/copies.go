@@ -110,7 +110,7 @@ func (n *nemesis) eraseAtCopy(h *host) {
 			lost += gone
 			last := before[q][gone-1]
 			newestLost = max(newestLost, last.PhysicalOffset)
-			n.ledger.GiveUp(name, q, int64(before[q][0].QueueOffset), int64(last.QueueOffset)+1)
+			n.ledger.GiveUp(model.ErasedByCopy, name, q, int64(before[q][0].QueueOffset), int64(last.QueueOffset)+1)
 		}
 	}
 	if lost > 0 {

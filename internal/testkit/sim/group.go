@@ -124,11 +124,11 @@ func (g *group) hasCleanedByForce() bool { return len(g.offsetsAtCleanings) > 0 
 func (g *group) newID(topic string) string { return fmt.Sprint(topic, "#", g.lastID.Add(1)) }
 
 // acceptLoss notes that the group may have gone back to a time; see [model.Ledger.AcceptLoss].
-func (g *group) acceptLoss(since time.Time, keptTo int64) {
+func (g *group) acceptLoss(e model.Excuse, since time.Time, keptTo int64) {
 	g.note(g.name, "may have lost what came after", since.Format(model.Clock))
-	g.ledger.AcceptLoss(since, keptTo)
+	g.ledger.AcceptLoss(e, since, keptTo)
 	// The copy of a message that was sent back is later than the message.
-	g.ledger.ExcuseAwaited("a lost retry", func(m *model.Message) bool { return m.Topic == retried.Topic })
+	g.ledger.ExcuseAwaited(model.LostRetry, func(m *model.Message) bool { return m.Topic == retried.Topic })
 	g.hasLost = true
 	g.mu.Lock()
 	defer g.mu.Unlock()

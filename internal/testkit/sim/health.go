@@ -120,9 +120,9 @@ func (g *group) awaitHealth() (master *host) {
 			// A step may have stopped the clients, and then starts them itself.
 			wereRunning := g.crews.helpers != nil && g.crews.helpers.ctx.Err() == nil
 			g.stopClients() // consumers may be ahead of the new master
-			g.acceptLoss(g.copiedAt, 0)
+			g.acceptLoss(model.AsyncFailOver, g.copiedAt, 0)
 			// Such a consumer skips what the new master has delivered at the offsets that it has passed.
-			g.ledger.ExcuseAwaited("a consumer that was ahead", func(m *model.Message) bool { return m.Indirect && m.Delay == 0 })
+			g.ledger.ExcuseAwaited(model.ConsumerAhead, func(m *model.Message) bool { return m.Indirect && m.Delay == 0 })
 			g.eventually(tools, g.resetOffsetsBeyondEnds)
 			if wereRunning {
 				g.startClients()

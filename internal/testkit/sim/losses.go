@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 )
 
 // unsynced bounds the age of what ASYNC_FLUSH has not synced, on a disk without an outage.
@@ -15,10 +17,10 @@ func (n *nemesis) awaitSync() { time.Sleep(2 * unsynced) }
 // goBack follows a fault that may have undone what groups have confirmed since a time; see
 // acceptLoss. Their clients stop until repair has returned, as the manual asks: a consumer that ran
 // on would keep an offset that the new master gives to another message.
-func goBack(groups []*group, since time.Time, keptTo int64, repair func()) {
+func goBack(groups []*group, e model.Excuse, since time.Time, keptTo int64, repair func()) {
 	for _, g := range groups {
 		g.stopClients()
-		g.acceptLoss(since, keptTo)
+		g.acceptLoss(e, since, keptTo)
 		g.givenUp, g.undone = nil, append(g.undone, g.givenUp...)
 	}
 	repair()
@@ -28,7 +30,9 @@ func goBack(groups []*group, since time.Time, keptTo int64, repair func()) {
 	}
 }
 
-func (g *group) goBack(since time.Time, repair func()) { goBack([]*group{g}, since, 0, repair) }
+func (g *group) goBack(e model.Excuse, since time.Time, repair func()) {
+	goBack([]*group{g}, e, since, 0, repair)
+}
 
 // mayLoseWithMaster reports whether h is a lone broker or an ASYNC_MASTER, which may have the only
 // copy of some acknowledged messages. Under controllers, awaitHealth accepts such a loss.
@@ -47,7 +51,7 @@ func (n *nemesis) cutPower(h *host) {
 		n.awaitSync()
 		n.count(h)
 		n.pullPlug(h)
-		n.goBack(time.Now().Add(-unsynced), h.start)
+		n.goBack(model.PowerCut, time.Now().Add(-unsynced), h.start)
 		return
 	}
 	if n.chance(2) {
@@ -72,7 +76,7 @@ func (n *nemesis) cutAllPower(*host) {
 		start()
 		return
 	}
-	goBack(n.groups, time.Now().Add(-unsynced), 0, start)
+	goBack(n.groups, model.PowerCut, time.Now().Add(-unsynced), 0, start)
 	n.recover()
 }
 
@@ -90,7 +94,7 @@ func (n *nemesis) replaceDisk(h *host, replace func()) {
 		n.count(h)
 		h.kill()
 		replace()
-		n.goBack(n.copiedAt, func() { n.startWithOtherDisk(h) })
+		n.goBack(model.OlderDisk, n.copiedAt, func() { n.startWithOtherDisk(h) })
 		return
 	}
 	h.kill()

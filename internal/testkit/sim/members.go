@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -149,7 +150,7 @@ func (g *group) giveUpLeftOut() error {
 				return err
 			}
 			g.note("the operator gives up", n.Topic, listed.Ranges)
-			g.excuse(n.Topic, listed.Ranges)
+			g.excuse(model.LeftOut, n.Topic, listed.Ranges)
 			req.DryRun = false
 			if err := g.operator.askDirectly(b.Addr, remoting.ReqGiveUpArchive, &req, nil); err != nil {
 				return err

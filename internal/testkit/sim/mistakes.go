@@ -101,7 +101,7 @@ func (n *nemesis) putSnapshotBack(h *host) {
 	h.kill()
 	s.putInto(h.virtual())
 	n.wasPutBack, n.hasRunSnapshot = true, true
-	n.goBack(s.at, h.start)
+	n.goBack(model.OlderDisk, s.at, h.start)
 	n.awaitHealth()
 	n.nameOwner()
 }

@@ -53,6 +53,9 @@ type Outcome struct {
 	Story []Line
 	// Steps is how many steps have begun.
 	Steps int
+	// Checked is how many messages were checked. Excused counts those among them that an excuse covers.
+	Checked int
+	Excused Tally
 
 	Faults, Messages, Changes Tally
 	Recoveries                []time.Duration // from the end of faults until all brokers were in sync
@@ -83,6 +86,9 @@ func Run(w World, p *Plan, o Options) (outcome Outcome) {
 		c.mu.Lock()
 		for _, g := range c.groups {
 			c.outcome.Messages.Add(g.ledger.Counts())
+			checked, excused := g.ledger.Excused()
+			c.outcome.Checked += checked
+			c.outcome.Excused.Add(excused)
 		}
 		outcome = c.outcome
 		c.mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -108,7 +109,7 @@ func (n *nemesis) promote(slave *host) {
 		if v := slave.volume(); slave.logEnd() == 0 || len(filesBelow(v.fs, filepath.Join(v.dir, "consumequeue"))) == 0 {
 			since, keptTo = time.UnixMilli(0), 0
 		}
-		goBack([]*group{n.group}, since, keptTo, func() {
+		goBack([]*group{n.group}, model.AsyncFailOver, since, keptTo, func() {
 			takeOver()
 			n.awaitStart(slave)
 		})

@@ -57,7 +57,7 @@ func (l *Ledger) isOwedLocked(r Reader, m *Message) bool {
 	if l.isLeftOutLocked(m) && !slices.Contains(m.Readers, r) { // it begins anew each time
 		return false
 	}
-	return !l.hasReceivedLocked(r, m) && !l.mayHaveEndedLocked(r.Group, m) && !slices.Contains(m.excused, r)
+	return m.recall == nil && !l.hasReceivedLocked(r, m) && !l.mayHaveEndedLocked(r.Group, m) && !slices.Contains(m.excused, r)
 }
 
 // CheckQueue checks all that a healthy member serves of a queue, in a reading that began at a time.
@@ -196,7 +196,7 @@ func (l *Ledger) CheckRestored(topic string, by int64, idAt func(queue int, offs
 		case !beforeEnd:
 		case earliest > by:
 			return violation(Restoring, m, "restored to %d, the store has the later", by)
-		case id == "" && m.ended == "" && !m.isRemoved && !l.isBeforeJoinLocked(m) && !l.mayHaveLeftLogLocked(m) && !l.mayBePurgedLocked(m, time.UnixMilli(by+1).Add(l.behind)):
+		case id == "" && !m.isEnded() && !m.isRemoved && !l.isBeforeJoinLocked(m) && !l.mayHaveLeftLogLocked(m) && !l.mayBePurgedLocked(m, time.UnixMilli(by+1).Add(l.behind)):
 			return violation(Restoring, m, "restored to %d, the store begins after", by)
 		case id != m.ID && latest > by && l.wasReplacedLocked(id, m):
 			// A clock that was ahead has shown that time while the offset still had the message that was lost later.

@@ -13,7 +13,7 @@ type endings struct {
 	joins        []int64          // see Joining
 	purgedBefore map[string]int64 // the latest time of a purge, confirmed or not, in ms
 	purges       []purge          // those of a time, confirmed or not
-	excuse       string           // holds for all messages while it is set
+	excuse       Excuse           // holds for all messages while it is set
 	atRiskSince  time.Time        // unless zero, later messages may be lost
 	aloneSince   time.Time        // unless zero, too few replicas have run since
 }
@@ -26,7 +26,7 @@ type purge struct {
 }
 
 func (l *Ledger) mayBeLostLocked(m *Message) bool {
-	return m.lost || l.isAtRiskLocked(m.Answered)
+	return m.lostBy != "" || l.isAtRiskLocked(m.Answered)
 }
 
 func (l *Ledger) isAtRiskLocked(confirmed time.Time) bool {
@@ -46,7 +46,7 @@ func (l *Ledger) mayLackLocked(group string, m *Message) bool {
 // mayHaveEndedLocked reports whether a rule or an accepted loss lets a group do without a message.
 func (l *Ledger) mayHaveEndedLocked(group string, m *Message) bool {
 	stored := l.earliestStoreTimeLocked(m)
-	if l.mayBeLostLocked(m) || m.ended != "" || l.excuse != "" || stored < l.purgedBefore[m.Topic] {
+	if l.mayBeLostLocked(m) || m.isEnded() || l.excuse != "" || stored < l.purgedBefore[m.Topic] {
 		return true
 	}
 	if l.Keepers[group] || m.Delay > 0 {
@@ -85,7 +85,7 @@ func (l *Ledger) Purging(topic string, before int64) (confirmed func()) {
 			continue
 		}
 		if before == All {
-			m.ended = "a purge"
+			m.isPurged = true
 		}
 		if stored := l.latestStoreTimeLocked(m); m.Acknowledged && !m.Indirect && stored < before && m.goneAt.IsZero() && (before == All || !l.isBeforeJoinLocked(m)) {
 			ended = append(ended, m)
@@ -114,32 +114,31 @@ func (l *Ledger) Deleting(topic string) (confirmed func()) {
 
 // GiveUp lets the messages be absent that a broker has named to an operator as lost. In a compaction
 // topic they may have replaced any older one. A message whose offset the ledger does not know may be among them.
-func (l *Ledger) GiveUp(topic string, queueID int, from, to int64) {
+func (l *Ledger) GiveUp(e Excuse, topic string, queueID int, from, to int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	const reason = "given up"
 	if l.rules[topic].Compacted {
 		from = 0
 	}
 	for offset, m := range l.queueLocked(topic, queueID).acknowledged {
 		if from <= offset && offset < to {
-			m.ended = reason
+			m.endedBy = cmp.Or(m.endedBy, e)
 		}
 	}
 	for _, m := range l.messages {
 		if m.Topic == topic && (m.Indirect || !m.Acknowledged) {
-			m.ended = reason
+			m.endedBy = cmp.Or(m.endedBy, e)
 		}
 	}
 }
 
 // ExcuseAwaited lets those of the messages be absent that a reader still awaits, and for which match is true.
-func (l *Ledger) ExcuseAwaited(reason string, match func(*Message) bool) {
+func (l *Ledger) ExcuseAwaited(e Excuse, match func(*Message) bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range l.messages {
 		if match(m) && slices.ContainsFunc(m.Readers, func(r Reader) bool { return l.awaitsLocked(r, m) }) {
-			m.ended = reason
+			m.endedBy = cmp.Or(m.endedBy, e)
 		}
 	}
 }
@@ -154,15 +153,17 @@ func (l *Ledger) AtRisk(since time.Time) {
 // AcceptLoss says that the group may have gone back to a time. What was acknowledged since may
 // be lost, purges since may be undone, and offsets and positions may be given again. Messages that
 // begin before the position keptTo are known to be there still.
-func (l *Ledger) AcceptLoss(since time.Time, keptTo int64) {
+func (l *Ledger) AcceptLoss(e Excuse, since time.Time, keptTo int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range l.messages {
 		// The wall clock counts, because a restore names its moment by that.
 		isLater := m.Answered.IsZero() || m.Answered.UnixMilli() >= since.UnixMilli()
-		m.lost = m.lost || isLater && (!m.Acknowledged || m.Indirect || m.At >= keptTo)
+		if isLater && (!m.Acknowledged || m.Indirect || m.At >= keptTo) {
+			m.lostBy = cmp.Or(m.lostBy, e)
+		}
 		if l.isLeftOutLocked(m) { // the group may have gone back to a log that does not know of it
-			m.ended = cmp.Or(m.ended, byJoining)
+			m.endedBy = cmp.Or(m.endedBy, LeftOut)
 		}
 		m.recall.acceptLoss(since)
 		m.seenAt = 0

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"maps"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -72,7 +73,7 @@ func TestWrongClockExcusesOnlyWhatItCanExpire(t *testing.T) {
 		{"at the time of the last message", "", nil, func(h *history) { time.Sleep(2 * time.Hour); h.sendByWrongClock(-day); h.stored("") }},
 		{"which a loss may take", "", nil, func(h *history) {
 			right := h.ClockFarWrong(-day)
-			h.AcceptLoss(time.Time{}, 0)
+			h.AcceptLoss(PowerCut, time.Time{}, 0)
 			h.send("c", "", 0)
 			right(0)
 			h.stored("")
@@ -97,7 +98,7 @@ func TestWrongClockExcusesOnlyWhatItCanExpire(t *testing.T) {
 		{"a loss undoes the correction", "", nil, func(h *history) {
 			h.wrongClock(day, 0)
 			h.StoreTimesCorrected()
-			h.AcceptLoss(time.Now(), 0)
+			h.AcceptLoss(PowerCut, time.Now(), 0)
 			time.Sleep(time.Second)
 			h.send("c", "", 2)
 			h.purgeSoFar()
@@ -214,6 +215,24 @@ func TestUnreadCountsWhatCleaningTookApart(t *testing.T) {
 		h.CleanedByForce(Cleaning{LogStart: 200})
 		if taken, awaited := h.TakenByForce()[puller], h.Unread()[puller]; taken != 1 || awaited != 3 {
 			t.Errorf("%d taken and %d awaited, want 1 and 3", taken, awaited)
+		}
+	})
+}
+
+func TestExcusedCountsEachMessageOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &history{Ledger: New()}
+		for i, id := range []string{"a", "b", "c", "d", "e"} {
+			h.send(id, "", int64(i), puller)
+		}
+		h.Sending(&Message{ID: "unanswered", Topic: "T"})
+		h.Purging("T", All)
+		h.CleanedByForce(Cleaning{LogStart: 200})
+		h.GiveUp(GivenUp, "T", 0, 1, 3)
+		h.AcceptLoss(PowerCut, time.Time{}, 400)
+		want := map[string]int{"forced-cleaning": 1, "given-up": 2, "power-cut": 1}
+		if checked, excused := h.Excused(); checked != 5 || !maps.Equal(excused, want) {
+			t.Errorf("%d checked and %v excused, want 5 and %v", checked, excused, want)
 		}
 	})
 }

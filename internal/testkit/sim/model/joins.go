@@ -1,8 +1,9 @@
 package model
 
-import "slices"
-
-const byJoining = "syncFromLastFile"
+import (
+	"cmp"
+	"slices"
+)
 
 // Joining notes that a member joins with the last log file only. Any message may be absent until
 // joined is called with the position at which that member's log begins.
@@ -15,14 +16,14 @@ const byJoining = "syncFromLastFile"
 func (l *Ledger) Joining() (joined func(logStart int64, taken map[Reader]int64)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.excuse = byJoining
+	l.excuse = LeftOut
 	return func(logStart int64, taken map[Reader]int64) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.excuse, l.joins = "", append(l.joins, logStart)
 		for _, m := range l.messages {
 			if m.Indirect {
-				m.ended = byJoining
+				m.endedBy = cmp.Or(m.endedBy, LeftOut)
 			}
 			for _, r := range m.Readers {
 				if m.At < logStart && m.Offset < taken[r] || l.isLeftOutLocked(m) && len(l.receipts[r]) == 0 {

@@ -85,16 +85,20 @@ type Message struct {
 	Sent, Answered time.Time
 	Acknowledged   bool
 
-	heldAt  int64     // a position in the log that is not after the message
-	expired bool      // retention may have removed it from the log
-	ended   string    // why else it may have ended
-	excused []Reader  // these may lack it, although it must be kept
-	lost    bool      // the operator has accepted that it may be lost, and its offset given again
-	seenAt  int64     // one more than the offset at which a reader has found it
-	goneAt  time.Time // of the confirmed purge or deletion after which it must not be served
-	recall  *recall   // nil unless the producer has tried one
+	heldAt   int64     // a position in the log that is not after the message
+	expired  bool      // retention may have removed it from the log
+	isPurged bool      // a purge of All or a deletion was asked for
+	endedBy  Excuse    // lets it be absent
+	excused  []Reader  // these may lack it, although it must be kept
+	lostBy   Excuse    // lets it be absent, and its offset be given again
+	seenAt   int64     // one more than the offset at which a reader has found it
+	goneAt   time.Time // of the confirmed purge or deletion after which it must not be served
+	recall   *recall   // nil unless the producer has tried one
 	cleaned
 }
+
+// isEnded reports whether a purge of All or an excuse that names the message lets it be absent.
+func (m *Message) isEnded() bool { return m.isPurged || m.endedBy != "" }
 
 // leastPosition returns a position that is not after any record of the message.
 func (m *Message) leastPosition() int64 { return cmp.Or(m.At, m.heldAt) }

@@ -120,10 +120,14 @@ func TestLedger(t *testing.T) {
 		{"a recall is confirmed late", "", nil, func(h *history) { h.recallB(2 * time.Second)(); h.receive(puller, "b") }},
 		{"a recall is late by a wrong clock", "", nil, func(h *history) { h.ClockSet(time.Minute); h.recallB(time.Minute)(); h.receive(puller, "b") }},
 		{"a recall is at risk", "", nil, func(h *history) { h.AtRisk(time.Now()); h.recallB(time.Minute)(); h.receive(puller, "b") }},
-		{"a recall is lost", "", nil, func(h *history) { h.recallB(time.Minute)(); h.AcceptLoss(time.Now(), 0); h.receive(puller, "b") }},
+		{"a recall is lost", "", nil, func(h *history) {
+			h.recallB(time.Minute)()
+			h.AcceptLoss(PowerCut, time.Now(), 0)
+			h.receive(puller, "b")
+		}},
 		{"a recall is older than the loss", Ending, nil, func(h *history) {
 			h.recallB(time.Minute)()
-			h.AcceptLoss(time.Now().Add(time.Second), 0)
+			h.AcceptLoss(PowerCut, time.Now().Add(time.Second), 0)
 			h.receive(puller, "b")
 		}},
 
@@ -151,7 +155,7 @@ func TestLedger(t *testing.T) {
 		{"a purged message is back", Ending, nil, func(h *history) { h.Purging("T", All)(); time.Sleep(time.Second); h.stored("a") }},
 		{"a restore undoes a purge", "", nil, func(h *history) {
 			h.Purging("T", All)()
-			h.AcceptLoss(time.Now(), 0)
+			h.AcceptLoss(PowerCut, time.Now(), 0)
 			time.Sleep(time.Second)
 			h.stored("a")
 		}},
@@ -163,19 +167,19 @@ func TestLedger(t *testing.T) {
 			h.SetRules("T", Rules{Compacted: true})
 			since := time.Now()
 			h.send("a2", "", 2)
-			h.AcceptLoss(since, 0)
+			h.AcceptLoss(PowerCut, since, 0)
 			h.stored(",b")
 		}},
 		{"an older value stays", Compaction, nil, func(h *history) { h.send("a2", "", 2); h.note(h.CheckCompacted(found("a,b,a2"))) }},
 
 		{"an accepted loss", "", []Reader{puller}, func(h *history) {
-			h.AcceptLoss(time.Now().Add(-2*time.Second), 0)
+			h.AcceptLoss(PowerCut, time.Now().Add(-2*time.Second), 0)
 			h.send("c", "", 1)
 			h.stored("a,c")
 			h.receive(puller, "a")
 		}},
-		{"more than the accepted loss", Keeping, nil, func(h *history) { h.AcceptLoss(time.Now().Add(-2*time.Second), 0); h.stored("") }},
-		{"what the slave has is not lost", Keeping, nil, func(h *history) { h.AcceptLoss(time.Time{}, 101); h.stored("a") }},
+		{"more than the accepted loss", Keeping, nil, func(h *history) { h.AcceptLoss(PowerCut, time.Now().Add(-2*time.Second), 0); h.stored("") }},
+		{"what the slave has is not lost", Keeping, nil, func(h *history) { h.AcceptLoss(PowerCut, time.Time{}, 101); h.stored("a") }},
 		{"a pop before the log", "", []Reader{puller}, func(h *history) { h.joinAfterPops(puller, 1, 200); h.receive(puller, "b") }},
 		{"not yet popped", Delivery, []Reader{puller}, func(h *history) { h.joinAfterPops(puller, 1, 200); h.receive(puller, "a") }},
 		{"a pop in the log", Delivery, []Reader{puller}, func(h *history) { h.joinAfterPops(puller, 2, 100); h.receive(puller, "a") }},
@@ -183,7 +187,7 @@ func TestLedger(t *testing.T) {
 		{"a popped message is kept", Keeping, nil, func(h *history) { h.joinAfterPops(puller, 2, 200); h.stored("") }},
 		{"a member lacks what it has left out", "", []Reader{puller}, func(h *history) { h.joinAfterA(); h.stored("") }},
 		{"a reader skips what is left out", Delivery, []Reader{puller}, func(h *history) { h.joinAfterA(); h.note(h.Pulled(puller, 1, 2, nil)) }},
-		{"a reader skips what is given up", "", []Reader{puller}, func(h *history) { h.joinAfterA(); h.GiveUp("T", 0, 0, 2); h.receive(puller, "") }},
+		{"a reader skips what is given up", "", []Reader{puller}, func(h *history) { h.joinAfterA(); h.GiveUp(GivenUp, "T", 0, 0, 2); h.receive(puller, "") }},
 		{"a lone master shows older messages", "", nil, func(h *history) { h.SetAlone(true); h.receive(puller, "b") }},
 		{"a lone master shows a new one", Confirmation, nil, func(h *history) {
 			h.SetAlone(true)

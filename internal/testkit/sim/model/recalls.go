@@ -14,7 +14,7 @@ type recall struct {
 func (l *Ledger) Recalling(m *Message, delay time.Duration) (confirmed func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	m.recall, m.excused = &recall{delay: delay}, append(m.excused, m.Readers...)
+	m.recall = &recall{delay: delay}
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -36,7 +36,7 @@ func (l *Ledger) isRecalledLocked(m *Message) bool {
 		return false
 	}
 	// A recall waits in the log as its timer does, so what may end the timer may take the recall alone.
-	if r.lost || l.isAtRiskLocked(r.confirmed) || m.ended != "" || l.excuse != "" {
+	if r.lost || l.isAtRiskLocked(r.confirmed) || m.isEnded() || l.excuse != "" {
 		return false
 	}
 	// A broker compares the handle with its clock, and does not look for the timer. So it confirms a

@@ -1,0 +1,75 @@
+package model
+
+import "cmp"
+
+// An Excuse names a case in which a check accepts a loss that nobody has asked for. What ends by age,
+// by a purge or by a recall needs none.
+type Excuse string
+
+// The excuses. docs/internals/simulator.md says which messages each of them covers.
+const (
+	PowerCut       Excuse = "power-cut"
+	OlderDisk      Excuse = "older-disk"
+	Restore        Excuse = "restore"
+	AsyncFailOver  Excuse = "async-fail-over"
+	LostRetry      Excuse = "lost-retry"
+	ConsumerAhead  Excuse = "consumer-ahead"
+	ClockAhead     Excuse = "clock-ahead"
+	ForcedCleaning Excuse = "forced-cleaning"
+	LeftOut        Excuse = "left-out"
+	GivenUp        Excuse = "given-up"
+	NotArchived    Excuse = "not-archived"
+	ErasedByCopy   Excuse = "erased-by-copy"
+)
+
+// Excuses has the place in the manual, below docs/, whose rule allows each excuse.
+var Excuses = map[Excuse]string{
+	PowerCut:       "reference/losses.md#disk-and-power",
+	OlderDisk:      "reference/losses.md#disk-and-power",
+	Restore:        "operating/backup.md",
+	AsyncFailOver:  "reference/losses.md#replication",
+	LostRetry:      "reference/losses.md#replication",
+	ConsumerAhead:  "reference/losses.md#replication",
+	ClockAhead:     "operating/clocks.md",
+	ForcedCleaning: "reference/losses.md#disk-and-power",
+	LeftOut:        "reference/losses.md#a-master-that-lacks-older-messages",
+	GivenUp:        "operating/archive.md",
+	NotArchived:    "reference/losses.md#the-archive",
+	ErasedByCopy:   "reference/losses.md#the-archive",
+}
+
+// Excused counts the acknowledged messages that a member or a reader must have, and those among them
+// that an excuse covers now, by the excuse's name. Such a message counts also if it is not missing,
+// because no check would notice its loss.
+func (l *Ledger) Excused() (checked int, excused map[string]int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	excused = map[string]int{}
+	for _, m := range l.messages {
+		if !m.Acknowledged || m.Indirect && len(m.Readers) == 0 {
+			continue
+		}
+		checked++
+		if e := l.excuseLocked(m); e != "" {
+			excused[string(e)]++
+		}
+	}
+	return checked, excused
+}
+
+// excuseLocked returns an excuse by which a member or a reader may lack a message, or "".
+func (l *Ledger) excuseLocked(m *Message) Excuse {
+	switch {
+	case m.lostBy != "" || m.endedBy != "":
+		return cmp.Or(m.lostBy, m.endedBy)
+	case l.isAtRiskLocked(m.Answered):
+		return AsyncFailOver
+	case len(m.excused) > 0 || m.Delay == 0 && l.isLeftOutLocked(m):
+		return LeftOut
+	case len(m.takenBy) > 0 || l.isLostByForceLocked(m):
+		return ForcedCleaning
+	case m.Delay == 0 && (l.mayHaveEndedEarlyLocked("", m) || !l.rules[m.Topic].Archived && l.mayHaveLeftLogEarlyLocked(m)):
+		return ClockAhead
+	}
+	return ""
+}
