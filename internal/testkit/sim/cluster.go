@@ -15,6 +15,8 @@ const (
 	queues      = 3 // of each topic
 	// LogFileSize is small, so that logs roll often.
 	LogFileSize = 64 << 10
+	// ControllerPort is that of every controller.
+	ControllerPort = 9878
 	// logHours is fileReservedTime under ByAge.
 	logHours = 2
 )
@@ -47,7 +49,7 @@ type cluster struct {
 func newCluster(w World, p *Plan, o Options) *cluster {
 	c := &cluster{Options: o, plan: p, world: w, outcome: Outcome{Faults: Tally{}, Messages: Tally{}, Changes: Tally{}, Excused: Tally{}}}
 	size := sizes[p.Shape]
-	c.names, c.controllers = c.newHosts(2, NameServer, "namesrv-", 9876), c.newHosts(size.controllers, Controller, "controller-", 9878)
+	c.names, c.controllers = c.newHosts(2, NameServer, "namesrv-", 9876), c.newHosts(size.controllers, Controller, "controller-", ControllerPort)
 	if p.has(WithProxy) {
 		c.proxies = c.newHosts(1, Proxy, "proxy-", 8081)
 	}

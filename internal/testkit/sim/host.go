@@ -35,6 +35,7 @@ const (
 	disk
 	clock
 	share
+	hearing // of the controllers' responses
 	resources
 )
 

@@ -42,15 +42,17 @@ func (n *nemesis) mayLoseWithMaster(h *host) bool {
 
 // cutPower restarts a broker without its last writes. Half of the time the controllers are stopped
 // meanwhile, so that a master is back before it is missed.
-func (n *nemesis) cutPower(h *host) {
+func (n *nemesis) cutPower(h *host) { n.cutPowerBy(h, n.pullPlug) }
+
+func (n *nemesis) cutPowerBy(h *host, pullPlug func(*host)) {
 	if n.plan.has(SyncFlush) {
-		n.bounce(h, func() { n.pullPlug(h) })
+		n.bounce(h, func() { pullPlug(h) })
 		return
 	}
 	if h == n.master && !n.plan.isRedundant() {
 		n.awaitSync()
 		n.count(h)
-		n.pullPlug(h)
+		pullPlug(h)
 		n.goBack(model.PowerCut, time.Now().Add(-unsynced), h.start)
 		return
 	}
@@ -59,7 +61,7 @@ func (n *nemesis) cutPower(h *host) {
 			defer c.machine.Freeze()()
 		}
 	}
-	n.bounce(h, func() { n.pullPlug(h) })
+	n.bounce(h, func() { pullPlug(h) })
 	n.isFragile = true
 }
 

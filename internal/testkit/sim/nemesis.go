@@ -118,7 +118,7 @@ func (n *nemesis) endOutages() {
 	}
 }
 
-var resourceNames = [resources]string{"process", "links", "bandwidth", "disk", "clock", "share"}
+var resourceNames = [resources]string{"process", "links", "bandwidth", "disk", "clock", "share", "hearing"}
 
 // heal lets the outages last a little, and ends them. Most of the time the next ones then hit a
 // cluster that is still recovering.

@@ -72,6 +72,39 @@ type VirtualMachine interface {
 	// Snapshot copies the disk atomically. The func replaces the disk of a machine without a
 	// server by that copy.
 	Snapshot() (putInto func(VirtualMachine))
+	// CrashAt makes the running server die just before a write: by CutPower, or by Kill if power is
+	// nil. No other goroutine of the server runs in between. crashed is then called with that write.
+	CrashAt(w Write, power *rand.Rand, crashed func(write string))
+	// LoseResponses makes the server miss responses of the controllers. lost is called with each request.
+	LoseResponses(how Deafness, lost func(request string)) (undo func())
+}
+
+// A Write is the Nth call of a kind, from 1, that a server makes from now on.
+type Write struct {
+	Kind WriteKind
+	Nth  int
+}
+
+// A WriteKind is some of the calls that change a disk.
+type WriteKind string
+
+// The kinds of writes.
+const (
+	AnyWrite   WriteKind = "write"
+	LogWrite   WriteKind = "write to the commit log"
+	TableWrite WriteKind = "write in config/"
+	ShareWrite WriteKind = "write to the share"
+	Sync       WriteKind = "sync"
+	Naming     WriteKind = "creation, renaming or removal"
+	Removal    WriteKind = "removal or truncation"
+)
+
+// A Deafness says which responses of the controllers a broker misses. Its requests all arrive.
+type Deafness struct {
+	// Lasts says that all responses are lost after the first change. Otherwise only those to changes are.
+	Lasts bool
+	// Resets says that the connection breaks in place of the response. Otherwise it stays silent.
+	Resets bool
 }
 
 // An Impairment is what is wrong with the share.

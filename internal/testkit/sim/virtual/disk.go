@@ -15,6 +15,7 @@ const (
 	dataDir  = "/data"
 	capacity = 512 << 20
 	syncTime = 2 * time.Millisecond // at most, without an outage
+	syncs    = faultfs.OpSync | faultfs.OpMapFlush | faultfs.OpSyncDir
 )
 
 // A disk is the files of a machine, and what is wrong with them. Its faults outlast a process.
@@ -68,7 +69,6 @@ func (d *disk) Snapshot() (putInto func(sim.VirtualMachine)) {
 
 // mounts returns the file system that a process sees: the machine's disk, with the share at shareDir.
 func (m *machine) mounts() vfs.FS {
-	const syncs = faultfs.OpSync | faultfs.OpMapFlush | faultfs.OpSyncDir
 	own, share := faultfs.New(m.files), faultfs.New(m.world.share)
 	own.Inject(faultfs.Rule{Ops: syncs, Hook: func(faultfs.Call) { time.Sleep(rand.N(syncTime + m.slowBy)) }})
 	is := func(how sim.Impairment) func(faultfs.Call) bool {
@@ -82,6 +82,9 @@ func (m *machine) mounts() vfs.FS {
 		}
 		time.Sleep(rand.N(syncTime))
 	}})
+	for _, fsys := range []*faultfs.FS{own, share} {
+		fsys.Inject(faultfs.Rule{Ops: faultfs.OpMutating, Match: m.isTrapped, Hook: m.countWrite})
+	}
 	return mounts{own, share}
 }
 

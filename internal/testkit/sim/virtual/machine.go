@@ -25,6 +25,7 @@ type machine struct {
 	ahead time.Duration
 	disk
 	settings readSettings
+	deafness *deafness // nil while it hears the controllers
 
 	process *process // nil while none runs
 }
@@ -35,11 +36,12 @@ type process struct {
 	id      seeded.Process
 	sockets *memnet.Process
 	sigterm chan struct{}
+	trap    *trap // nil unless it is to die at a write
 }
 
 func (m *machine) Start(s sim.Server) <-chan error {
 	m.world.processes++
-	p, ended := &process{m.world.processes, m.host.Start(), make(chan struct{}, 1)}, make(chan error, 1)
+	p, ended := &process{id: m.world.processes, sockets: m.host.Start(), sigterm: make(chan struct{}, 1)}, make(chan error, 1)
 	m.process = p
 	m.SetClock(m.ahead)
 	m.logf("starts as #%d", p.id)
@@ -51,7 +53,7 @@ func (m *machine) Start(s sim.Server) <-chan error {
 	}()
 	go func() {
 		pprof.SetGoroutineLabels(pprof.WithLabels(ctx, pprof.Labels("server", fmt.Sprint(m.name, " #", p.id))))
-		err := m.serve(ctx, s, p.sockets)
+		err := m.serve(ctx, s, network{p.sockets, m})
 		m.logf("exits; its error: %v", err)
 		p.sockets.Kill()
 		p.id.Set(seeded.Killed)
