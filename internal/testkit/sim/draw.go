@@ -42,8 +42,8 @@ func drawSetting(r *rand.Rand, variation string) string {
 // has all of them, and few other faults. Chance alone would seldom bring so many together.
 type focus struct {
 	shapes    []Shape
-	traits    []Trait
-	workloads string // one with a minus sign is left out
+	traits    []Trait // one with a minus sign is left out
+	workloads string  // likewise
 	faults    string
 }
 
@@ -63,44 +63,35 @@ var (
 		{[]Shape{Pair}, nil, "pulls", "pause repaired backed-up crashed restarted disk-full"},
 		// Members have tables of different ages.
 		{[]Shape{Pair, Pair, TwoBrokers}, []Trait{Users}, "changes spare-topics", "users-lost snapshot-put-back disk-lost topic-made-again promoted elected"},
+		// The cluster grows and shrinks.
+		{[]Shape{TwoGroups}, []Trait{"-" + Async}, "-changes", "spread-interrupted subscribed-elsewhere drained drained-under-consumers pause crashed"},
+		// The set-up that the manual recommends has one election after the other.
+		{[]Shape{ThreeBrokers}, []Trait{"-" + Async}, "pulls", `killed stopped isolated partitioned killed-at-write controller-unheard
+			pause elected crashed-at-write power-cut-at-write set-change-unheard disk-lost members-change`},
 	}
 )
 
 func hasWord(words, word string) bool { return slices.Contains(strings.Fields(words), word) }
 
-// stepsOfARun makes the faults of a run cost more than its start and its last checks.
+// stepsOfARun makes the faults of a long run cost more than its start and its last checks.
 const stepsOfARun = 120
 
 // Draw returns the plan of a seed for a virtual world. It has a random subset of everything,
 // because a fault that needs one thing to happen often is hidden by all the others.
 func Draw(seed uint64, known []Known) *Plan {
 	r := rand.New(rand.NewPCG(seed, 0))
+	p := &Plan{Seed: seed, Known: known}
+	if r.IntN(100) < shortPercent {
+		p.drawShort(r)
+	} else {
+		p.drawLong(r)
+	}
+	return p
+}
+
+func (p *Plan) drawLong(r *rand.Rand) {
 	focus := pick(r, focuses...)
-	p := &Plan{Seed: seed, Known: known, Shape: pick(r, focus.shapes...)}
-	with := func(t Trait, percent int, fits bool) {
-		if (r.IntN(100) < percent || slices.Contains(focus.traits, t)) && fits {
-			p.Traits = append(p.Traits, t)
-		}
-	}
-	with(Users, 35, true)
-	with(WithProxy, 25, true)
-	with(Archive, 55, true)
-	with(LocalArchive, 25, p.isLone() && !p.has(Archive))
-	with(Backup, 35, true)
-	with(SyncFlush, 35, true)
-	with(Async, 35, !p.isLone())
-	with(ByAge, 35, true)
-	with(ExpireAll, 50, true)
-	// The test cannot follow the positions of a log that any fail-over may cut.
-	with(ByAge, 100, p.has(Async) && p.isControlled() && !p.has(ByAge))
-	for _, v := range variations {
-		if r.IntN(4) == 0 {
-			p.Settings = append(p.Settings, drawSetting(r, v))
-		}
-	}
-	if r.IntN(2) == 0 {
-		p.Settings = append(p.Settings, erasesAtOnce)
-	}
+	p.drawSetUp(r, focus, 1)
 	for _, w := range workloads {
 		if (r.IntN(100) < w.percent || hasWord(focus.workloads, w.name)) && !hasWord(focus.workloads, "-"+w.name) && w.needs.isMet(p) {
 			p.Workloads = append(p.Workloads, w.name)
@@ -112,7 +103,43 @@ func Draw(seed uint64, known []Known) *Plan {
 		}
 		return r.IntN(6) == 0 || hasWord(focus.faults, f.name)
 	})
-	return p
+}
+
+// recommendedPercent of the plans whose focus allows that get three replicas under controllers, and
+// sends that wait. Together with those that have this set-up by chance, they are a third of all plans.
+const recommendedPercent = 35
+
+// drawSetUp draws the shape, the traits and the settings. Traits are rarer by a factor.
+func (p *Plan) drawSetUp(r *rand.Rand, focus focus, rarity int) {
+	p.Shape, p.Traits, p.Settings = pick(r, focus.shapes...), nil, nil
+	isRecommended := r.IntN(100) < recommendedPercent && slices.Contains(focus.shapes, ThreeBrokers)
+	if isRecommended {
+		p.Shape = ThreeBrokers
+	}
+	with := func(t Trait, percent int, fits bool) {
+		if (r.IntN(100*rarity) < percent || slices.Contains(focus.traits, t)) && fits && !slices.Contains(focus.traits, "-"+t) {
+			p.Traits = append(p.Traits, t)
+		}
+	}
+	with(Users, 35, true)
+	with(WithProxy, 25*rarity, true)
+	with(Archive, 55, true)
+	with(LocalArchive, 25, p.isLone() && !p.has(Archive))
+	with(Backup, 35, true)
+	with(SyncFlush, 35*rarity, true)
+	with(Async, 35, !p.isLone() && !isRecommended)
+	with(ByAge, 35, true)
+	with(ExpireAll, 50, true)
+	// The test cannot follow the positions of a log that any fail-over may cut.
+	with(ByAge, 100*rarity, p.has(Async) && p.isControlled() && !p.has(ByAge))
+	for _, v := range variations {
+		if r.IntN(4) == 0 {
+			p.Settings = append(p.Settings, drawSetting(r, v))
+		}
+	}
+	if r.IntN(2) == 0 {
+		p.Settings = append(p.Settings, erasesAtOnce)
+	}
 }
 
 // DrawForKernel returns the plan of a seed for real processes. Such a run is slow, so it has every
@@ -153,16 +180,7 @@ func (p *Plan) drawSteps(r *rand.Rand, steps int, taken func(fault) bool) {
 			lots[f.class] = append(lots[f.class], slices.Repeat([]fault{f}, f.weight)...)
 		}
 	}
-	// add aims at a target if the fault can have that.
-	add := func(f fault, aim Target) {
-		s := Step{Fault: f.name, Seed: r.Uint32N(1 << 16), Target: aim}
-		if targets := slices.DeleteFunc(slices.Clone(f.targets), p.lacks); len(targets) == 0 {
-			s.Target = ""
-		} else if !slices.Contains(targets, aim) {
-			s.Target = pick(r, targets...)
-		}
-		p.Steps = append(p.Steps, s)
-	}
+	add := func(f fault, aim Target) { p.addStep(r, f, aim) }
 	isPromotion := func(f fault) bool { return f.name == "promoted" }
 	absences, episodes := pick(r, 0, 2, 4, 6), pick(r, 2, 2, 4) // of ten rounds
 	for len(p.Steps) < steps {
@@ -193,4 +211,15 @@ func (p *Plan) drawSteps(r *rand.Rand, steps int, taken func(fault) bool) {
 		}
 		add(faultNamed("heal"), "")
 	}
+}
+
+// addStep aims at a target if the fault can have that.
+func (p *Plan) addStep(r *rand.Rand, f fault, aim Target) {
+	s := Step{Fault: f.name, Seed: r.Uint32N(1 << 16), Target: aim}
+	if targets := slices.DeleteFunc(slices.Clone(f.targets), p.lacks); len(targets) == 0 {
+		s.Target = ""
+	} else if !slices.Contains(targets, aim) {
+		s.Target = pick(r, targets...)
+	}
+	p.Steps = append(p.Steps, s)
 }

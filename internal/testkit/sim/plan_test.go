@@ -24,7 +24,7 @@ func TestPlansSurviveTheirText(t *testing.T) {
 // A fault or a workload that no seed draws would look tested.
 func TestSeedsDrawEverything(t *testing.T) {
 	drawn := map[string]bool{}
-	for seed := range uint64(300) {
+	for seed := range uint64(600) {
 		p := Draw(seed, AllKnown)
 		for _, name := range append(namesOf(p.Steps, func(s Step) string { return s.Fault }), p.Workloads...) {
 			drawn[name] = true
@@ -38,6 +38,47 @@ func TestSeedsDrawEverything(t *testing.T) {
 	for _, w := range workloads {
 		if !drawn[w.name] {
 			t.Errorf("no seed has the workload %s", w.name)
+		}
+	}
+}
+
+func TestSharesOfPlans(t *testing.T) {
+	var plans []*Plan
+	for seed := range uint64(1000) {
+		plans = append(plans, Draw(seed, nil))
+	}
+	has := func(p *Plan, faults string) bool {
+		return slices.ContainsFunc(p.Steps, func(s Step) bool { return hasWord(faults, s.Fault) })
+	}
+	for _, share := range []struct {
+		what        string
+		least, most int // in percent
+		is          func(*Plan) bool
+	}{
+		{"have the recommended set-up", 33, 40, func(p *Plan) bool { return p.Shape == ThreeBrokers && p.isRedundant() }},
+		{"are short, with one workload", 50, 65, func(p *Plan) bool { return len(p.Workloads) == 1 && len(p.Steps) < stepsOfARun/3 }},
+		{"have a spread", 4, 20, func(p *Plan) bool { return has(p, "spread-interrupted") }},
+		{"have a drain", 10, 35, func(p *Plan) bool { return has(p, "drained drained-under-consumers") }},
+		{"have a crash at a write", 45, 100, func(p *Plan) bool { return has(p, "killed-at-write crashed-at-write power-cut-at-write") }},
+	} {
+		count := 0
+		for _, p := range plans {
+			if share.is(p) {
+				count++
+			}
+		}
+		if percent := 100 * count / len(plans); percent < share.least || percent > share.most {
+			t.Errorf("%d %% of the plans %s, want %d to %d %%", percent, share.what, share.least, share.most)
+		}
+	}
+}
+
+func TestDrawnPlansAreValid(t *testing.T) {
+	for seed := range uint64(300) {
+		p := Draw(seed, AllKnown)
+		p.Settings = nil // reading them is slow
+		if err := p.Check(); err != nil {
+			t.Errorf("seed %d: %v", seed, err)
 		}
 	}
 }
@@ -97,6 +138,10 @@ func TestScenarios(t *testing.T) {
 }
 
 func TestFocusesNameWhatExists(t *testing.T) {
+	focuses := append(slices.Clone(focuses), focus{faults: commonFaults})
+	for _, w := range workloads {
+		focuses = append(focuses, focus{faults: w.aims})
+	}
 	for _, f := range focuses {
 		for _, name := range strings.Fields(f.faults) {
 			if !slices.ContainsFunc(faults, func(f fault) bool { return f.name == name }) {
@@ -112,7 +157,7 @@ func TestFocusesNameWhatExists(t *testing.T) {
 }
 
 func FuzzParsePlan(f *testing.F) {
-	f.Add(Draw(1, AllKnown).String()[:400])
+	f.Add(Draw(1, AllKnown).String())
 	f.Add("shape pair\nkilled slave\nheal")
 	f.Fuzz(func(t *testing.T, text string) {
 		p, err := ParsePlan(text)

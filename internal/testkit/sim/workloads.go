@@ -22,6 +22,8 @@ type workload struct {
 	virtual bool // it needs a VirtualWorld, or its checks wait for a minute
 	// byGRPC says that a server chooses the group for its messages, so only the first group has its topics.
 	byGRPC bool
+	// aims are the faults that disturb its state, besides commonFaults. A short plan draws from both.
+	aims string
 
 	topics  []topic
 	prepare func(g *group, master string) error // creates what it needs besides topics; may be nil
@@ -29,33 +31,33 @@ type workload struct {
 }
 
 var workloads = []workload{
-	{name: "pulls", percent: 70, start: startPulls},
-	{name: "timers", percent: 30, topics: topicsOf(timers, delayed), start: startTimers},
-	{name: "far-timers", percent: 30, virtual: true, topics: topicsOf(farTimers), start: startFarTimers},
-	{name: "pops", percent: 30, topics: topicsOf(popped), prepare: keepRetries(popRetries(popped)), start: startPops},
-	{name: "retries", percent: 25, topics: topicsOf(retried), prepare: keepRetries(retries.Topic), start: startRetries},
-	{name: "filter", percent: 15, topics: topicsOf(filtered), start: startFilter},
-	{name: "deployment", percent: 20, virtual: true, topics: topicsOf(deployedPulls), prepare: prepareDeployment, start: startDeployment},
-	{name: "transactions", percent: 45, topics: topicsOf(transacted), start: startTransactions},
-	{name: "idle-topic", percent: 40, topics: []topic{{name: idle.Topic}}, start: startIdle},
-	{name: "ordered-pops", percent: 25, topics: topicsOf(orderedPops), prepare: orderedGroup(orderedPops), start: startOrderedPops},
-	{name: "queue-locks", percent: 15, topics: topicsOf(locked), start: startLocks},
-	{name: "grpc-fifo", percent: 25, byGRPC: true, topics: topicsOf(fifo), prepare: orderedGroup(fifo), start: startFIFO},
-	{name: "grpc-push", percent: 20, virtual: true, byGRPC: true, topics: topicsOf(pushed, pushedInOrder), prepare: preparePush, start: startPush},
-	{name: "grpc-simple", percent: 15, virtual: true, byGRPC: true, topics: topicsOf(polled), prepare: poppingGroup(polled), start: startSimple},
-	{name: "grpc-transactions", percent: 15, virtual: true, byGRPC: true, topics: topicsOf(polledTransacted), prepare: poppingGroup(polledTransacted), start: startGRPCTransactions},
+	{name: "pulls", percent: 70, aims: ofLog + ofMembers, start: startPulls},
+	{name: "timers", percent: 30, aims: ofTime, topics: topicsOf(timers, delayed), start: startTimers},
+	{name: "far-timers", percent: 30, aims: ofLog + ofTime, virtual: true, topics: topicsOf(farTimers), start: startFarTimers},
+	{name: "pops", percent: 30, aims: ofLog + ofTime, topics: topicsOf(popped), prepare: keepRetries(popRetries(popped)), start: startPops},
+	{name: "retries", percent: 25, aims: ofLog, topics: topicsOf(retried), prepare: keepRetries(retries.Topic), start: startRetries},
+	{name: "filter", percent: 15, aims: ofTables, topics: topicsOf(filtered), start: startFilter},
+	{name: "deployment", percent: 20, aims: ofTables, virtual: true, topics: topicsOf(deployedPulls), prepare: prepareDeployment, start: startDeployment},
+	{name: "transactions", percent: 45, aims: ofLog + "disk-slow", topics: topicsOf(transacted), start: startTransactions},
+	{name: "idle-topic", percent: 40, aims: ofLog + "replaced-after-retention joined-from-last-file", topics: []topic{{name: idle.Topic}}, start: startIdle},
+	{name: "ordered-pops", percent: 25, aims: ofTime, topics: topicsOf(orderedPops), prepare: orderedGroup(orderedPops), start: startOrderedPops},
+	{name: "queue-locks", percent: 15, aims: "switched-by-election switched-by-signal", topics: topicsOf(locked), start: startLocks},
+	{name: "grpc-fifo", percent: 25, aims: ofLinks, byGRPC: true, topics: topicsOf(fifo), prepare: orderedGroup(fifo), start: startFIFO},
+	{name: "grpc-push", percent: 20, aims: ofLinks, virtual: true, byGRPC: true, topics: topicsOf(pushed, pushedInOrder), prepare: preparePush, start: startPush},
+	{name: "grpc-simple", percent: 15, aims: ofLinks, virtual: true, byGRPC: true, topics: topicsOf(polled), prepare: poppingGroup(polled), start: startSimple},
+	{name: "grpc-transactions", percent: 15, aims: ofLinks, virtual: true, byGRPC: true, topics: topicsOf(polledTransacted), prepare: poppingGroup(polledTransacted), start: startGRPCTransactions},
 	{name: "priorities", percent: 20, topics: []topic{jobsTopic}, start: startPriorities},
-	{name: "lite-topics", percent: 20, byGRPC: true, topics: []topic{liteParent}, prepare: prepareLite, start: startLite},
-	{name: "compaction", percent: 65, needs: anArchive, topics: []topic{keyedTopic}, prepare: orderedGroup(keyedInOrder), start: startCompaction},
-	{name: "long-reserve-time", percent: 55, needs: anArchive, topics: []topic{longTopic}, start: startBrowsed(longTopic)},
-	{name: "short-reserve-time", percent: 40, needs: with(ByAge), topics: []topic{shortTopic}, start: startBrowsed(shortTopic)},
-	{name: "keep-unread", percent: 25, virtual: true, topics: []topic{keptTopic}, prepare: prepareKeeper, start: startKeeper},
-	{name: "purges", percent: 30, topics: topicsOf(purgedPulls), prepare: keepRetries(popRetries(purgedPops)), start: startPurges},
+	{name: "lite-topics", percent: 20, aims: ofLinks + ofLog, byGRPC: true, topics: []topic{liteParent}, prepare: prepareLite, start: startLite},
+	{name: "compaction", percent: 65, aims: ofArchive, needs: anArchive, topics: []topic{keyedTopic}, prepare: orderedGroup(keyedInOrder), start: startCompaction},
+	{name: "long-reserve-time", percent: 55, aims: ofArchive, needs: anArchive, topics: []topic{longTopic}, start: startBrowsed(longTopic)},
+	{name: "short-reserve-time", percent: 40, aims: ofLog + ofTime, needs: with(ByAge), topics: []topic{shortTopic}, start: startBrowsed(shortTopic)},
+	{name: "keep-unread", percent: 25, aims: ofLog, virtual: true, topics: []topic{keptTopic}, prepare: prepareKeeper, start: startKeeper},
+	{name: "purges", percent: 30, aims: ofArchive, topics: topicsOf(purgedPulls), prepare: keepRetries(popRetries(purgedPops)), start: startPurges},
 	{name: "rates", percent: 25, virtual: true, topics: topicsOf(pausing), prepare: prepareRates, start: startRates},
-	{name: "newcomers", percent: 25, virtual: true, topics: []topic{{name: newcomersTopic, followsPlan: true}}, prepare: prepareNewcomers, start: startNewcomers},
-	{name: "relayed", percent: 60, needs: with(WithProxy), virtual: true, topics: topicsOf(relayed, relayedTransacted), start: startRelayed},
-	{name: "changes", percent: 50, start: func(g *group, c *crews) { c.producers.start(root, g.administer) }},
-	{name: "spare-topics", percent: 70, prepare: prepareSpareTopics, start: func(*group, *crews) {}},
+	{name: "newcomers", percent: 25, aims: ofTables, virtual: true, topics: []topic{{name: newcomersTopic, followsPlan: true}}, prepare: prepareNewcomers, start: startNewcomers},
+	{name: "relayed", percent: 60, aims: ofLinks, needs: with(WithProxy), virtual: true, topics: topicsOf(relayed, relayedTransacted), start: startRelayed},
+	{name: "changes", percent: 50, aims: ofTables, start: func(g *group, c *crews) { c.producers.start(root, g.administer) }},
+	{name: "spare-topics", percent: 70, aims: ofTables + ofArchive, prepare: prepareSpareTopics, start: func(*group, *crews) {}},
 }
 
 // A topic is one that a workload needs.
