@@ -176,9 +176,9 @@ func (a *API) offsetHandlers() map[int32]remoting.Handler {
 	return map[int32]remoting.Handler{
 		remoting.ReqQueryConsumerOffset:     a.savingFirst(handler.WithHeader(a.queryConsumerOffset)),
 		remoting.ReqUpdateConsumerOffset:    a.updateConsumerOffset,
-		remoting.ReqGetMaxOffset:            handler.WithHeader(a.maxOffset),
+		remoting.ReqGetMaxOffset:            a.maxOffset,
 		remoting.ReqGetMinOffset:            handler.WithHeader(a.minOffset),
-		remoting.ReqSearchOffsetByTimestamp: handler.WithHeader(a.searchOffset),
+		remoting.ReqSearchOffsetByTimestamp: a.searchOffset,
 		remoting.ReqGetEarliestMsgStoreTime: handler.WithHeader(a.earliestStoreTime),
 	}
 }

@@ -3,6 +3,7 @@ package remotingapi
 import (
 	"context"
 	"encoding/json"
+	"net/netip"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
@@ -35,12 +36,20 @@ func (a *API) savingFirst(h remoting.Handler) remoting.Handler {
 	}
 }
 
+// addrOf returns the address of a client. c is nil for a request of the broker itself.
+func addrOf(c *remoting.Conn) netip.AddrPort {
+	if c == nil {
+		return netip.AddrPort{}
+	}
+	return c.RemoteAddr()
+}
+
 func offsetResponse(off int64) *remoting.Command {
 	return handler.HeaderResponse(&remoting.OffsetResponse{Offset: off})
 }
 
 // updateConsumerOffset answers 15 UPDATE_CONSUMER_OFFSET.
-func (a *API) updateConsumerOffset(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+func (a *API) updateConsumerOffset(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	var h remoting.UpdateOffsetRequest
 	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
 		return nil, err
@@ -60,6 +69,8 @@ func (a *API) updateConsumerOffset(ctx context.Context, _ *remoting.Conn, cmd *r
 	moved := func(int64) {}
 	if cmd.Ext.Value(handler.FieldReset) == "true" {
 		moved = a.Ops.BeginReset(h.ConsumerGroup, h.Topic, h.QueueID)
+	} else {
+		h.CommitOffset = a.Ops.OffsetToCommit(addrOf(c), h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)
 	}
 	resetPending, err := a.Ops.CommitOffset(h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)
 	if err == nil && !resetPending {
@@ -72,8 +83,14 @@ func (a *API) updateConsumerOffset(ctx context.Context, _ *remoting.Conn, cmd *r
 }
 
 // maxOffset answers 30 GET_MAX_OFFSET; that of a queue without messages is 0.
-func (a *API) maxOffset(ctx context.Context, h *remoting.MaxOffsetRequest) (*remoting.Command, error) {
-	return offsetResponse(int64(a.Ops.QueueEnd(ctx, h.Topic, h.QueueID))), nil
+func (a *API) maxOffset(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var h remoting.MaxOffsetRequest
+	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
+		return nil, err
+	}
+	end := a.Ops.QueueEnd(ctx, h.Topic, h.QueueID)
+	a.Ops.LookedUp(addrOf(c), h.Topic, h.QueueID, end)
+	return offsetResponse(int64(end)), nil
 }
 
 // minOffset answers 31 GET_MIN_OFFSET.
@@ -83,7 +100,11 @@ func (a *API) minOffset(ctx context.Context, h *remoting.QueueRequest) (*remotin
 }
 
 // searchOffset answers 29 SEARCH_OFFSET_BY_TIMESTAMP as 5.x does.
-func (a *API) searchOffset(_ context.Context, h *remoting.SearchOffsetRequest) (*remoting.Command, error) {
+func (a *API) searchOffset(_ context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var h remoting.SearchOffsetRequest
+	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
+		return nil, err
+	}
 	bound := store.Lower
 	if strings.EqualFold(h.BoundaryType, "upper") {
 		bound = store.Upper
@@ -96,7 +117,11 @@ func (a *API) searchOffset(_ context.Context, h *remoting.SearchOffsetRequest) (
 		h.Topic, h.QueueID = queue, 0
 	}
 	off, err := a.Ops.OffsetByTime(h.Topic, h.QueueID, h.Timestamp, bound)
-	return offsetResponse(int64(off)), err
+	if err != nil {
+		return nil, err
+	}
+	a.Ops.LookedUp(addrOf(c), h.Topic, h.QueueID, off)
+	return offsetResponse(int64(off)), nil
 }
 
 // earliestStoreTime answers 32 GET_EARLIEST_MSG_STORETIME: -1 for a queue

@@ -56,7 +56,7 @@ func (a *API) mappingFor(cmd *remoting.Command) *statictopic.Mapping {
 func (a *API) orLogical(physical remoting.Handler) remoting.Handler {
 	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 		if m := a.mappingFor(cmd); m != nil {
-			return m.Answer(ctx, a.askSegment, cmd)
+			return m.Answer(ctx, a.askSegmentFor(c), cmd)
 		}
 		return physical(ctx, c, cmd)
 	}
@@ -85,16 +85,18 @@ func (a *API) pullLogical(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 	return p.Answer(resp), nil
 }
 
-// askSegment implements statictopic.Ask.
-func (a *API) askSegment(ctx context.Context, broker string, req *remoting.Command) (*remoting.Command, error) {
-	if broker != settings.BrokerName.Of(a.Settings()) {
-		return a.askMaster(ctx, broker, req)
+// askSegmentFor returns the statictopic.Ask for the requests of a client.
+func (a *API) askSegmentFor(c *remoting.Conn) statictopic.Ask {
+	return func(ctx context.Context, broker string, req *remoting.Command) (*remoting.Command, error) {
+		if broker != settings.BrokerName.Of(a.Settings()) {
+			return a.askMaster(ctx, broker, req)
+		}
+		resp, err := a.offsetHandlers()[req.Code](ctx, c, req)
+		if err != nil {
+			return errorResponse(err), nil
+		}
+		return resp, nil
 	}
-	resp, err := a.offsetHandlers()[req.Code](ctx, nil, req)
-	if err != nil {
-		return errorResponse(err), nil
-	}
-	return resp, nil
 }
 
 // askMaster returns the answer of another broker, ready to be passed on.
@@ -134,5 +136,5 @@ func (a *API) masterNamed(ctx context.Context, broker string) (string, error) {
 // DropExpiredSegments removes from the mappings of static topics the sealed segments
 // whose messages have expired. It asks the brokers that hold them.
 func (a *API) DropExpiredSegments(ctx context.Context) error {
-	return a.Static.DropExpired(ctx, a.askSegment)
+	return a.Static.DropExpired(ctx, a.askSegmentFor(nil))
 }

@@ -73,6 +73,7 @@ type Node struct {
 	claiming        atomic.Bool  // see Claims
 	diverged        atomic.Int64 // bytes moved to diverged/
 	confirmed       atomic.Int64 // see lastConfirmed
+	forks           atomic.Pointer[[]Fork]
 	// openCut is a cut of the log that the broker's state and the epoch file have not followed yet, or nil.
 	openCut atomic.Pointer[openCut]
 	// diskCheck is when the running check of the disk began, or nil.
@@ -104,6 +105,7 @@ func New(env Env) (*Node, error) {
 		n.confirmed.Store(int64(min(saved, endOf(env.Log))))
 	}
 	n.version.load(&n.env)
+	n.setForks()
 	n.loadCrash()
 	n.updateCrashFile()
 	n.group, n.background = openGroup(&n.env), newTasks()
@@ -183,6 +185,7 @@ func (n *Node) StartMaster(ctx context.Context, askGroup bool) error {
 
 func (n *Node) becomeClassicMaster(ctx context.Context) error {
 	n.limitFile.set(n.firstReadLimit)
+	n.beginForks(n.mayHaveLostAsClassic())
 	if err := n.env.Broker.Promote(ctx); err != nil {
 		n.env.Broker.Demote()
 		return err
@@ -224,7 +227,7 @@ func (n *Node) BecomeMaster(ctx context.Context, id int64, epoch, setEpoch int32
 	defer n.promoting.Store(false)
 	n.fence()
 	n.queuesConfirmed.Store(false) // a promotion dispatches the whole log, even one that fails
-	if err := n.prepareEpoch(ctx, role); err != nil {
+	if err := n.prepareEpoch(ctx, role, n.mayHaveLostInElection(epoch, set)); err != nil {
 		n.promotionErr.Store(&err)
 		n.env.Broker.Demote()
 		return err
@@ -240,7 +243,7 @@ func (n *Node) BecomeMaster(ctx context.Context, id int64, epoch, setEpoch int32
 // prepareEpoch does the steps of a promotion that can fail. It catches up from the slaves
 // if the node has not caught up since startup, records where the new epoch starts, and
 // makes the store accept messages.
-func (n *Node) prepareEpoch(ctx context.Context, role Role) error {
+func (n *Node) prepareEpoch(ctx context.Context, role Role, mayHaveLost bool) error {
 	if last := n.epochs.get().last().Number; last > role.Epoch {
 		return fmt.Errorf("the controller names epoch %d, but %s has epoch %d; if the controller has lost its data, remove that file and its .bak from every broker of the group", role.Epoch, n.epochs.path, last)
 	}
@@ -270,6 +273,7 @@ func (n *Node) prepareEpoch(ctx context.Context, role Role) error {
 	if err := n.epochs.set(list.with(Epoch{role.Epoch, start})); err != nil {
 		return err
 	}
+	n.beginForks(mayHaveLost)
 	return n.env.Broker.Promote(ctx)
 }
 
@@ -285,6 +289,7 @@ func (n *Node) BecomeSlave(ctx context.Context, id int64, epoch int32, masterAdd
 	}
 	n.newest = epoch
 	n.fence()
+	n.setForks()
 	n.upstream.setMaster(masterAddr)
 	rs := n.enterRole(role, n.slaveQuorum())
 	n.env.Broker.RoleChanged(ctx)

@@ -36,9 +36,10 @@ type versionFile struct {
 	path    string
 	process string // see Step
 
-	mu     sync.Mutex // held while the file is written
-	now    versionContent
-	shared bool // the file exists
+	mu        sync.Mutex // held while the file is written
+	now       versionContent
+	shared    bool // the file exists
+	promotion Step // has the fork for the step of the next promotion
 }
 
 func (f *versionFile) load(env *Env) {
@@ -89,6 +90,16 @@ func (f *versionFile) isShared() bool {
 	return f.shared
 }
 
+// forkAt says whether the next promotion is a fork, and where.
+func (f *versionFile) forkAt(start offset, isFork bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.promotion = Step{}
+	if isFork {
+		f.promotion = Step{IsFork: true, Start: start}
+	}
+}
+
 // advance returns the next version, for a change or else for a promotion. The version counts even
 // if it cannot be saved. The step does not: a slave must have none that its master can forget.
 func (f *versionFile) advance(epoch int32, isChange bool) (int64, error) {
@@ -115,10 +126,10 @@ func (f *versionFile) advanceLocked(epoch int32, isChange bool) (int64, error) {
 	next := f.now
 	if next.Run == "" {
 		next.Run = rand.Text()
-		next.Lineage = next.Lineage.with(Step{next.Run, "", epoch, next.Version})
+		next.Lineage = next.Lineage.with(Step{Run: next.Run, Epoch: epoch, Version: next.Version, IsFork: f.promotion.IsFork, Start: f.promotion.Start})
 	}
 	if isChange {
-		next.Lineage = next.Lineage.with(Step{next.Run, f.process, epoch, next.Version})
+		next.Lineage = next.Lineage.with(Step{Run: next.Run, Process: f.process, Epoch: epoch, Version: next.Version})
 	}
 	if !f.shared {
 		f.now = next

@@ -101,6 +101,7 @@ func (n *Node) copyVersion(ctx context.Context, master Peer, m ExactMirror, thei
 	if err := n.version.set(theirs); err != nil {
 		return err
 	}
+	n.setForks()
 	next.Saved = version
 	return nil
 }

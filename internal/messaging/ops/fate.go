@@ -57,6 +57,7 @@ func (b *Broker) BeginReset(group, topic string, queueID int32) (done func(to in
 	popped := b.InFlight(group, topic, queueID)
 	return func(to int64) {
 		b.referee.Forget(conflict.Queue(q))
+		b.forks.Served(q, message.QueueOffset(to))
 		if popped.Count > 0 { // some of this range were acknowledged, and the reset has dropped the others
 			b.noteRead(q, reads.Span{From: popped.First, To: popped.End, Read: waitwire.Read{Kind: waitwire.Unsure}}, nil)
 		}

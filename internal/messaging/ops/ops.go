@@ -41,6 +41,7 @@ import (
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/conflict"
+	"github.com/gantrymq/gantry/internal/messaging/forks"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
@@ -85,6 +86,7 @@ type Env struct {
 	MarkChanges       func() func(context.Context) bool
 	Replicated        func(context.Context) message.PhysicalOffset
 	Slaves            func(context.Context) int
+	Forks             func() []replica.Fork
 
 	// OtherBrokers may be nil. Otherwise the caller runs AskOtherBrokers.
 	OtherBrokers OtherBrokers
@@ -183,6 +185,7 @@ type Broker struct {
 	lites        *lite.Registry
 	keeper       *lifetime.Keeper
 	unread       unreadState
+	forks        *forks.Guard
 	reads        *reads.History
 	firstReads   *reads.History // the pulls of groups that have no offset in the queue yet
 
@@ -192,6 +195,7 @@ type Broker struct {
 	anyGroupWaits atomic.Bool // a group with subscription.conflict=wait has been seen
 
 	disorders base.RefusalLog // see warnOfDisorder
+	setBacks  base.RefusalLog // see isAhead
 }
 
 // New returns the operations on env. The caller then restores the Transactions and runs their
@@ -215,6 +219,7 @@ func New(env Env) *Broker {
 	})
 	b.referee = newReferee(b)
 	b.limits = newLimits(&env, b.referee)
+	b.forks = newForkGuard(b)
 	b.keeper = newKeeper(b)
 	b.queues = newArchive(b)
 	b.transactions = newTransactions(b)

@@ -120,8 +120,8 @@ func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResul
 	if owner, ok := strings.CutPrefix(req.Topic, message.RetryPrefix); ok && owner == req.Group {
 		b.retries.Pulled(req.Group, req.QueueID)
 	}
-	if req.Commit && !metadata.HasOwnOffsets(req.Group) {
-		b.commit(req.Group, req.Topic, req.QueueID, req.CommitOffset)
+	if _, isAhead := p.isAhead(); req.Commit && !isAhead && !metadata.HasOwnOffsets(req.Group) {
+		b.commit(req.Group, req.Topic, req.QueueID, b.OffsetToCommit(req.Consumer, req.Group, req.Topic, req.QueueID, req.CommitOffset))
 	}
 	if req.Wait > 0 {
 		wait := min(req.Wait, MaxHold)
@@ -354,6 +354,9 @@ func (p *pull) read() (PullResult, error) {
 		res.First, res.End = b.QueueRange(req.Topic, req.QueueID)
 		return res, nil
 	}
+	if to, isAhead := p.isAhead(); isAhead {
+		return p.setBack(res, to), nil
+	}
 	limit := p.limit()
 	if g := b.limits.Group(req.Group); (g != nil || p.turn != nil) && !p.takeTurn(g, &limit, &confirmed) {
 		return p.withhold(res), nil
@@ -384,6 +387,7 @@ func (p *pull) read() (PullResult, error) {
 		}
 	}
 	res.SuggestedBroker = b.suggestBroker(req.Group, got.Records)
+	p.noteServed(&res)
 
 	skippedToEnd := got.Status == store.NoMatchedMessage && res.Next >= res.End
 	if (res.Status == PullNothingNew && !p.memory.Denied() || skippedToEnd) && time.Now().Before(p.deadline) {
@@ -434,7 +438,7 @@ func (p *pull) get(buf *base.Buffer, limit pullLimit, end message.QueueOffset) (
 	b.env.Observer.PulledTo(req.Group, req.Topic, req.QueueID, int64(got.NextOffset))
 	if got.Status == store.Found || got.Status == store.NoMatchedMessage {
 		read := reads.Span{From: p.next, To: got.NextOffset, Consumer: req.Consumer, Read: waitwire.Read{Kind: waitwire.Pulled}}
-		b.noteRead(reads.Queue{Group: req.Group, Topic: req.Topic, ID: req.QueueID}, read, p.filter)
+		b.noteRead(p.queue(), read, p.filter)
 	}
 	for _, d := range got.Damaged {
 		b.env.Log.Error("message cannot be read", "topic", req.Topic, "queueID", req.QueueID, "err", d)

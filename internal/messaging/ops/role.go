@@ -65,15 +65,21 @@ func (b *Broker) confirmedEnd(topic string, queueID int32) (message.QueueOffset,
 	if limit == 0 {
 		return allConfirmed, ErrCatchingUp
 	}
-	first, end, _ := b.env.Store.QueueRange(topic, queueID) // a missing queue is empty
-	confirmed := first + message.QueueOffset(sort.Search(int(end-first), func(i int) bool {
-		at, err := b.env.Store.PhysicalOffsetOf(topic, queueID, first+message.QueueOffset(i))
-		return err != nil || at >= limit
-	}))
-	if confirmed == end {
-		return allConfirmed, nil
+	_, end, _ := b.env.Store.QueueRange(topic, queueID)
+	if confirmed := b.endAt(topic, queueID, limit); confirmed < end {
+		return confirmed, nil
 	}
-	return confirmed, nil
+	return allConfirmed, nil
+}
+
+// endAt returns where a queue ended when the log ended at a position, or its first offset if that
+// part has expired.
+func (b *Broker) endAt(topic string, queueID int32, logEnd message.PhysicalOffset) message.QueueOffset {
+	first, end, _ := b.env.Store.QueueRange(topic, queueID) // a missing queue is empty
+	return first + message.QueueOffset(sort.Search(int(end-first), func(i int) bool {
+		at, err := b.env.Store.PhysicalOffsetOf(topic, queueID, first+message.QueueOffset(i))
+		return err != nil || at >= logEnd
+	}))
 }
 
 // admitWrite asks the replica group whether a write that is promised to be safe may begin. The

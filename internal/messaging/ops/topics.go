@@ -86,6 +86,7 @@ func (b *Broker) removeQueues(topics ...string) error {
 		}
 	}
 	b.reads.DropTopics(topics)
+	b.forks.DropTopics(topics)
 	b.firstReads.DropTopics(topics)
 	for _, topic := range topics {
 		b.holds.wakeTopic(topic)

@@ -1,0 +1,185 @@
+package broker
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func (m *groupMember) sendAll(texts ...string) {
+	m.t.Helper()
+	for _, text := range texts {
+		m.Send("T", 0, text)
+	}
+	time.Sleep(10 * time.Millisecond) // for the dispatcher
+}
+
+// consumeFrom pulls as a push consumer that has processed all before an offset, until the end of the queue.
+func consumeFrom(p *Peer, offset int64) (texts []string) {
+	p.T.Helper()
+	for range 10 {
+		h := PullHeader("T", 0, offset)
+		h.SysFlag, h.CommitOffset = h.SysFlag|remoting.PullCommitOffset, offset
+		resp := p.Call(remoting.ReqPullMessage, h, nil)
+		if resp.Code == remoting.CodePullNotFound {
+			return texts
+		}
+		for _, m := range Records(p.T, resp.Body) {
+			texts = append(texts, string(m.Body))
+		}
+		offset = Decode(p.T, resp, new(remoting.PullMessageResponse)).NextBeginOffset
+	}
+	p.T.Fatalf("the consumer does not reach the end of the queue, and has got %q", texts)
+	return nil
+}
+
+func wantTexts(t testing.TB, got []string, want ...string) {
+	t.Helper()
+	if !slices.Equal(got, want) {
+		t.Fatalf("got %q, want %q", got, want)
+	}
+}
+
+// storeUpToFork stores a and b, of which the group has committed a.
+func (m *groupMember) storeUpToFork() {
+	m.t.Helper()
+	m.CreateTopic("T", 1)
+	m.sendAll("a", "b")
+	wantTexts(m.t, m.Bodies("T", 0, 0), "a", "b")
+	m.Commit("CG", "T", 0, 1)
+}
+
+// lossyFailOvers each return a master that has lost two messages after a and b, and the settings for
+// its next start.
+var lossyFailOvers = map[string]func(g *replicaGroup) (*groupMember, string){
+	"a pair": func(g *replicaGroup) (*groupMember, string) {
+		master, slave := g.start(nil, asAsyncMaster), g.start(nil, asSlave)
+		master.storeUpToFork()
+		slave.awaitOffset(1)
+		disk := slave.stop()
+		master.sendAll("lost", "lost")
+		master.stop()
+		return g.start(disk, asAsyncMaster), asAsyncMaster
+	},
+	"an unclean election": func(g *replicaGroup) (*groupMember, string) {
+		a, b := g.controlledPair()
+		a.storeUpToFork()
+		b.awaitOffset(1)
+		disk := b.stop()
+		a.agree(1)
+		a.sendAll("lost", "lost")
+		a.stop()
+		b = g.start(disk, asControlled)
+		b.lead(2, 2)
+		return b, asControlled
+	},
+	"a power cut": func(g *replicaGroup) (*groupMember, string) {
+		m := g.start(nil, "")
+		m.storeUpToFork()
+		time.Sleep(20 * time.Second)
+		disk := m.snapshot()
+		m.sendAll("lost", "lost")
+		m.stop()
+		return g.start(disk, ""), ""
+	},
+}
+
+func TestConsumerThatIsAheadSkipsNothing(t *testing.T) {
+	for name, failOver := range lossyFailOvers {
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			m, _ := failOver(g)
+			m.Commit("CG", "T", 0, 4)
+			m.sendAll("c", "d", "e")
+			m.Commit("CG", "T", 0, 4)
+			m.awaitOffset(1)
+			wantTexts(t, consumeFrom(m.Peer, 4), "b", "c", "d", "e")
+			m.awaitOffset(5)
+
+			m.sendAll("f", "g")
+			m.newPeer("another member").Commit("CG", "T", 0, 7)
+			m.awaitOffset(5)
+			wantTexts(t, consumeFrom(m.Peer, 5), "f", "g")
+		})
+		runWithGroup(t, name+", beyond the end", func(t *testing.T, g *replicaGroup) {
+			m, _ := failOver(g)
+			m.sendAll("c")
+			wantTexts(t, consumeFrom(m.Peer, 4), "b", "c")
+		})
+	}
+}
+
+func TestForkOutlastsRestartAndFailOver(t *testing.T) {
+	for name, next := range map[string]func(g *replicaGroup, m *groupMember) *memfs.FS{
+		"restart": func(_ *replicaGroup, m *groupMember) *memfs.FS { return m.stop() },
+		"fail-over": func(g *replicaGroup, m *groupMember) *memfs.FS {
+			slave := g.start(nil, asSlave)
+			slave.awaitOffset(1)
+			time.Sleep(time.Second)
+			m.stop()
+			resp := slave.Call(remoting.ReqPullMessage, PullHeader("T", 0, 4), nil)
+			if len(resp.Body) > 0 {
+				g.t.Fatal("the slave serves a consumer that is ahead")
+			}
+			return slave.stop()
+		},
+	} {
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			m, settings := lossyFailOvers["a pair"](g)
+			m.sendAll("c", "d", "e")
+			m = g.start(next(g, m), settings)
+			wantTexts(t, consumeFrom(m.Peer, 4), "b", "c", "d", "e")
+		})
+	}
+}
+
+func TestSeekAfterForkCounts(t *testing.T) {
+	for name, seek := range map[string]func(m *groupMember){
+		"at the broker": func(m *groupMember) {
+			m.OK(remoting.ReqInvokeBrokerToResetOffset, &remoting.ResetOffsetRequest{Topic: "T", Group: "CG", Offset: 4, IsForce: true}, nil)
+		},
+		"by gantry for a group that is offline": func(m *groupMember) {
+			m.AskFields(remoting.ReqUpdateConsumerOffset, "", "consumerGroup", "CG", "topic", "T", "queueId", "0", "commitOffset", "4", "gantryReset", "true")
+		},
+		"by mqadmin for a group that is offline": func(m *groupMember) {
+			admin := m.newPeer("")
+			end := Decode(m.t, admin.OK(remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: "T", Committed: true}, nil), new(remoting.OffsetResponse))
+			admin.Commit("CG", "T", 0, end.Offset)
+		},
+	} {
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			m, _ := lossyFailOvers["a pair"](g)
+			m.sendAll("c", "d")
+			seek(m)
+			m.sendAll("e")
+			wantTexts(t, consumeFrom(m.Peer, 4), "e")
+		})
+	}
+}
+
+func TestBroadcasterIsNotSetBack(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		m, _ := lossyFailOvers["a pair"](g)
+		m.sendAll("c", "d", "e")
+		consumer := m.newPeer("broadcaster")
+		hb := consumer.HeartbeatOf("CG", "T")
+		hb.Consumers[0].Model = remoting.Broadcasting
+		consumer.OK(remoting.ReqHeartBeat, nil, remoting.EncodeBody(hb))
+		wantTexts(t, consumer.Bodies("T", 0, 4), "e")
+	})
+}
+
+func TestElectionWithinTheSetIsNoFork(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.storeUpToFork()
+		b.awaitOffset(1)
+		b.must(b.b.replica.BecomeMaster(t.Context(), 2, 2, 200, []int64{1, 2}))
+		if forks := slices.Concat(a.b.replica.Forks(), b.b.replica.Forks()); len(forks) > 0 {
+			t.Fatalf("got the forks %v", forks)
+		}
+	})
+}

@@ -1,0 +1,75 @@
+package replica
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/settings"
+)
+
+// A Fork is a position in the log at which a master has begun that may have lacked messages which
+// consumers had read. Queue offsets after it may have been given twice.
+type Fork struct {
+	At   offset
+	Time time.Time
+	// IsOwn says that this broker has been the master ever since, and has not restarted.
+	IsOwn bool
+}
+
+// Forks returns the forks of the log, ordered by position. The caller must not change them.
+func (n *Node) Forks() []Fork {
+	if forks := n.forks.Load(); forks != nil {
+		return *forks
+	}
+	return nil
+}
+
+// setForks makes Forks return those that the lineage records, and some more.
+func (n *Node) setForks(more ...Fork) {
+	forks := more
+	for _, s := range n.version.current().Lineage {
+		if s.IsFork && !slices.ContainsFunc(more, func(f Fork) bool { return f.At == s.Start }) {
+			forks = append(forks, Fork{At: s.Start, Time: time.UnixMilli(s.Version)})
+		}
+	}
+	slices.SortStableFunc(forks, func(a, b Fork) int { return cmp.Compare(a.At, b.At) })
+	n.forks.Store(&forks)
+}
+
+// beginForks is called before a promotion, when the log has all that it will get. If that is less
+// than consumers may have read, the promotion is a fork.
+//
+// A slave copies the lineage later than the log. So the epochs that its lineage lacks may have
+// begun with a fork too.
+func (n *Node) beginForks(mayHaveLost bool) {
+	n.version.forkAt(endOf(n.env.Log), mayHaveLost)
+	if !mayHaveLost {
+		n.setForks()
+		return
+	}
+	forks := []Fork{{At: endOf(n.env.Log), Time: time.Now(), IsOwn: true}}
+	known := n.version.current().Lineage.last().Epoch
+	for i, e := range n.epochs.get() {
+		if i > 0 && e.Number > known && e.Start < forks[0].At {
+			forks = append(forks, Fork{At: e.Start, Time: time.Now()})
+		}
+	}
+	n.setForks(forks...)
+}
+
+// mayHaveLostAsClassic reports whether a classic master may begin without messages that consumers have
+// read. Nothing tells a former slave whether its master was ahead. A new broker counts as crashed,
+// because it cannot know whether it has lost its disk, but its log is empty.
+func (n *Node) mayHaveLostAsClassic() bool {
+	wasSlave := n.version.isShared() && !n.version.isOwn()
+	return wasSlave || n.MayLack() && (n.env.Crashed || !isEmpty(n.env.Log))
+}
+
+// mayHaveLostInElection is mayHaveLostAsClassic for a broker that is elected with an in-sync set. A
+// controller leaves the winner alone in the set if it has crashed, or was not a member.
+func (n *Node) mayHaveLostInElection(epoch int32, set []int64) bool {
+	const firstEpoch = 1
+	isSafe := settings.AllAckInSyncStateSet.Of(n.env.Config().Settings) && len(set) > 1
+	return n.MayLack() || epoch > firstEpoch && !isSafe
+}

@@ -1,0 +1,197 @@
+// Package forks keeps running consumers from skipping messages after the log has lost its end.
+//
+// A fail-over to a replica that lagged, or a power cut, can lose messages that consumers have read.
+// The broker then gives their queue offsets to new messages. The fork is the position in the log at
+// which that begins. A consumer that has kept running is ahead: it would pull and commit after the
+// fork, and skip the new messages.
+//
+// A request does not say from which master its offset is. So an offset after a fork counts only if
+// this broker has given it out: in the response to a pull, by an administrator's seek, or to a client
+// that has looked it up. A [Guard] remembers those offsets, and sets the others back.
+//
+// All methods may be called concurrently.
+package forks
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/reads"
+	"github.com/gantrymq/gantry/message"
+)
+
+const (
+	// absence is how long after a fork a consumer that is ahead may return. It is limited, because a
+	// script that commits an offset of its own choice looks like such a consumer.
+	absence = 24 * time.Hour
+	// overlap is how long after a fork one member of a group may still be ahead, although another has
+	// committed an offset of the new history.
+	overlap = 10 * time.Minute
+)
+
+// Env is what a Guard needs from its broker.
+type Env struct {
+	// Forks is replica.Node.Forks.
+	Forks func() []replica.Fork
+	// Stored returns the consumer offset of a group.
+	Stored func(reads.Queue) (offset message.QueueOffset, ok bool)
+	// EndAt returns where a queue ended when the log ended at a position. It is not final while
+	// the queue may lack records before that position.
+	EndAt func(topic string, queueID int32, at message.PhysicalOffset) (end message.QueueOffset, isFinal bool)
+}
+
+// A Request is a pull or a commit of a clustering group.
+type Request struct {
+	reads.Queue
+	Offset message.QueueOffset
+	Client netip.AddrPort
+	// MaySeek marks a pull consumer, whose application may choose any offset. It also keeps the
+	// messages that it has pulled when it is set back, which a push consumer drops.
+	MaySeek bool
+}
+
+// A Guard knows which offsets after the forks are of the present history.
+type Guard struct {
+	env Env
+
+	mu      sync.Mutex
+	forks   []replica.Fork // to which the following belong
+	ends    map[queueAt]message.QueueOffset
+	served  map[reads.Queue]message.QueueOffset
+	lookups lookups
+}
+
+// A queueAt is a queue at a fork.
+type queueAt struct {
+	topic string
+	id    int32
+	at    message.PhysicalOffset
+}
+
+// New returns a Guard.
+func New(env Env) *Guard { return &Guard{env: env} }
+
+// IsActive reports whether there is a recent fork. Without one, the other methods have no effect.
+func (g *Guard) IsActive() bool { return slices.ContainsFunc(g.env.Forks(), isRecent) }
+
+func isRecent(f replica.Fork) bool { return time.Since(f.Time) < absence }
+
+// lock takes g.mu, and forgets what was given out before the forks have changed.
+func (g *Guard) lock() {
+	g.mu.Lock()
+	if forks := g.env.Forks(); g.served == nil || !slices.Equal(forks, g.forks) {
+		g.forks, g.lookups = forks, lookups{}
+		g.ends, g.served = map[queueAt]message.QueueOffset{}, map[reads.Queue]message.QueueOffset{}
+	}
+}
+
+// Check reports whether the offset of a request may be from a history that was lost. The group must
+// then go back to the offset to.
+//
+// That is the fork, or the stored offset if there is one. A lower one is where the group's unprocessed
+// messages begin, and those whose retries were lost. A higher one was checked when it was committed.
+func (g *Guard) Check(r Request) (to message.QueueOffset, isAhead bool) {
+	stored, hasStored := g.env.Stored(r.Queue)
+	fork, ok := g.forkOf(r.Queue, stored)
+	if !ok {
+		return 0, false
+	}
+	g.lock()
+	defer g.mu.Unlock()
+	switch {
+	case r.Offset <= max(fork, stored, g.served[r.Queue]):
+		if r.MaySeek {
+			g.lookups.add(r.lookup(anyOffset))
+		}
+		return 0, false
+	case g.lookups.has(r.lookup(r.Offset)), r.MaySeek && g.lookups.has(r.lookup(anyOffset)):
+		g.serveLocked(r.Queue, r.Offset)
+		return 0, false
+	case !hasStored:
+		return fork, true
+	case r.MaySeek: // its stored offset may be very old, if it keeps its own
+		return max(fork, stored), true
+	}
+	return stored, true
+}
+
+// forkOf returns the queue offset of the first fork that a group is not known to have passed.
+//
+// Commits are checked, so a stored offset after a fork shows that the group has joined the history
+// after it. That holds across restarts and fail-overs, which forget what was served.
+func (g *Guard) forkOf(q reads.Queue, stored message.QueueOffset) (fork message.QueueOffset, ok bool) {
+	for _, f := range g.env.Forks() {
+		if !isRecent(f) {
+			continue
+		}
+		if end := g.endAt(queueAt{q.Topic, q.ID, f.At}); stored <= end || f.IsOwn && time.Since(f.Time) < overlap {
+			return end, true
+		}
+	}
+	return 0, false
+}
+
+// endAt is Env.EndAt, which reads the disk, with a cache.
+func (g *Guard) endAt(q queueAt) message.QueueOffset {
+	g.lock()
+	ends := g.ends
+	end, ok := ends[q]
+	g.mu.Unlock()
+	if ok {
+		return end
+	}
+	end, isFinal := g.env.EndAt(q.topic, q.id, q.at)
+	if isFinal {
+		q.topic = strings.Clone(q.topic) // it may be a part of a request
+		g.mu.Lock()
+		ends[q] = end
+		g.mu.Unlock()
+	}
+	return end
+}
+
+// Served notes that a group may go on at an offset, because of a pull or a seek. It reports whether
+// the group's requests are still checked, so that it should not read at another replica.
+func (g *Guard) Served(q reads.Queue, next message.QueueOffset) (isChecked bool) {
+	stored, _ := g.env.Stored(q)
+	if _, ok := g.forkOf(q, stored); !ok {
+		return false
+	}
+	g.lock()
+	defer g.mu.Unlock()
+	g.serveLocked(q, next)
+	return true
+}
+
+func (g *Guard) serveLocked(q reads.Queue, next message.QueueOffset) {
+	if next > g.served[q] {
+		q.Group, q.Topic = strings.Clone(q.Group), strings.Clone(q.Topic)
+		g.served[q] = next
+	}
+}
+
+// LookedUp notes that a client was told the end of a queue, or the offset for a time. A new group
+// begins there, and mqadmin commits that offset to seek a group that is offline.
+func (g *Guard) LookedUp(client netip.AddrPort, topic string, queueID int32, offset message.QueueOffset) {
+	if g.IsActive() {
+		g.lock()
+		defer g.mu.Unlock()
+		g.lookups.add(lookup{client, topic, queueID, offset})
+		g.lookups.add(lookup{client, topic, queueID, anyOffset})
+	}
+}
+
+// DropTopics forgets topics whose queues were removed, because their offsets may begin again.
+func (g *Guard) DropTopics(topics []string) {
+	dropped := base.SetOf(topics)
+	g.lock()
+	defer g.mu.Unlock()
+	maps.DeleteFunc(g.ends, func(q queueAt, _ message.QueueOffset) bool { return dropped[q.topic] })
+	maps.DeleteFunc(g.served, func(q reads.Queue, _ message.QueueOffset) bool { return dropped[q.Topic] })
+}

@@ -1,0 +1,134 @@
+package forks
+
+import (
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/reads"
+	"github.com/gantrymq/gantry/message"
+)
+
+type offset = message.QueueOffset
+
+const none offset = -1
+
+var (
+	queue    = reads.Queue{Group: "G", Topic: "T"}
+	consumer = netip.MustParseAddrPort("10.0.0.1:1")
+	stranger = netip.MustParseAddrPort("10.0.0.1:2")
+)
+
+// A rig has one queue, whose offsets equal the positions in the log.
+type rig struct {
+	*Guard
+	t            *testing.T
+	forks        []replica.Fork
+	stored       offset
+	dispatchedTo message.PhysicalOffset
+}
+
+// run gives test a guard whose broker has just been promoted at 10, with the stored offset 7.
+func run(t *testing.T, name string, test func(*rig)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			r := &rig{t: t, forks: []replica.Fork{{At: 10, Time: time.Now(), IsOwn: true}}, stored: 7, dispatchedTo: 1000}
+			r.Guard = New(Env{
+				Forks:  func() []replica.Fork { return r.forks },
+				Stored: func(reads.Queue) (offset, bool) { return max(r.stored, 0), r.stored != none },
+				EndAt: func(_ string, _ int32, at message.PhysicalOffset) (offset, bool) {
+					return offset(min(at, r.dispatchedTo)), at <= r.dispatchedTo
+				},
+			})
+			test(r)
+		})
+	})
+}
+
+func (r *rig) wantOf(req Request, want offset) {
+	r.t.Helper()
+	got, isAhead := r.Check(req)
+	if !isAhead {
+		got = req.Offset
+	}
+	if got != want {
+		r.t.Fatalf("offset %d becomes %d, want %d", req.Offset, got, want)
+	}
+}
+
+func (r *rig) want(at, want offset) {
+	r.t.Helper()
+	r.wantOf(Request{Queue: queue, Offset: at, Client: consumer}, want)
+}
+
+func TestGuard(t *testing.T) {
+	run(t, "only an offset after the fork is set back", func(r *rig) {
+		r.want(10, 10)
+		r.want(11, 7)
+		r.want(11, 7) // the response may have been lost
+		r.stored = none
+		r.want(11, 10)
+	})
+	run(t, "what was served counts", func(r *rig) {
+		r.Served(queue, 14)
+		r.Served(queue, 12)
+		r.want(14, 14)
+		r.want(15, 7)
+		r.wantOf(Request{Queue: reads.Queue{Group: "other", Topic: "T"}, Offset: 14}, 7)
+		r.DropTopics([]string{"T"})
+		r.want(14, 7)
+	})
+	run(t, "a further fork forgets what was served", func(r *rig) {
+		r.Served(queue, 20)
+		r.forks = []replica.Fork{{At: 10, Time: time.Now()}, {At: 15, Time: time.Now(), IsOwn: true}}
+		r.want(12, 7)
+		r.stored = 11
+		r.want(15, 15)
+		r.want(16, 11)
+	})
+	run(t, "a second member is checked for a while after the first has passed the fork", func(r *rig) {
+		r.stored = 12
+		r.want(13, 12)
+		time.Sleep(overlap)
+		r.want(13, 13)
+	})
+	run(t, "a group that stays away is checked for a day", func(r *rig) {
+		time.Sleep(absence - time.Second)
+		r.want(11, 7)
+		time.Sleep(time.Second)
+		r.want(11, 11)
+		if r.IsActive() {
+			r.t.Fatal("the guard is still active")
+		}
+	})
+	run(t, "a lookup counts for its client and offset", func(r *rig) {
+		r.LookedUp(stranger, "T", 0, 20)
+		r.LookedUp(consumer, "T", 1, 20)
+		r.LookedUp(consumer, "T", 0, 21)
+		r.want(20, 7)
+		r.want(21, 21)
+	})
+	run(t, "a pull consumer goes back to the fork, and may then seek", func(r *rig) {
+		at := func(o offset) Request { return Request{Queue: queue, Offset: o, Client: consumer, MaySeek: true} }
+		r.wantOf(at(15), 10)
+		r.wantOf(at(15), 10)
+		r.wantOf(at(10), 10)
+		r.wantOf(at(15), 15)
+		r.want(16, 7)
+	})
+	run(t, "the end of a queue that still grows to the fork is not kept", func(r *rig) {
+		r.dispatchedTo = 8
+		r.want(9, 7)
+		r.dispatchedTo = 10
+		r.want(9, 9)
+	})
+	run(t, "lookups are bounded, and the latest stay", func(r *rig) {
+		for i := range offset(3 * maxLookups) {
+			r.LookedUp(consumer, "T", 0, 100+i)
+		}
+		r.want(100, 7)
+		r.want(100+2*maxLookups+10, 100+2*maxLookups+10)
+	})
+}

@@ -1,0 +1,105 @@
+package ops
+
+import (
+	"log/slog"
+	"net/netip"
+
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/forks"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/reads"
+	"github.com/gantrymq/gantry/message"
+)
+
+func newForkGuard(b *Broker) *forks.Guard {
+	env := forks.Env{
+		Forks: b.env.Forks,
+		Stored: func(q reads.Queue) (message.QueueOffset, bool) {
+			offset, ok := b.env.Offsets.Query(q.Group, q.Topic, q.ID)
+			return message.QueueOffset(offset), ok
+		},
+		EndAt: func(topic string, queueID int32, at message.PhysicalOffset) (message.QueueOffset, bool) {
+			isFinal := b.env.Store.Stats().DispatchedTo >= at
+			return b.endAt(topic, queueID, at), isFinal
+		},
+	}
+	if env.Forks == nil {
+		env.Forks = func() []replica.Fork { return nil }
+	}
+	return forks.New(env)
+}
+
+// isAhead is forks.Guard.Check for the groups that keep their offsets at the broker. commits says
+// that the request has a commit, which shows that before the group's first heartbeat.
+func (b *Broker) isAhead(r forks.Request, commits bool) (to message.QueueOffset, isAhead bool) {
+	if !b.forks.IsActive() || !metadata.IsApplicationGroup(r.Group) {
+		return 0, false
+	}
+	g, isConnected := b.env.Clients.Members.Group(r.Group)
+	_, hasOffset := b.env.Offsets.Query(r.Group, r.Topic, r.ID)
+	if isConnected && g.Broadcasts() || !isConnected && !hasOffset && !commits {
+		return 0, false
+	}
+	r.MaySeek = isConnected && g.PullsActively()
+	if to, isAhead = b.forks.Check(r); isAhead {
+		b.setBacks.Note(b.env.Log, slog.LevelWarn, r.Group, "a consumer's offset may be from messages that a fail-over or a crash has lost, and is set back",
+			"group", r.Group, "topic", r.Topic, "queueID", r.ID, "offset", r.Offset, "next", to, "consumer", r.Client)
+	}
+	return to, isAhead
+}
+
+// OffsetToCommit returns what to store when a client commits an offset. That is another offset if the
+// client may be a consumer that is ahead; see package forks.
+func (b *Broker) OffsetToCommit(client netip.AddrPort, group, topic string, queueID int32, offset int64) int64 {
+	if !b.forks.IsActive() {
+		return offset
+	}
+	if queues, err := b.committable(group, topic); err != nil || queueID < 0 || queueID >= queues {
+		return offset // the commit will be refused
+	}
+	q := reads.Queue{Group: group, Topic: topic, ID: queueID}
+	to, isAhead := b.isAhead(forks.Request{Queue: q, Offset: message.QueueOffset(offset), Client: client}, true)
+	if !isAhead {
+		return offset
+	}
+	if stored, ok := b.env.Offsets.Query(group, topic, queueID); ok {
+		return stored
+	}
+	return int64(to)
+}
+
+// LookedUp is told the end of a queue, or the offset for a time, that a client has got.
+func (b *Broker) LookedUp(client netip.AddrPort, topic string, queueID int32, offset message.QueueOffset) {
+	b.forks.LookedUp(client, topic, queueID, offset)
+}
+
+func (p *pull) queue() reads.Queue {
+	return reads.Queue{Group: p.req.Group, Topic: p.req.Topic, ID: p.req.QueueID}
+}
+
+// isAhead reports whether the pull must not read where it is, and where its consumer should go on.
+func (p *pull) isAhead() (to message.QueueOffset, isAhead bool) {
+	to, isAhead = p.b.isAhead(forks.Request{Queue: p.queue(), Offset: p.next, Client: p.req.Consumer}, p.req.Commit)
+	if isAhead && p.req.Commit && p.req.CommitOffset >= 0 { // the group may have lost its stored offset too
+		to = min(to, message.QueueOffset(p.req.CommitOffset))
+	}
+	return to, isAhead
+}
+
+// setBack completes the result of a pull that is ahead. A slave does not know what its master has
+// served, so it only sends the consumer there.
+func (p *pull) setBack(res PullResult, to message.QueueOffset) PullResult {
+	res.First, res.End = p.b.QueueRange(p.req.Topic, p.req.QueueID)
+	res.Status, res.Detail, res.Next = PullOffsetMoved, "OFFSET_RESET", to
+	if !p.b.IsMaster() {
+		res.Status, res.Next = PullNoMatch, p.next
+	}
+	return res
+}
+
+// noteServed tells the guard where the consumer goes on.
+func (p *pull) noteServed(res *PullResult) {
+	if p.b.forks.IsActive() && metadata.IsApplicationGroup(p.req.Group) && p.b.forks.Served(p.queue(), min(res.Next, res.End)) {
+		res.SuggestedBroker = 0
+	}
+}
