@@ -206,7 +206,9 @@ func idOf(m message.Ext) string { return strings.TrimSpace(string(m.Body)) }
 
 // pull reads from an offset. Like a client, the caller goes on where the broker says.
 func (c *client) pull(addr string, r reader, offset int64) (found []message.Ext, next int64, err error) {
-	resp, err := c.invokeWithin(requestTimeout, addr, pullRequest(r, offset))
+	// A slave forwards a pull that commits. Like Java's client, the steady readers commit only at the master.
+	routed := c.routed.Load()
+	resp, err := c.invokeWithin(requestTimeout, addr, pullRequest(r, offset, routed != nil && routed.addr == addr))
 	if err != nil {
 		return nil, 0, err
 	}
@@ -226,10 +228,9 @@ func (c *client) pull(addr string, r reader, offset int64) (found []message.Ext,
 	return found, result.NextBeginOffset, err
 }
 
-// pullRequest returns a pull that commits its offset, and that may be held. A slave forwards such
-// a pull, so the steady readers leave the commit out half of the time. The inspector must see the
-// broker that it asks, and forbids forwarding.
-func pullRequest(r reader, offset int64) *remoting.Command {
+// pullRequest returns a pull that commits its offset, and that may be held. The inspector must see
+// the broker that it asks, and forbids forwarding.
+func pullRequest(r reader, offset int64, atMaster bool) *remoting.Command {
 	h := remoting.PullMessageRequest{
 		ConsumerGroup: r.Group, Topic: r.Topic, QueueID: int32(r.Queue), QueueOffset: offset, CommitOffset: offset, MaxMsgNums: 256,
 		SysFlag: remoting.PullSubscription | remoting.PullCommitOffset | remoting.PullSuspend, Subscription: "*", SuspendTimeoutMillis: 1000,
@@ -239,7 +240,7 @@ func pullRequest(r reader, offset int64) *remoting.Command {
 		h.SysFlag, h.Subscription, h.ExpressionType = remoting.PullCommitOffset, "", remoting.ExpressionSQL92
 	case r == deployedPulls:
 		h.SysFlag, h.Subscription, h.SubVersion = remoting.PullCommitOffset, "", 1
-	case r.Group == inspector, r.Group == steady && rand.IntN(2) == 0:
+	case r.Group == inspector, r.Group == steady && !atMaster:
 		h.SysFlag = remoting.PullSubscription
 	}
 	req := remoting.NewRequest(remoting.ReqPullMessage, &h)

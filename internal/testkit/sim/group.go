@@ -25,6 +25,8 @@ type group struct {
 	sentBack               atomic.Int64 // counts the messages that its consumer of Retried has failed
 	// The producers of the topics beside Faults hold this for reading while they send.
 	delivering sync.RWMutex
+	// positions has the offset at which each consumer that pulls has stopped, by reader.
+	positions sync.Map
 	// logKept is how many bytes at the end of the log stay under retention on request.
 	logKept atomic.Int64
 	// failedPurge is the time before which a purge has failed that no later one has made up for, or 0.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
@@ -119,13 +118,10 @@ func (g *group) awaitHealth() (master *host) {
 		if p.epoch != g.epoch && g.epoch != 0 {
 			// A step may have stopped the clients, and then starts them itself.
 			wereRunning := g.crews.helpers != nil && g.crews.helpers.ctx.Err() == nil
-			g.stopClients() // consumers may be ahead of the new master
+			g.stopClients()
 			g.acceptLoss(model.AsyncFailOver, g.copiedAt, 0)
-			// Such a consumer skips what the new master has delivered at the offsets that it has passed.
-			g.ledger.ExcuseAwaited(model.ConsumerAhead, func(m *model.Message) bool { return m.Indirect && m.Delay == 0 })
-			g.eventually(tools, g.resetOffsetsBeyondEnds)
 			if wereRunning {
-				g.startClients()
+				g.resumeClients()
 			}
 		}
 		g.ledger.AtRisk(p.sent)
@@ -136,24 +132,6 @@ func (g *group) awaitHealth() (master *host) {
 	}
 	g.epoch, g.copiedAt, g.isFragile = p.epoch, p.sent, false
 	return g.master
-}
-
-// resetOffsetsBeyondEnds is the doctor's remedy for what consumers that were ahead have committed.
-func (g *group) resetOffsetsBeyondEnds() error {
-	addr := g.master.Addr // the route may still name the former master, whose offsets lag
-	var offsets remoting.ConsumerOffsets
-	err := g.operator.ask(addr, remoting.ReqGetAllConsumerOffset, nil, "", &offsets)
-	for key, byQueue := range offsets.OffsetTable {
-		topic, group, _ := strings.Cut(key, "@")
-		for q, offset := range byQueue {
-			var end remoting.OffsetResponse
-			err = errors.Join(err, g.operator.ask(addr, remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: topic, QueueID: q, Committed: true}, "", &end))
-			if err == nil && offset > end.Offset && !strings.HasPrefix(group, "CID_RMQ_SYS") {
-				err = g.operator.resetOffset(addr, reader{Topic: topic, Group: group, Queue: int(q)}, end.Offset)
-			}
-		}
-	}
-	return err
 }
 
 // A probe is a message and a change that a master has confirmed.

@@ -15,8 +15,8 @@ const unsynced = 2 * time.Second
 func (n *nemesis) awaitSync() { time.Sleep(2 * unsynced) }
 
 // goBack follows a fault that may have undone what groups have confirmed since a time; see
-// acceptLoss. Their clients stop until repair has returned, as the manual asks: a consumer that ran
-// on would keep an offset that the new master gives to another message.
+// acceptLoss. Their clients pause until repair has returned. Consumers keep their offsets, which the
+// new master gives to other messages.
 func goBack(groups []*group, e model.Excuse, since time.Time, keptTo int64, repair func()) {
 	for _, g := range groups {
 		g.stopClients()
@@ -26,12 +26,16 @@ func goBack(groups []*group, e model.Excuse, since time.Time, keptTo int64, repa
 	repair()
 	for _, g := range groups {
 		g.isFragile = true
-		g.startClients()
+		g.resumeClients()
 	}
 }
 
+// goBack is for a group that gets another disk. Its consumers are restarted, as the manual asks.
 func (g *group) goBack(e model.Excuse, since time.Time, repair func()) {
-	goBack([]*group{g}, e, since, 0, repair)
+	goBack([]*group{g}, e, since, 0, func() {
+		repair()
+		g.positions.Clear()
+	})
 }
 
 // mayLoseWithMaster reports whether h is a lone broker or an ASYNC_MASTER, which may have the only
@@ -53,7 +57,7 @@ func (n *nemesis) cutPowerBy(h *host, pullPlug func(*host)) {
 		n.awaitSync()
 		n.count(h)
 		pullPlug(h)
-		n.goBack(model.PowerCut, time.Now().Add(-unsynced), h.start)
+		goBack([]*group{n.group}, model.PowerCut, time.Now().Add(-unsynced), 0, h.start)
 		return
 	}
 	if n.chance(2) {

@@ -51,7 +51,7 @@ func (g *group) beginAtEnd(c *client, r reader, mustBeLogged bool) error {
 		return fmt.Errorf("%s has no message that %s could skip", r.Topic, r.Group)
 	}
 	before := g.beginningsOf(r)
-	pull := pullRequest(r, end.Offset) // it creates the group, and commits
+	pull := pullRequest(r, end.Offset, true) // it creates the group, and commits
 	pull.Ext.Set("suspendTimeoutMillis", "0")
 	if err := c.exchange(addr, pull, nil); call.Code(err) != remoting.CodePullNotFound {
 		return fmt.Errorf("%s pulls at the end: %w", r.Group, err)

@@ -170,6 +170,10 @@ func foundOf(messages []message.Ext) []model.Found {
 func (g *group) consume(r reader, handle listener) work {
 	return func(ctx context.Context, c *client) {
 		addr, offset := "", int64(-1)
+		if kept, ok := g.positions.Load(r); ok {
+			offset = kept.(int64)
+		}
+		defer func() { g.positions.Store(r, offset) }()
 		for more := false; more && ctx.Err() == nil || g.rest(ctx, 5); {
 			more = false
 			if master := c.master(); master != "" && master != addr {

@@ -203,6 +203,12 @@ func stopCrews(crews ...*crew) {
 
 // startClients starts the workloads. Consumers begin at the offsets that their groups have committed.
 func (g *group) startClients() {
+	g.positions.Clear()
+	g.resumeClients()
+}
+
+// resumeClients is startClients for consumers that have only paused, and keep their offsets.
+func (g *group) resumeClients() {
 	g.crews = crews{g.newCrew(), g.newCrew(), g.newCrew()}
 	for _, w := range g.ownWorkloads() {
 		w.start(g, &g.crews)

@@ -13,7 +13,6 @@ const (
 	Restore        Excuse = "restore"
 	AsyncFailOver  Excuse = "async-fail-over"
 	LostRetry      Excuse = "lost-retry"
-	ConsumerAhead  Excuse = "consumer-ahead"
 	ClockAhead     Excuse = "clock-ahead"
 	ForcedCleaning Excuse = "forced-cleaning"
 	LeftOut        Excuse = "left-out"
@@ -29,7 +28,6 @@ var Excuses = map[Excuse]string{
 	Restore:        "operating/backup.md",
 	AsyncFailOver:  "reference/losses.md#replication",
 	LostRetry:      "reference/losses.md#replication",
-	ConsumerAhead:  "reference/losses.md#replication",
 	ClockAhead:     "operating/clocks.md",
 	ForcedCleaning: "reference/losses.md#disk-and-power",
 	LeftOut:        "reference/losses.md#a-master-that-lacks-older-messages",
