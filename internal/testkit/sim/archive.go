@@ -51,7 +51,7 @@ func (g *group) giveUp(topic string) {
 	}
 	g.hasGivenUp = true
 	if ranges := g.lacking(topic, true); len(ranges) > 0 {
-		g.note("the operator gives up", topic, ranges)
+		g.note("the operator gives up", topic+":", describeRanges(ranges))
 		g.excuse(model.GivenUp, topic, ranges)
 		g.lacking(topic, false)
 	}
@@ -143,7 +143,7 @@ func (n *nemesis) restoreTopic(name, slip string) {
 	if err != nil && (slip == "deleteTopic" || !strings.Contains(err.Error(), "nothing to bring back")) {
 		n.must(tools, fmt.Errorf("restoreTopic: %w", err))
 	}
-	n.note("the operator restores", name, restored)
+	n.note("the operator restores", name+":", describeRanges(restored.Back)+"; it lacks", describeRanges(restored.Gaps))
 	n.excuse(model.NotArchived, name, restored.Gaps)
 	n.restartMaster()
 }

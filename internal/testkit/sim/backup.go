@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/remark"
@@ -115,7 +116,7 @@ func (g *group) moments(r *rand.Rand, count int) (moments []int64) {
 	for _, s := range series[1:] {
 		hasJoinedThere := s.First.Break == backup.Gap && slices.Contains(g.ledger.Joins(), s.First.LogStart)
 		if !hasJoinedThere && !g.hasLost && !g.hasCleanedByForce() {
-			g.must(model.Restoring, fmt.Errorf("the back-up has a break before %+v", s.First))
+			g.must(model.Restoring, fmt.Errorf("the back-up has a break (%s) before copy %d, whose log begins at %d", s.First.Break, s.First.Number, s.First.LogStart))
 		}
 	}
 	first, last := series[len(series)-1].First.Moment(), series[len(series)-1].Last.Moment()
@@ -136,7 +137,7 @@ func (n *nemesis) checkBackup(g *group) {
 	ctx, b := context.Background(), g.openBackup(g.backup)
 	checked, err := b.Check(ctx)
 	if err == nil && len(checked.Findings) > 0 {
-		err = fmt.Errorf("the back-up is damaged: %+v", checked.Findings[0])
+		err = fmt.Errorf("the back-up is damaged from copy %d on: %s", checked.Findings[0].Point, checked.Findings[0].Detail)
 	}
 	g.must(model.Restoring, err)
 	var restored volume
@@ -205,7 +206,7 @@ func (n *nemesis) restoreGroup(*host) {
 	n.awaitBackup()
 	by := pick(n.random, n.moments(n.random, 2)...)
 	if lacks := n.lacksAt(by); len(lacks) > 0 { // as after forced cleaning, or while a new location is filled
-		n.note("no restore, since the copy lacks", lacks)
+		n.note("no restore, since the copy lacks", strings.Join(lacks, ", "))
 		return
 	}
 	first := pick(n.random, n.brokers...)

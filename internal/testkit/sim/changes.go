@@ -18,6 +18,13 @@ type entry struct {
 	offsets [queues]int64 // the ends of a topic's first queues, or a group's offsets in Faults
 }
 
+func (e entry) String() string {
+	if e == (entry{}) {
+		return "absent"
+	}
+	return fmt.Sprintf("there with the number %d%s%s and the offsets %d", e.number, inBrackets(e.kind), inBrackets(e.policy), e.offsets)
+}
+
 // A change is an administrator's request, with the state that it leads to.
 type change struct {
 	what     string
@@ -27,7 +34,7 @@ type change struct {
 }
 
 func (c change) String() string {
-	return fmt.Sprintf("\n\t%s %s %v, done: %t", c.answered.Format(model.Clock), c.what, c.after, c.done)
+	return fmt.Sprintf("\n\t%s %s %s; it is then %v", c.answered.Format(model.Clock), c.what, map[bool]string{true: "succeeds", false: "fails"}[c.done], c.after)
 }
 
 // A subject is something that the administrator changes. A change that has failed is the last
@@ -61,7 +68,7 @@ func (s *subject) check(got entry) error {
 	if got == last.after || got == s.lastDone() || interrupted {
 		return nil
 	}
-	return fmt.Errorf("change lost: %s is %v after%v", s.name, got, s.changes)
+	return fmt.Errorf("change lost: %s is %v after %s", s.name, got, describeAll(s.changes, change.String))
 }
 
 // mayHaveLostDeletion reports whether a subject was deleted, and an accepted loss may have undone that.

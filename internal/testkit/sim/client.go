@@ -24,6 +24,7 @@ const requestTimeout = 3 * time.Second
 
 // A client has connections of its own. It repeats no request, so that the checks know each attempt.
 type client struct {
+	name   string // in a story
 	rpc    *remoting.Client
 	group  *group
 	routed atomic.Pointer[routing] // nil after a request has failed
@@ -46,8 +47,10 @@ func (g *group) newClient(user access.Credentials, mux *remoting.Mux) *client {
 	if g.plan.has(Users) {
 		opts.Sign = user.Sign
 	}
-	return &client{rpc: remoting.NewClient(remoting.ClientOptions{Options: opts}), group: g}
+	return &client{name: g.newClientName(), rpc: remoting.NewClient(remoting.ClientOptions{Options: opts}), group: g}
 }
+
+func (c *cluster) newClientName() string { return fmt.Sprint("client ", c.lastClient.Add(1)) }
 
 func (c *client) close() { c.rpc.Close() }
 
@@ -206,9 +209,17 @@ func idOf(m message.Ext) string { return strings.TrimSpace(string(m.Body)) }
 
 // pull reads from an offset. Like a client, the caller goes on where the broker says.
 func (c *client) pull(addr string, r reader, offset int64) (found []message.Ext, next int64, err error) {
+	return c.pullBy(addr, c.newPull(addr, r, offset))
+}
+
+func (c *client) newPull(addr string, r reader, offset int64) *remoting.Command {
 	// A slave forwards a pull that commits. Like Java's client, the steady readers commit only at the master.
 	routed := c.routed.Load()
-	resp, err := c.invokeWithin(requestTimeout, addr, pullRequest(r, offset, routed != nil && routed.addr == addr))
+	return pullRequest(r, offset, routed != nil && routed.addr == addr)
+}
+
+func (c *client) pullBy(addr string, req *remoting.Command) (found []message.Ext, next int64, err error) {
+	resp, err := c.invokeWithin(requestTimeout, addr, req)
 	if err != nil {
 		return nil, 0, err
 	}

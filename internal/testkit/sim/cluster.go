@@ -40,14 +40,16 @@ type cluster struct {
 	names, controllers, proxies []*host
 	groups                      []*group
 	nameServerTurn              atomic.Int32
+	lastClient                  atomic.Int32
 
-	mu      sync.Mutex
-	outcome Outcome
+	mu       sync.Mutex
+	outcome  Outcome
+	removals []removal
 }
 
 // newCluster creates the machines.
 func newCluster(w World, p *Plan, o Options) *cluster {
-	c := &cluster{Options: o, plan: p, world: w, outcome: Outcome{Faults: Tally{}, Messages: Tally{}, Changes: Tally{}, Excused: Tally{}}}
+	c := &cluster{Options: o, plan: p, world: w, outcome: Outcome{Faults: Tally{}, Messages: Tally{}, Changes: Tally{}, Excused: Tally{}, ExcusedChecks: Tally{}}}
 	size := sizes[p.Shape]
 	c.names, c.controllers = c.newHosts(2, NameServer, "namesrv-", 9876), c.newHosts(size.controllers, Controller, "controller-", ControllerPort)
 	if p.has(WithProxy) {

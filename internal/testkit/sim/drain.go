@@ -63,7 +63,8 @@ func (g *group) checkRoutedPerm(want int32) error {
 		var route remoting.TopicRouteData
 		err := g.operator.ask(h.Addr, remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: faultsTopic}, "", &route)
 		if !slices.ContainsFunc(route.QueueDatas, func(q remoting.QueueData) bool { return q.BrokerName == g.name && q.Perm == want }) {
-			return errors.Join(fmt.Errorf("%s should have the permission %d, but %s has %+v", g.name, want, h.name, route.QueueDatas), err)
+			return errors.Join(fmt.Errorf("%s should have the permission %d, but %s has %s", g.name, want, h.name,
+				describeAll(route.QueueDatas, func(q remoting.QueueData) string { return fmt.Sprint(q.Perm, " for ", q.BrokerName) })), err)
 		}
 	}
 	return nil
@@ -107,7 +108,7 @@ func (g *group) checkInventory(all *drainwire.Inventory) error {
 		}
 	}
 	if slices.Sort(missed); len(missed) > 0 {
-		return fmt.Errorf("%s, but %s names only %+v", strings.Join(missed, ", "), g.name, all.Items)
+		return fmt.Errorf("%s, but %s names only %s", strings.Join(missed, ", "), g.name, describeItems(all.Items))
 	}
 	return nil
 }

@@ -115,7 +115,7 @@ func (n *nemesis) checkShrinking() {
 	}
 	if err != nil {
 		for _, b := range n.brokers {
-			n.note(b.name, "keeps its log for", n.holdsOf(b))
+			n.note(b.name, "keeps its log for", describeHolds(n.holdsOf(b)))
 		}
 		n.must(space, err)
 	}

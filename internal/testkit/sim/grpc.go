@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
@@ -79,6 +80,10 @@ func signAs(ctx context.Context, id string, language pb.Language) context.Contex
 		"authorization", fmt.Sprintf("MQv2-HMAC-SHA1 Credential=%s, SignedHeaders=x-mq-date-time, Signature=%X", worker.AccessKey, mac.Sum(nil)))
 }
 
+func (c *grpcClient) addr() string {
+	return strings.TrimPrefix(c.endpoints[c.current].Target(), "passthrough:///")
+}
+
 func (c *grpcClient) server() pb.MessagingServiceClient {
 	return pb.NewMessagingServiceClient(c.endpoints[c.current])
 }
@@ -94,7 +99,10 @@ func (r refusal) Error() string { return fmt.Sprintf("%v: %s", r.GetCode(), r.Ge
 func (f grpcCall) within(ctx context.Context, timeout time.Duration, server pb.MessagingServiceClient) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	status, err := f(ctx, server)
+	return errorOf(f(ctx, server))
+}
+
+func errorOf(status *pb.Status, err error) error {
 	if code := status.GetCode(); err == nil && code != pb.Code_OK && code != pb.Code_MESSAGE_NOT_FOUND {
 		return refusal{status}
 	}
@@ -154,14 +162,23 @@ func (g *group) sendByGRPC(call func(grpcCall) error, m *model.Message, properti
 // then it treats the last messages of a receive like a response that was lost. isReady is called
 // before each receive.
 func (g *group) consumeByGRPC(ctx context.Context, c *grpcClient, r reader, isReady func() bool) {
-	for attempt := g.newID("attempt"); g.rest(ctx, 5); {
+	defer g.ledger.Left(c.id)
+	// A receive that has failed may still be served, and then takes the messages from its repeat.
+	hasFailed := false
+	for attempt := g.newID("attempt"); g.rest(ctx, 8); {
 		if !isReady() {
 			continue
 		}
+		got := &model.Response{Group: r.Group, Member: c.id, From: g.nameOf(c.addr()), Asked: time.Now(), InOrder: true, Attempt: attempt}
 		found, err := c.receive(r, g.name, attempt)
+		hasFailed = hasFailed || err != nil
 		if err != nil || len(found) == 0 {
 			continue
 		}
+		if !hasFailed {
+			got.Invisible = simpleInvisible
+		}
+		g.delivered(got, found)
 		handled := found
 		if rand.IntN(10) == 0 {
 			handled = found[:1+rand.IntN(len(found))]
@@ -169,17 +186,25 @@ func (g *group) consumeByGRPC(ctx context.Context, c *grpcClient, r reader, isRe
 		for _, m := range handled {
 			g.receive(r, string(m.Body))
 		}
-		if c.call(ackCall(r, handled...)) == nil && len(handled) == len(found) {
-			attempt = g.newID("attempt")
+		if c.call(g.ackCall(r, c.id, handled...)) == nil && len(handled) == len(found) {
+			attempt, hasFailed = g.newID("attempt"), false
 		}
 	}
+}
+
+// delivered tells the ledger of the messages of a receive.
+func (g *group) delivered(got *model.Response, found []*pb.Message) {
+	for _, m := range found {
+		got.Found = append(got.Found, model.Found{ID: string(m.Body), Offset: m.SystemProperties.GetQueueOffset()})
+	}
+	g.fail("", g.ledger.Delivered(got))
 }
 
 func (c *grpcClient) receive(r reader, broker, attempt string) (found []*pb.Message, err error) {
 	req := &pb.ReceiveMessageRequest{
 		Group: &pb.Resource{Name: r.Group}, MessageQueue: &pb.MessageQueue{Topic: &pb.Resource{Name: r.Topic}, Broker: &pb.Broker{Name: broker}},
 		FilterExpression: anyTag(), BatchSize: 32, AttemptId: &attempt,
-		InvisibleDuration: durationpb.New(10 * time.Second), LongPollingTimeout: durationpb.New(time.Second),
+		InvisibleDuration: durationpb.New(simpleInvisible), LongPollingTimeout: durationpb.New(time.Second),
 	}
 	err = c.call(receiveCall(req, &found))
 	return found, err
@@ -208,14 +233,22 @@ func receiveCall(req *pb.ReceiveMessageRequest, found *[]*pb.Message) grpcCall {
 	}
 }
 
-func ackCall(r reader, messages ...*pb.Message) grpcCall {
+// ackCall also tells the ledger.
+func (g *group) ackCall(r reader, member string, messages ...*pb.Message) grpcCall {
 	req := &pb.AckMessageRequest{Group: &pb.Resource{Name: r.Group}, Topic: &pb.Resource{Name: r.Topic}}
 	for _, m := range messages {
 		p := m.SystemProperties
 		req.Entries = append(req.Entries, &pb.AckMessageEntry{MessageId: p.MessageId, ReceiptHandle: p.GetReceiptHandle(), LiteTopic: p.LiteTopic})
 	}
 	return func(ctx context.Context, server pb.MessagingServiceClient) (*pb.Status, error) {
+		var answered []func(error)
+		for _, m := range messages {
+			answered = append(answered, g.ledger.Acknowledging(r.Group, member, string(m.Body)))
+		}
 		resp, err := server.AckMessage(ctx, req)
+		for _, tell := range answered {
+			tell(errorOf(resp.GetStatus(), err))
+		}
 		return resp.GetStatus(), err
 	}
 }
@@ -226,9 +259,11 @@ func startFIFO(g *group, c *crews) {
 	c.producers.start(worker, g.produceByGRPC(fifo, func(stream *string) *pb.SystemProperties {
 		return &pb.SystemProperties{MessageType: pb.MessageType_FIFO, MessageGroup: stream}
 	}))
-	c.consumers.start(worker, func(ctx context.Context, _ *client) {
-		c := g.newGRPCClient("consumer")
-		defer c.close()
-		g.consumeByGRPC(ctx, c, fifo, func() bool { return true })
-	})
+	for _, member := range []string{"consumer-a", "consumer-b"} {
+		c.consumers.start(worker, func(ctx context.Context, _ *client) {
+			c := g.newGRPCClient(member)
+			defer c.close()
+			g.consumeByGRPC(ctx, c, fifo, func() bool { return true })
+		})
+	}
 }

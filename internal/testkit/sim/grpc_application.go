@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 )
 
 // These are the intervals of Apache's clients.
@@ -133,11 +134,15 @@ func (a *application) sendHeartbeats() {
 func (a *application) receive(req *pb.ReceiveMessageRequest) (found []*pb.Message, err error) {
 	req.Group, req.FilterExpression, req.BatchSize = a.own.GetSubscription().Group, anyTag(), 32
 	ctx := a.receiving()
+	// Its connection may break at any time, and the server then frees the messages. Trials check who holds them.
+	got := &model.Response{Group: req.Group.Name, Member: a.id, Asked: time.Now(), InOrder: a.settings.Load().GetSubscription().GetFifo()}
 	if err := receiveCall(req, &found).within(a.sign(ctx), req.LongPollingTimeout.AsDuration()+requestTimeout, a.server()); err != nil {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
 		return nil, err
 	}
+	got.From = a.group.nameOf(a.lastDialed())
+	a.group.delivered(got, found)
 	return found, nil
 }

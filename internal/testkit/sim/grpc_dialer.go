@@ -66,6 +66,13 @@ func (d *dialer) dial(ctx context.Context, _ string) (conn net.Conn, err error) 
 	return nil, err
 }
 
+// lastDialed returns the address of the newest connection.
+func (d *dialer) lastDialed() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.last.RemoteAddr().String()
+}
+
 // disconnect breaks the newest connection.
 func (d *dialer) disconnect() {
 	d.mu.Lock()

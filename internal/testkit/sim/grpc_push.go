@@ -98,7 +98,7 @@ func (c *pushConsumer) dispatch(found []*pb.Message) {
 // consume refuses a message by making it invisible for the time of the back-off.
 func (c *pushConsumer) consume(m *pb.Message) {
 	if c.listener(m) {
-		c.settle(ackCall(c.reader, m))
+		c.settle(c.group.ackCall(c.reader, c.id, m))
 		return
 	}
 	p := m.SystemProperties
@@ -132,7 +132,7 @@ func (c *pushConsumer) consumeInOrder(found []*pb.Message) {
 			isConsumed = c.listener(m)
 		}
 		if isConsumed {
-			c.settle(ackCall(c.reader, m))
+			c.settle(c.group.ackCall(c.reader, c.id, m))
 			continue
 		}
 		req := &pb.ForwardMessageToDeadLetterQueueRequest{

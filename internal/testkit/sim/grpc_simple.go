@@ -84,7 +84,7 @@ func (c *simpleConsumer) consumeFrom(queue *pb.MessageQueue) error {
 		if !c.listener(m) {
 			continue
 		}
-		if err := c.call(ackCall(c.reader, m)); err != nil {
+		if err := c.call(c.group.ackCall(c.reader, c.id, m)); err != nil {
 			return fmt.Errorf("the ack of %s: %w", m.Body, err)
 		}
 	}

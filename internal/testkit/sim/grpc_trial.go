@@ -14,9 +14,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// holding promises that a consumer of a healthy cluster has its messages alone until it has settled them.
-const holding model.Promise = "holding"
-
 // A trial is an episode in which gRPC applications use a new topic of a healthy cluster. No other
 // fault happens meanwhile, so it can check times and repeats. The workloads stop for it, because
 // a minute under load would cost as much as the rest of the run.
@@ -174,7 +171,7 @@ func (t *trial) arrive(w *watcher, member, id string) {
 	defer t.mu.Unlock()
 	i := slices.IndexFunc(t.expected, func(e expected) bool { return e.id == id })
 	if w.got[id] && !t.hasCrashed && i >= 0 && t.expected[i].queue != "" { // a commit that is repeated may repeat its message
-		t.failLocked(holding, "%s gets %s a second time", w.what, id)
+		t.failLocked(model.Holding, "%s gets %s a second time", w.what, id)
 	}
 	w.got[id], w.holders[id] = true, member
 	if i < 0 || !w.isOrdered {
@@ -186,7 +183,7 @@ func (t *trial) arrive(w *watcher, member, id string) {
 		case !w.got[earlier.id]:
 			t.failLocked(model.Order, "%s gets %s before %s", w.what, id, earlier.id)
 		case holder != "" && holder != member && !t.hasCrashed:
-			t.failLocked(holding, "%s: %s gets %s while %s has %s of the same queue", w.what, member, id, holder, earlier.id)
+			t.failLocked(model.Holding, "%s: %s gets %s while %s has %s of the same queue", w.what, member, id, holder, earlier.id)
 		}
 	}
 }

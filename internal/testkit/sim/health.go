@@ -50,7 +50,7 @@ func (g *group) glance() (leader *host) {
 func (g *group) inSync() (epoch int32, err error) {
 	_, info, err := g.view(requestTimeout)
 	if g.plan.isControlled() && (len(info.InSync) != len(g.brokers) || info.MasterBrokerID == 0) {
-		return 0, errors.Join(fmt.Errorf("the controller has %+v", info), err)
+		return 0, errors.Join(fmt.Errorf("the controller has %s", g.describeReplicas(info)), err)
 	}
 	for _, h := range g.controllers {
 		var m remoting.ControllerMetadataResponse
@@ -59,7 +59,7 @@ func (g *group) inSync() (epoch int32, err error) {
 		}
 	}
 	if status, err := g.operator.masterStatus(g.master.Addr); err != nil || int(status.InSyncSlaveNums) < len(g.brokers)-1 {
-		return 0, errors.Join(fmt.Errorf("%s has %+v", g.master.name, status), err)
+		return 0, errors.Join(fmt.Errorf("%s has %d slaves in sync", g.master.name, status.InSyncSlaveNums), err)
 	}
 	return info.MasterEpoch, g.checkRoutes()
 }
@@ -70,7 +70,7 @@ func (g *group) checkRoutes() error {
 		var info remoting.ClusterInfo
 		err := g.operator.ask(h.Addr, remoting.ReqGetBrokerClusterInfo, nil, "", &info)
 		if addrs := info.BrokerAddrTable[g.name].BrokerAddrs; len(addrs) != len(g.brokers) || addrs[0] != g.master.Addr {
-			return errors.Join(fmt.Errorf("the master is %s, but %s has %v", g.master.Addr, h.name, addrs), err)
+			return errors.Join(fmt.Errorf("the master is %s, but %s has %d members and the master %s", g.master.name, h.name, len(addrs), g.nameOf(addrs[0])), err)
 		}
 	}
 	return nil

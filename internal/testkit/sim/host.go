@@ -55,14 +55,19 @@ func (h *host) start() {
 	h.mayEnd = h.isFull
 	if h.group != nil {
 		h.group.starts.Add(1)
+		h.group.ledger.SetMaster(h.name, h == h.group.master && !h.cluster.plan.isControlled())
 	}
 	h.setEnded(h.machine.Start(h.Server))
 }
 
 func (h *host) setEnded(ended <-chan error) {
 	h.ended = ended
-	if h.group != nil {
-		h.group.countMembers()
+	if h.group == nil {
+		return
+	}
+	h.group.countMembers()
+	if ended == nil {
+		h.group.ledger.SetMaster(h.name, false)
 	}
 }
 

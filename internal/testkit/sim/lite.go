@@ -24,12 +24,14 @@ func startLite(g *group, c *crews) {
 	c.producers.start(worker, g.produceByGRPC(lite, func(stream *string) *pb.SystemProperties {
 		return &pb.SystemProperties{MessageType: pb.MessageType_LITE, LiteTopic: stream}
 	}))
-	c.consumers.start(worker, func(ctx context.Context, _ *client) {
-		c := &liteClient{grpcClient: g.newGRPCClient("gateway"), endSession: func() {}}
-		defer c.close()
-		defer func() { c.endSession() }()
-		g.consumeByGRPC(ctx, c.grpcClient, lite, c.subscribe)
-	})
+	for _, member := range []string{"gateway-a", "gateway-b"} {
+		c.consumers.start(worker, func(ctx context.Context, _ *client) {
+			c := &liteClient{grpcClient: g.newGRPCClient(member), endSession: func() {}}
+			defer c.close()
+			defer func() { c.endSession() }()
+			g.consumeByGRPC(ctx, c.grpcClient, lite, c.subscribe)
+		})
+	}
 }
 
 // A liteClient has a session with its present endpoint.

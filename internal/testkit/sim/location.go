@@ -20,7 +20,7 @@ import (
 func impair(how Impairment) func(*nemesis, *host) {
 	return func(n *nemesis, _ *host) {
 		hosts := pick(n.random, n.brokers, n.brokers, []*host{n.master}, []*host{pick(n.random, n.brokers...)})
-		n.count(nil, "for", namesOf(hosts, func(h *host) string { return h.name }))
+		n.count(nil, "for", describeAll(hosts, func(h *host) string { return h.name }))
 		for _, h := range hosts {
 			n.impair(h, share, func() func() {
 				mend := h.virtual().ImpairShare(how)
@@ -147,7 +147,7 @@ func lateDirectory(candidates func(*group) []string) func(*nemesis, *host) {
 		if n.chance(2) {
 			dirs = []string{pick(n.random, dirs...)}
 		}
-		n.count(nil, dirs)
+		n.count(nil, strings.Join(dirs, ", "))
 		for _, h := range append(n.slavesOf(n.master), n.master) {
 			h.stop()
 		}

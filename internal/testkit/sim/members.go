@@ -149,7 +149,7 @@ func (g *group) giveUpLeftOut() error {
 			if err := g.operator.askDirectly(b.Addr, remoting.ReqGiveUpArchive, &req, &listed); err != nil {
 				return err
 			}
-			g.note("the operator gives up", n.Topic, listed.Ranges)
+			g.note("the operator gives up", n.Topic+":", describeRanges(listed.Ranges))
 			g.excuse(model.LeftOut, n.Topic, listed.Ranges)
 			req.DryRun = false
 			if err := g.operator.askDirectly(b.Addr, remoting.ReqGiveUpArchive, &req, nil); err != nil {

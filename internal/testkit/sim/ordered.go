@@ -65,11 +65,13 @@ func startLocks(g *group, c *crews) {
 func (g *group) consumeLocked(member string) work {
 	return func(ctx context.Context, c *client) {
 		for g.rest(ctx, 8) {
-			addr := c.master()
+			addr, asked := c.master(), time.Now()
 			if granted, _ := c.lock(addr, locked, member); granted {
+				g.fail("", g.ledger.Locked(locked, member, g.nameOf(addr), asked))
 				g.takeTurn(ctx, c, addr)
 				// If this fails the member keeps the lock, and has the next turn too.
-				_ = c.ask(addr, remoting.ReqUnlockBatchMQ, nil, g.lockBody(locked, member), nil)
+				answered := g.ledger.Unlocking(locked, member)
+				answered(c.ask(addr, remoting.ReqUnlockBatchMQ, nil, g.lockBody(locked, member), nil))
 			}
 		}
 	}

@@ -81,13 +81,16 @@ func (n *nemesis) partition(h *host) {
 	others := pick(n.random, n.brokers, slices.Concat(n.brokers, n.controllers), slices.Concat(n.names, n.controllers), []*host{pick(n.random, n.hosts()...)})
 	how := pick(n.random, BothWays, Incoming, Outgoing, WithResets)
 	n.impair(h, link, func() func() {
-		n.count(h, "from", namesOf(others, func(o *host) string { return o.name }), how)
+		n.count(h, "from", describeAll(others, func(o *host) string { return o.name })+",", how)
 		return h.machine.Sever(ipsOf(others), how)
 	})
 }
 
 func (n *nemesis) resetConnections(h *host) {
 	n.count(h)
+	for _, g := range n.groups { // a gRPC client uses the servers of all
+		g.ledger.ConnectionsReset()
+	}
 	for _, ip := range append(ipsOf(n.hosts()), "") {
 		if n.chance(2) {
 			h.virtual().ResetConnections(ip)

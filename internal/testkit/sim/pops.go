@@ -91,6 +91,7 @@ func (g *group) popOnce(c *client, addr string, r reader, invisible time.Duratio
 
 // popWith returns no messages if the pop fails.
 func (g *group) popWith(c *client, addr string, r reader, h *remoting.PopMessageRequest) (flights []flight) {
+	got := &model.Response{Group: r.Group, Member: c.name, From: g.nameOf(addr), Asked: time.Now(), InOrder: h.Order, Invisible: time.Duration(h.InvisibleTime) * time.Millisecond}
 	resp, err := c.invokeWithin(requestTimeout, addr, remoting.NewRequest(remoting.ReqPopMessage, h))
 	if err != nil {
 		return nil
@@ -103,14 +104,18 @@ func (g *group) popWith(c *client, addr string, r reader, h *remoting.PopMessage
 			return nil
 		}
 		flights = append(flights, flight{p, m})
+		got.Found = append(got.Found, model.Found{ID: idOf(m), Offset: int64(m.QueueOffset)})
 	}
+	g.fail("", g.ledger.Delivered(got))
 	return flights
 }
 
 // acknowledge receives a message. Its ack may fail, but not for an offset that the broker does not know.
 func (g *group) acknowledge(c *client, addr string, r reader, f flight) error {
 	g.receive(r, idOf(f.decoded))
+	answered := g.ledger.Acknowledging(r.Group, c.name, idOf(f.decoded))
 	err := c.exchange(addr, gantry.AckRequest(r.Group, r.Topic, f.Handle), nil)
+	answered(err)
 	if call.Code(err) == remoting.CodeNoMessage && isOffsetRefused(err) && g.mustSettle(f.decoded) {
 		g.fail(settling, fmt.Errorf("%v cannot acknowledge %s: %w", r, idOf(f.decoded), err))
 	}

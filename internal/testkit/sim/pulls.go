@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"time"
 
@@ -151,11 +152,19 @@ func (g *group) receive(r reader, id string) { g.fail("", g.ledger.Received(r, i
 
 // pullChecked is a pull whose response the ledger checks.
 func (g *group) pullChecked(c *client, addr string, r reader, offset int64) (messages []message.Ext, next int64, err error) {
-	messages, next, err = c.pull(addr, r, offset)
-	if err == nil {
-		g.fail("", g.ledger.Pulled(r, offset, next, foundOf(messages)))
+	req, asked := c.newPull(addr, r, offset), time.Now()
+	if messages, next, err = c.pullBy(addr, req); err != nil {
+		return messages, next, err
 	}
-	return messages, next, err
+	found := foundOf(messages)
+	if flags, _ := strconv.Atoi(req.Ext.Value("sysFlag")); flags&int(remoting.PullCommitOffset) != 0 {
+		g.ledger.Committed(r, offset, asked)
+	}
+	if len(found) > 0 && r.Group != inspector {
+		g.ledger.DeliveredByPull(r, &model.Response{Group: r.Group, Member: c.name, From: g.nameOf(addr), Asked: asked, Found: found})
+	}
+	g.fail("", g.ledger.Pulled(r, offset, next, found))
+	return messages, next, nil
 }
 
 func foundOf(messages []message.Ext) []model.Found {

@@ -63,7 +63,7 @@ func (g *group) outside(mux *remoting.Mux, w work) work {
 		return worker.Sign(&named)
 	}
 	return func(ctx context.Context, _ *client) {
-		c := &client{rpc: remoting.NewClient(opts), group: g, nameServer: relay}
+		c := &client{name: g.newClientName(), rpc: remoting.NewClient(opts), group: g, nameServer: relay}
 		defer c.close()
 		w(ctx, c)
 	}

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -50,14 +48,11 @@ const (
 	endedAtSlave  = "this slave has removed messages that a group has not read; they are lost if it becomes the master"
 )
 
-// reported sees the warnings and errors of a broker, its deletions of topics, and the groups that begin late.
-func (g *group) reported(text string, attrs map[string]slog.Value) {
+// reported sees the lines of a broker's log.
+func (g *group) reported(text string, attrs attributes) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	number := func(name string) int64 {
-		n, _ := strconv.ParseInt(attrs[name].String(), 10, 64)
-		return n
-	}
+	number := attrs.number
 	switch topic := attrs["topic"].String(); text {
 	case "messages have ended that a group has not read", endedInFlight, endedAtSlave, endedAtCrash:
 		if text == endedAtSlave && !g.reports.hasCleanedSlave {
@@ -76,7 +71,7 @@ func (g *group) reported(text string, attrs map[string]slog.Value) {
 		g.reports.lostPops += int(number("records"))
 	case "cannot check a transaction": // a closed connection has this text too
 		g.reports.waiting = g.reports.waiting || strings.Contains(attrs["err"].String(), "the half message is lost")
-	case "the log has diverged from the master's, or ends before it; that part was set aside":
+	case logDiverged:
 		if from, first := number("physicalOffset"), number("masterFirst"); from < first && first < from+number("bytes") {
 			g.reports.forkedEarly = append(g.reports.forkedEarly, attrs["dir"].String())
 		}
@@ -93,7 +88,7 @@ func (g *group) reported(text string, attrs map[string]slog.Value) {
 		u := unarchived{topic, int(number("queueID")), first, first + number("messages")}
 		g.reports.unarchived = append(g.reports.unarchived, u)
 		g.ledger.ReportedLost(u.topic, u.queue, u.first, u.end)
-		g.tellLocked(time.Now(), fmt.Sprintf("%s reports as lost: %v", g.name, u))
+		g.tellLocked(time.Now(), fmt.Sprintf("%s reports as lost the offsets from %d to before %d of %s/%d", g.name, u.first, u.end, u.topic, u.queue))
 	}
 }
 
@@ -185,7 +180,7 @@ func (c *cluster) watchForAlarms() (await func()) {
 		for began := time.Now(); !played.Load() || time.Since(began) < 3*doctor.DefaultPatience; {
 			report, err := doctor.Examine(context.Background(), a, doctor.Options{Skip: skip})
 			for _, f := range slices.DeleteFunc(slices.DeleteFunc(report.Findings, isOfDeployment), c.isOfOwnRetries) {
-				err = errors.Join(err, fmt.Errorf("without a fault the doctor finds %s: %v %v", f.Cause, f.Summary, f.Evidence))
+				err = errors.Join(err, fmt.Errorf("without a fault the doctor finds %s", describeFinding(f)))
 			}
 			if c.fail(findings, err); err != nil {
 				return
@@ -221,7 +216,7 @@ func (c *cluster) checkDoctor() {
 		report, err := doctor.Examine(context.Background(), a, doctor.Options{Window: time.Second})
 		for _, f := range report.Findings {
 			if f.Severity == doctor.Critical && !slices.ContainsFunc(c.groups, func(g *group) bool { return g.explains(f) }) {
-				return fmt.Errorf("the doctor finds %s: %v %v", f.Cause, f.Summary, f.Evidence)
+				return fmt.Errorf("the doctor finds %s", describeFinding(f))
 			}
 		}
 		return err

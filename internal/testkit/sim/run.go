@@ -25,8 +25,8 @@ const (
 )
 
 var promises = []model.Promise{
-	model.Delivery, model.Keeping, model.Order, model.Offsets, model.Ending, model.Compaction, model.Confirmation, model.Reports, model.Restoring,
-	spreading, limits, relaying, redelivery, holding, promptness, asking,
+	model.Delivery, model.Keeping, model.Order, model.Holding, model.Offsets, model.Ending, model.Compaction, model.Confirmation, model.Reports, model.Restoring,
+	spreading, limits, relaying, redelivery, promptness, asking,
 	running, stopping, healing, reading, settling, changes, replicas, space, findings, tools, draining,
 }
 
@@ -49,13 +49,15 @@ type Outcome struct {
 	// Broken is the first promise that was broken, and Failure says how. Both are "" if the run has passed.
 	Broken  model.Promise
 	Failure string
-	// Story has the faults, the elections, and the message that went wrong, in order.
+	// Story has the faults, the elections, the cuts of logs, and the message that went wrong with its deliveries, in order.
 	Story []Line
 	// Steps is how many steps have begun.
 	Steps int
 	// Checked is how many messages were checked. Excused counts those among them that an excuse covers.
 	Checked int
 	Excused Tally
+	// ExcusedChecks has a 1 for each other excuse that the run has needed.
+	ExcusedChecks Tally
 
 	Faults, Messages, Changes Tally
 	Recoveries                []time.Duration // from the end of faults until all brokers were in sync
@@ -89,6 +91,9 @@ func Run(w World, p *Plan, o Options) (outcome Outcome) {
 			checked, excused := g.ledger.Excused()
 			c.outcome.Checked += checked
 			c.outcome.Excused.Add(excused)
+			for _, e := range g.ledger.Used() {
+				c.outcome.ExcusedChecks[string(e)] = 1
+			}
 		}
 		outcome = c.outcome
 		c.mu.Unlock()
@@ -121,7 +126,10 @@ func (c *cluster) fail(p model.Promise, err error) {
 	}
 	if v, ok := errors.AsType[*model.Violation](err); ok {
 		p = v.Promise
-		c.tellOfLocked(v.Message)
+		c.tellOfLocked("THE MESSAGE", v.Message)
+		if v.Other != v.Message {
+			c.tellOfLocked("THE OTHER MESSAGE", v.Other)
+		}
 	}
 	c.tellLocked(time.Now(), fmt.Sprintf("BROKEN: %s: %v", p, err))
 	c.outcome.Broken, c.outcome.Failure = p, err.Error()

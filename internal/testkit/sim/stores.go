@@ -43,7 +43,7 @@ func (v volume) verify() error {
 	var found error
 	_, err := check.Run(context.Background(), check.Options{FS: v.fs, Dir: v.dir, Level: check.Deep}, func(f check.Finding) {
 		if f.Severity >= check.Error && found == nil {
-			found = fmt.Errorf("store verify: %+v", f)
+			found = fmt.Errorf("store verify: %v", f)
 		}
 	})
 	return errors.Join(err, found)
@@ -66,7 +66,7 @@ func diff(a, b volume, onlyLogs, indexesAgree bool) error {
 		if d.Part == inspect.PartIndex && !indexesAgree {
 			return
 		}
-		elsewhere = fmt.Errorf("store diff: %+v", d)
+		elsewhere = fmt.Errorf("store diff: the %s differs in %s at %d: %s", d.Part, d.File, d.Offset, d.Detail)
 		if d.Part == inspect.PartLog && d.Differ > 0 {
 			inLog = elsewhere
 		}

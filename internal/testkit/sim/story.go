@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -34,13 +36,28 @@ func (c *cluster) tellLocked(at time.Time, text string) {
 	c.outcome.Story = slices.Insert(c.outcome.Story, i, Line{at, text})
 }
 
-func (c *cluster) tellOfLocked(m *model.Message) {
+// A removal is the deletion of a log file. There are so many that a story has only those of a message's file.
+type removal struct {
+	Line
+	group *group
+	start int64
+}
+
+// tellOfLocked adds what has happened to a message, which may be nil.
+func (c *cluster) tellOfLocked(name string, m *model.Message) {
 	if m == nil {
 		return
 	}
-	c.tellLocked(m.Sent, "THE MESSAGE "+m.ID+" is sent")
-	if m.Acknowledged {
-		c.tellLocked(m.Answered, fmt.Sprintf("THE MESSAGE is acknowledged with offset %d, at position %d", m.Offset, m.At))
+	for _, g := range c.groups {
+		events := g.ledger.Events(m)
+		for _, e := range events {
+			c.tellLocked(e.At, name+" "+m.ID+" "+e.Text)
+		}
+		for _, r := range c.removals {
+			if len(events) > 0 && m.At > 0 && r.group == g && r.start == m.At-m.At%LogFileSize && r.At.After(m.Sent) {
+				c.tellLocked(r.At, r.Text)
+			}
+		}
 	}
 }
 
@@ -50,25 +67,79 @@ func (c *cluster) note(what ...any) {
 	c.tellLocked(time.Now(), strings.TrimSpace(fmt.Sprintln(what...)))
 }
 
-// logged tells of elections, notes a failed cut, and passes on what a broker reports as lost.
+// The lines of a server's log that a story tells.
+const (
+	masterElected = "master elected"
+	roleChanged   = "role changed"
+	storeOpened   = "store opened"
+	fileRemoved   = "removed commit log file"
+	logDiverged   = "the log has diverged from the master's, or ends before it; that part was set aside"
+	logPassed     = "the master's retention has passed the log, which was deleted"
+)
+
+// attributes are those of a line in a server's log.
+type attributes map[string]slog.Value
+
+func (a attributes) number(name string) int64 {
+	n, _ := strconv.ParseInt(a[name].String(), 10, 64) // a missing one is 0
+	return n
+}
+
+// fileStart returns the position at which the log file begins that the line names.
+func (a attributes) fileStart() int64 {
+	start, _ := strconv.ParseInt(filepath.Base(a["file"].String()), 10, 64) // a broker has named it
+	return start
+}
+
+// logged tells of elections and of cuts of the log, and passes on what a broker reports as lost.
 func (h *host) logged(r slog.Record) {
-	isElection := r.Message == "master elected"
-	if !isElection && r.Level < slog.LevelWarn && r.Message != "topic deleted" && r.Message != beganLate {
-		return
-	}
-	attrs := map[string]slog.Value{}
+	attrs := attributes{}
 	r.Attrs(func(a slog.Attr) bool {
 		attrs[a.Key] = a.Value
 		return true
 	})
-	if isElection {
-		for _, b := range h.cluster.hosts() {
-			if b.Addr == attrs["addr"].String() {
-				h.cluster.note(h.name, "elects", b.name)
+	switch {
+	case r.Message == masterElected:
+		h.tellOfElection(attrs["addr"].String())
+	case h.group == nil:
+	case r.Message == roleChanged:
+		h.group.ledger.SetMaster(h.name, attrs["isMaster"].Bool())
+	default:
+		h.tellOfCut(r.Message, attrs)
+		h.group.reported(r.Message, attrs)
+	}
+}
+
+// tellOfElection also begins the reign of the elected broker, which may serve before it logs its role.
+func (h *host) tellOfElection(addr string) {
+	for _, g := range h.cluster.groups {
+		for _, b := range g.machines {
+			if b.Addr == addr {
+				g.note(h.name, "elects", b.name)
+				g.ledger.SetMaster(b.name, true)
 			}
 		}
-	} else if h.group != nil {
-		h.group.reported(r.Message, attrs)
+	}
+}
+
+// tellOfCut tells of a line by which a broker's log may have become shorter.
+func (h *host) tellOfCut(text string, attrs attributes) {
+	c := h.cluster
+	switch text {
+	case storeOpened:
+		if !attrs["cleanStop"].Bool() {
+			c.note(h.name, "recovers a log that begins at", attrs["min"], "and ends at", attrs["end"])
+		}
+	case logDiverged:
+		to := attrs.number("physicalOffset")
+		c.note(h.name, "cuts its log from", to+attrs.number("bytes"), "back to", to)
+	case logPassed:
+		c.note(h.name, "deletes its log from", attrs["first"], "to", attrs["end"], "because the master's begins later")
+	case fileRemoved:
+		start := attrs.fileStart()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.removals = append(c.removals, removal{Line{time.Now(), fmt.Sprintf("%s removes its log file at %d: %s", h.name, start, attrs["reason"])}, h.group, start})
 	}
 }
 

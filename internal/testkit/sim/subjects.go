@@ -71,7 +71,7 @@ func prepareSpareTopics(g *group, addr string) error {
 	for len(g.spares) < spareTopics {
 		s := g.newSubject(topicKind)
 		if !g.fillSpare(s, addr) {
-			return fmt.Errorf("%s: %v", s.name, s.changes)
+			return fmt.Errorf("%s: %s", s.name, describeAll(s.changes, change.String))
 		}
 		g.spares = append(g.spares, s)
 	}

@@ -39,15 +39,20 @@ func (n *nemesis) switchBesideHungSlave(slave *host) {
 	n.master.start()
 }
 
-// plannedSwitch counts whether a queue lock survives a change of master. That is no verdict,
-// because on a slow machine the hand-over may run out of time.
+// plannedSwitch checks that a queue lock survives a hand-over. With real processes it only counts
+// that, because on a slow machine the hand-over may run out of time.
 func (n *nemesis) plannedSwitch(change func()) {
-	before := n.master
+	before, epoch, began := n.master, n.epoch, time.Now()
 	probe := reader{Topic: faultsTopic, Group: fmt.Sprint("holding", n.lastID.Add(1))}
 	held, _ := n.operator.lock(before.Addr, probe, "holder")
 	change()
 	after := n.awaitHealth()
 	if taken, err := n.operator.lock(after.Addr, probe, "rival"); held && after != before && err == nil {
+		// A lock ends after a minute, also by a clock that differs. A second election is no part of the switch.
+		_, isVirtual := n.world.(VirtualWorld)
+		if taken && isVirtual && n.epoch == epoch+1 && time.Since(began)+(after.skew-before.skew).Abs() < time.Minute {
+			n.must(model.Holding, fmt.Errorf("%s has handed over to %s, which grants a second member the lock of a queue", before.name, after.name))
+		}
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.outcome.Switches++

@@ -199,7 +199,9 @@ func (g *group) checkTables() error {
 func firstDifference[K cmp.Ordered, V any](slave, master map[K]V) error {
 	for _, key := range slices.Concat(slices.Sorted(maps.Keys(master)), slices.Sorted(maps.Keys(slave))) {
 		if !reflect.DeepEqual(slave[key], master[key]) {
-			return fmt.Errorf("%v is %+v, but the master has %+v", key, slave[key], master[key])
+			at := reflect.ValueOf(key)
+			text := describeDifference(fmt.Sprint(key), reflect.ValueOf(slave).MapIndex(at), reflect.ValueOf(master).MapIndex(at))
+			return errors.New(cmp.Or(text, fmt.Sprint(key, " has an empty list or table where the other member has none")))
 		}
 	}
 	return nil

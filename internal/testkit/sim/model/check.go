@@ -34,7 +34,7 @@ func (l *Ledger) Pulled(r Reader, from, next int64, found []Found) error {
 
 func (l *Ledger) checkPlaceLocked(q *queue, f Found) error {
 	if m := q.acknowledged[f.Offset]; m != nil && m.ID != f.ID && !l.mayBeLostLocked(m) {
-		return violation(Offsets, m, "%s is served in place of", f.ID)
+		return violationOfTwo(Offsets, m, l.byID[f.ID], "%s is served in place of", f.ID)
 	}
 	// After a loss the message is pending again, and may get another offset.
 	if m := l.byID[f.ID]; m != nil && m.Once && l.atRiskSince.IsZero() {
@@ -50,6 +50,11 @@ func (l *Ledger) checkPlaceLocked(q *queue, f Found) error {
 // message's readers must get it for as long as it has not ended.
 func (l *Ledger) awaitsLocked(r Reader, m *Message) bool {
 	return l.isOwedLocked(r, m) && !l.isTakenByForceLocked(r, m)
+}
+
+// maySkipLocked reports whether a reader may do without a message, whether or not it has got it.
+func (l *Ledger) maySkipLocked(r Reader, m *Message) bool {
+	return m.recall != nil || l.mayHaveEndedLocked(r.Group, m) || slices.Contains(m.excused, r) || l.isTakenByForceLocked(r, m)
 }
 
 // isOwedLocked is awaitsLocked without the excuse of forced cleaning.
@@ -113,11 +118,11 @@ func (l *Ledger) CheckCompacted(found []Found) error {
 func (l *Ledger) CheckDelivered() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	type stream struct {
+	type source struct {
 		Reader
 		producer string
 	}
-	previous, now := map[stream]*Message{}, time.Now().UnixMilli()
+	previous, now := map[source]*Message{}, time.Now().UnixMilli()
 	for _, m := range l.messages {
 		if !m.Acknowledged || l.mayBeLostLocked(m) || m.Sent.Add(m.Delay).UnixMilli() > now {
 			continue
@@ -129,9 +134,9 @@ func (l *Ledger) CheckDelivered() error {
 			if !l.Ordered[r] || !l.hasReceivedLocked(r, m) || l.receipts[r][m.ID] == unordered {
 				continue
 			}
-			s := stream{r, m.Producer}
+			s := source{r, m.Producer}
 			if before := previous[s]; before != nil && l.receipts[r][m.ID] < l.receipts[r][before.ID] {
-				return violation(Order, m, "%v has got %s only after", r, before.ID)
+				return violationOfTwo(Order, m, before, "%v has got %s only after", r, before.ID)
 			}
 			previous[s] = m
 		}

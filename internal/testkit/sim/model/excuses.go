@@ -1,8 +1,12 @@
 package model
 
-import "cmp"
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
 
-// An Excuse names a case in which a check accepts a loss that nobody has asked for. What ends by age,
+// An Excuse names a case in which a check accepts a loss or a failure that nobody has asked for. What ends by age,
 // by a purge or by a recall needs none.
 type Excuse string
 
@@ -19,6 +23,12 @@ const (
 	GivenUp        Excuse = "given-up"
 	NotArchived    Excuse = "not-archived"
 	ErasedByCopy   Excuse = "erased-by-copy"
+
+	// These excuse another check than that for a lost message.
+
+	OtherMaster Excuse = "other-master"
+	ClockJump   Excuse = "clock-jump"
+	LostPing    Excuse = "lost-ping"
 )
 
 // Excuses has the place in the manual, below docs/, whose rule allows each excuse.
@@ -34,6 +44,9 @@ var Excuses = map[Excuse]string{
 	GivenUp:        "operating/archive.md",
 	NotArchived:    "reference/losses.md#the-archive",
 	ErasedByCopy:   "reference/losses.md#the-archive",
+	OtherMaster:    "reference/pop.md#after-a-fail-over",
+	ClockJump:      "reference/pop.md#after-a-fail-over",
+	LostPing:       "reference/pop.md#a-response-that-is-lost",
 }
 
 // Excused counts the acknowledged messages that a member or a reader must have, and those among them
@@ -53,6 +66,20 @@ func (l *Ledger) Excused() (checked int, excused map[string]int) {
 		}
 	}
 	return checked, excused
+}
+
+// Use notes that a check has failed, and that an excuse which covers no message lets the run go on.
+func (l *Ledger) Use(e Excuse) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.used[e] = true
+}
+
+// Used returns the excuses that a check has needed, apart from those that Excused counts.
+func (l *Ledger) Used() []Excuse {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Sorted(maps.Keys(l.used))
 }
 
 // excuseLocked returns an excuse by which a member or a reader may lack a message, or "".

@@ -15,14 +15,17 @@ type Ledger struct {
 	Ordered  map[Reader]bool // these get the messages of each producer in order
 	Keepers  map[string]bool // the groups with keep.unread
 
-	mu       sync.Mutex
-	rules    map[string]Rules
-	messages []*Message // in the order of sending
-	byID     map[string]*Message
-	queues   map[queueName]*queue
-	last     map[producerName]*Message // the last that was acknowledged
-	receipts map[Reader]map[string]int // the number of the first receipt, by id
+	mu          sync.Mutex
+	rules       map[string]Rules
+	messages    []*Message // in the order of sending
+	byID        map[string]*Message
+	queues      map[queueName]*queue
+	last        map[producerName]*Message // the last that was acknowledged
+	receipts    map[Reader]map[string]int // the number of the first receipt, by id
+	uncommitted map[Reader][]*delivery    // what pulls have delivered
+	used        map[Excuse]bool           // see Use
 
+	holds
 	endings
 	clocks
 	horizon
@@ -46,6 +49,8 @@ func New() *Ledger {
 	return &Ledger{
 		Ordered: map[Reader]bool{}, Keepers: map[string]bool{}, rules: map[string]Rules{}, byID: map[string]*Message{},
 		queues: map[queueName]*queue{}, last: map[producerName]*Message{}, receipts: map[Reader]map[string]int{},
+		uncommitted: map[Reader][]*delivery{}, used: map[Excuse]bool{},
+		holds:   holds{popped: map[stream][]*delivery{}, locks: map[Reader]*lock{}, unlockFailed: map[string]time.Time{}},
 		endings: endings{purgedBefore: map[string]int64{}}, clocks: clocks{began: time.Now()},
 	}
 }
@@ -70,7 +75,7 @@ func (l *Ledger) queueLocked(topic string, id int) *queue {
 func (l *Ledger) Sending(m *Message) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	m.Sent = time.Now()
+	m.Sent, m.previous = time.Now(), l.last[producerName{m.Topic, m.Producer}]
 	l.messages, l.byID[m.ID] = append(l.messages, m), m
 	l.holdLocked(m)
 }
@@ -93,14 +98,14 @@ func (l *Ledger) Acknowledged(m *Message, at Place) error {
 	before := l.last[producer]
 	l.last[producer] = m
 	if before != nil && m.Offset <= before.Offset && !l.mayBeLostLocked(before) {
-		return violation(Offsets, m, "the queue went back after offset %d", before.Offset)
+		return violationOfTwo(Offsets, m, before, "the queue went back after offset %d", before.Offset)
 	}
 	if m.Indirect {
 		return nil
 	}
 	q := l.queueLocked(m.Topic, m.Queue)
 	if other := q.acknowledged[m.Offset]; other != nil && !l.mayBeLostLocked(other) {
-		return violation(Offsets, m, "an offset is given twice, first to %s", other.ID)
+		return violationOfTwo(Offsets, m, other, "an offset is given twice, first to %s", other.ID)
 	}
 	q.acknowledged[m.Offset] = m
 	return nil

@@ -20,6 +20,7 @@ const (
 	Delivery     Promise = "delivery"     // an acknowledged message reaches its readers, unless a rule has ended it
 	Keeping      Promise = "keeping"      // it stays at its offset for as long as the rules say
 	Order        Promise = "order"        // ordered readers get messages in order
+	Holding      Promise = "holding"      // one member at a time has an ordered queue
 	Offsets      Promise = "offsets"      // no queue offset is given twice
 	Repeats      Promise = "repeats"      // a timer enters its queue once
 	Ending       Promise = "ending"       // what was purged, deleted, rolled back, recalled or filtered does not come
@@ -34,6 +35,7 @@ type Violation struct {
 	Promise Promise
 	Text    string
 	Message *Message // that went wrong, or nil
+	Other   *Message // that it conflicts with, or nil
 }
 
 func (v *Violation) Error() string {
@@ -44,7 +46,11 @@ func (v *Violation) Error() string {
 }
 
 func violation(p Promise, m *Message, format string, args ...any) error {
-	return &Violation{p, fmt.Sprintf(format, args...), m}
+	return violationOfTwo(p, m, nil, format, args...)
+}
+
+func violationOfTwo(p Promise, m, other *Message, format string, args ...any) error {
+	return &Violation{p, fmt.Sprintf(format, args...), m, other}
 }
 
 // Rules say how long a topic keeps its messages.
@@ -95,6 +101,10 @@ type Message struct {
 	goneAt   time.Time // of the confirmed purge or deletion after which it must not be served
 	recall   *recall   // nil unless the producer has tried one
 	cleaned
+
+	previous   *Message // the producer's last acknowledged message when this one was sent
+	deliveries []*delivery
+	ackedBy    []string // the groups of which a member has sent an ack
 }
 
 // isEnded reports whether a purge of All or an excuse that names the message lets it be absent.

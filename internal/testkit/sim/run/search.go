@@ -54,10 +54,11 @@ func (s *simulator) trials(from source, limit int) iter.Seq[trial] {
 
 // totals are the sums over some runs.
 type totals struct {
-	runs, failures, checked            int
-	faults, messages, changes, excused sim.Tally
-	cpu, simulated                     time.Duration
-	memory                             uint64
+	runs, failures, checked   int
+	faults, messages, changes sim.Tally
+	excused, excusedChecks    sim.Tally
+	cpu, simulated            time.Duration
+	memory                    uint64
 }
 
 func (t *totals) add(r result) {
@@ -67,23 +68,28 @@ func (t *totals) add(r result) {
 	t.changes.Add(r.Changes)
 	t.checked += r.Checked
 	t.excused.Add(r.Excused)
+	t.excusedChecks.Add(r.ExcusedChecks)
 	t.cpu, t.simulated, t.memory = t.cpu+r.cpu, t.simulated+r.Simulated, max(t.memory, r.Memory)
 }
 
 func (t *totals) print(first uint64) {
 	fmt.Printf("sim: %d faults in %d runs from seed %d %v\n", t.faults.Sum(), t.runs, first, t.faults)
 	fmt.Printf("sim: %d messages acknowledged, %d changes confirmed\n", t.messages.Sum(), t.changes.Sum())
-	fmt.Printf("sim: %s\n", describeExcused(t.checked, t.excused))
+	fmt.Printf("sim: %s\n", describeExcused(t.checked, t.excused, t.excusedChecks))
 	fmt.Printf("sim: %v simulated in %v of CPU, %.0f faults a CPU minute, at most %d MiB\n",
 		t.simulated.Round(time.Second), t.cpu.Round(time.Second), float64(t.faults.Sum())/t.cpu.Minutes(), t.memory>>20)
 	fmt.Printf("sim: %d passed, %d failed\n", t.runs-t.failures, t.failures)
 }
 
-func describeExcused(checked int, excused sim.Tally) string {
-	if len(excused) == 0 {
-		return fmt.Sprintf("%d messages checked, none excused", checked)
+func describeExcused(checked int, excused, otherChecks sim.Tally) string {
+	text := fmt.Sprintf("%d messages checked, %d excused", checked, excused.Sum())
+	if len(excused) > 0 {
+		text += fmt.Sprintf(", which is %.1f %% %v", 100*float64(excused.Sum())/float64(checked), excused)
 	}
-	return fmt.Sprintf("%d messages checked, %d excused, which is %.1f %% %v", checked, excused.Sum(), 100*float64(excused.Sum())/float64(checked), excused)
+	if len(otherChecks) > 0 {
+		text += fmt.Sprint(", other checks excused ", otherChecks)
+	}
+	return text
 }
 
 func search(s *simulator, from source) error {
@@ -91,7 +97,7 @@ func search(s *simulator, from source) error {
 	if limit == 0 && *minFaults == 0 && *maxCPU == 0 {
 		limit = 1
 	}
-	sum := totals{faults: sim.Tally{}, messages: sim.Tally{}, changes: sim.Tally{}, excused: sim.Tally{}}
+	sum := totals{faults: sim.Tally{}, messages: sim.Tally{}, changes: sim.Tally{}, excused: sim.Tally{}, excusedChecks: sim.Tally{}}
 	var failure *trial
 	for t := range s.trials(from, limit) {
 		sum.add(t.result)
@@ -124,7 +130,7 @@ func printTrial(from source, t trial) {
 		verdict = "FAIL"
 	}
 	fmt.Printf("%-4s seed %d: %s %v, %d faults in %v simulated, %.1f s of CPU, trace %016x, %s\n",
-		verdict, t.seed, p.Shape, p.Traits, t.Faults.Sum(), t.Simulated.Round(time.Second), t.cpu.Seconds(), t.Trace, describeExcused(t.Checked, t.Excused))
+		verdict, t.seed, p.Shape, p.Traits, t.Faults.Sum(), t.Simulated.Round(time.Second), t.cpu.Seconds(), t.Trace, describeExcused(t.Checked, t.Excused, t.ExcusedChecks))
 	if t.failed() {
 		fmt.Printf("     %s: %.400s\n", t.Broken, strings.Join(strings.Fields(t.Failure), " "))
 	}

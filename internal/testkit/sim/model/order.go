@@ -1,0 +1,186 @@
+package model
+
+import (
+	"slices"
+	"time"
+)
+
+// This file has the promises to ordered groups: a later message waits for the ack of an earlier one,
+// and one member at a time works on a queue. The messages of one producer are in one queue.
+
+// holds is what the ledger knows about the members that have an ordered queue.
+type holds struct {
+	popped       map[stream][]*delivery // that may still be invisible
+	locks        map[Reader]*lock       // the latest
+	unlockFailed map[string]time.Time   // by member
+
+	reigns           []*reign
+	clockSet         time.Time // the last time for any broker
+	connectionsReset time.Time
+}
+
+// A stream is the messages of one producer for one group.
+type stream struct{ group, topic, producer string }
+
+// A lock is a queue lock that a member has been granted, and has not given back.
+type lock struct {
+	member, from string
+	asked        time.Time
+}
+
+// lockTrust is how long a client relies on a lock. A broker keeps it for twice as long.
+const lockTrust = 30 * time.Second
+
+// A reign is a period in which one process may act as the master.
+type reign struct {
+	broker   string
+	from, to time.Time // to is zero while it lasts
+}
+
+// SetMaster notes that a broker may act as the master from now on, or that it no longer does.
+func (l *Ledger) SetMaster(broker string, isMaster bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, r := range l.reigns {
+		if r.broker == broker && r.to.IsZero() {
+			r.to = time.Now()
+		}
+	}
+	if isMaster {
+		l.reigns = append(l.reigns, &reign{broker: broker, from: time.Now()})
+	}
+}
+
+// ConnectionsReset notes that connections of clients may have broken.
+func (l *Ledger) ConnectionsReset() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.connectionsReset = time.Now()
+}
+
+// excusesOverlapLocked reports whether two members may have one queue, the first of which asked at a time.
+func (l *Ledger) excusesOverlapLocked(since time.Time, isGRPC bool) bool {
+	masters := 0
+	for _, r := range l.reigns {
+		if r.to.IsZero() || !r.to.Before(since) {
+			masters++
+		}
+	}
+	switch {
+	case masters != 1:
+		l.used[OtherMaster] = true
+	case !l.clockSet.Before(since):
+		l.used[ClockJump] = true
+	case isGRPC && !l.connectionsReset.Before(since):
+		l.used[LostPing] = true
+	default:
+		return false
+	}
+	return true
+}
+
+// lasts reports whether less than a duration has passed by the wall clock, which brokers go by.
+func lasts(since time.Time, d time.Duration) bool {
+	const rounding = 2 // ms
+	return time.Now().UnixMilli()+rounding < since.UnixMilli()+d.Milliseconds()
+}
+
+// isHeld reports whether the member can rely on having the message alone. The broker's invisible
+// time has begun after the request was sent, and only an ack ends it early.
+func (d *delivery) isHeld() bool { return d.ack == nil && lasts(d.Asked, d.Invisible) }
+
+// mustComeLocked reports whether a group is among the readers of a message, and nothing lets it skip that.
+func (l *Ledger) mustComeLocked(group string, m *Message) bool {
+	return slices.ContainsFunc(m.Readers, func(r Reader) bool { return r.Group == group && !l.maySkipLocked(r, m) })
+}
+
+// checkOrderedLocked checks the deliveries of one ordered pop.
+func (l *Ledger) checkOrderedLocked(all []*delivery) error {
+	for i, d := range all {
+		if err := l.checkNotHeldLocked(d); err != nil {
+			return err
+		}
+		before := d.message.previous
+		if before == nil || !l.mustComeLocked(d.Group, before) {
+			continue
+		}
+		switch at := slices.IndexFunc(all, func(d *delivery) bool { return d.message == before }); {
+		case at > i:
+			return violationOfTwo(Order, d.message, before, "a response to %s of %s has %s only after", d.Member, d.Group, before.ID)
+		case at < 0 && !slices.Contains(before.ackedBy, d.Group):
+			return violationOfTwo(Order, d.message, before, "no member of %s has acknowledged %s, and %s gets the later", d.Group, before.ID, d.Member)
+		}
+	}
+	for _, d := range all {
+		l.popped[d.stream()] = append(l.popped[d.stream()], d)
+	}
+	return nil
+}
+
+func (d *delivery) stream() stream { return stream{d.Group, d.message.Topic, d.message.Producer} }
+
+// checkNotHeldLocked returns an error if an earlier pop still has a message of the same queue. A
+// response that is late may be of a pop before that one, so both must be within their invisible times.
+func (l *Ledger) checkNotHeldLocked(d *delivery) error {
+	s := d.stream()
+	l.popped[s] = slices.DeleteFunc(l.popped[s], func(held *delivery) bool {
+		isRepeated := d.Attempt != "" && d.Attempt == held.Attempt
+		return isRepeated || !held.isHeld() || !l.mustComeLocked(held.Group, held.message)
+	})
+	if !d.isHeld() {
+		return nil
+	}
+	for _, held := range l.popped[s] {
+		if !l.excusesOverlapLocked(earlier(held.Asked, d.Asked), d.Attempt != "") {
+			return violationOfTwo(Holding, d.message, held.message, "%s of %s has %s for %v, and %s gets of the same queue", held.Member, d.Group, held.message.ID, held.Invisible, d.Member)
+		}
+	}
+	return nil
+}
+
+func earlier(a, b time.Time) time.Time { return slices.MinFunc([]time.Time{a, b}, time.Time.Compare) }
+
+// Left notes that a member has ended. A server may then free its messages.
+func (l *Ledger) Left(member string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for s, all := range l.popped {
+		l.popped[s] = slices.DeleteFunc(all, func(d *delivery) bool { return d.Member == member })
+	}
+}
+
+// Locked notes that a server has granted a member the lock of a queue. No other member may have that.
+func (l *Ledger) Locked(r Reader, member, from string, asked time.Time) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	// An unlock that has failed may still arrive, and end the lock that follows it.
+	if lasts(l.unlockFailed[member], 2*lockTrust) {
+		return nil
+	}
+	held := l.locks[r]
+	l.locks[r] = &lock{member, from, asked}
+	switch {
+	case held == nil || held.member == member || !lasts(held.asked, lockTrust):
+	case held.from != from: // one of them has the route of a former master, and a slave of a pair grants locks itself
+		l.used[OtherMaster] = true
+	case !l.excusesOverlapLocked(earlier(held.asked, asked), false):
+		return violation(Holding, nil, "%s grants %s the lock of %v, which %s has had since %s", from, member, r, held.member, held.asked.Format(Clock))
+	}
+	return nil
+}
+
+// Unlocking notes that a member gives a lock back. Call answered with the result.
+func (l *Ledger) Unlocking(r Reader, member string) (answered func(error)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if held := l.locks[r]; held != nil && held.member == member {
+		delete(l.locks, r)
+	}
+	return func(err error) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if err != nil {
+			l.unlockFailed[member] = time.Now()
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package model
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// pop gives a member some messages for ten seconds.
+func (h *history) pop(member, attempt, ids string) {
+	r := &Response{Group: ordered.Group, Member: member, From: "master", Asked: time.Now(), InOrder: true, Invisible: 10 * time.Second, Attempt: attempt}
+	for id := range strings.FieldsSeq(ids) {
+		r.Found = append(r.Found, Found{id, h.byID[id].Offset})
+	}
+	h.note(h.Delivered(r))
+	time.Sleep(time.Second)
+}
+
+func (h *history) ack(member, id string) { h.Acknowledging(ordered.Group, member, id)(nil) }
+
+func (h *history) lock(member, from string) {
+	h.note(h.Locked(ordered, member, from, time.Now()))
+	time.Sleep(time.Second)
+}
+
+func (h *history) failOver() {
+	h.SetMaster("master", false)
+	h.SetMaster("slave", true)
+	time.Sleep(time.Second)
+}
+
+func TestOrderedGroups(t *testing.T) {
+	all := []Reader{ordered}
+	runCases(t, func(h *history) { h.SetMaster("master", true) }, []ledgerCase{
+		{"one after the other", "", all, func(h *history) { h.pop("x", "", "a"); h.ack("x", "a"); h.pop("y", "", "b") }},
+		{"a repeat in the wrong order", Order, all, func(h *history) { h.pop("x", "1", "a b"); h.pop("x", "1", "b a") }},
+		{"a later one without an ack", Order, all, func(h *history) { h.pop("x", "", "a"); time.Sleep(time.Minute); h.pop("x", "", "b") }},
+		{"also after a fail-over", Order, all, func(h *history) { h.pop("x", "", "a"); h.failOver(); h.pop("y", "", "b") }},
+		{"the earlier one is purged", "", all, func(h *history) { h.pop("x", "", "a"); h.Purging("T", All); h.pop("y", "", "b") }},
+
+		{"two members", Holding, all, func(h *history) { h.pop("x", "", "a b"); h.ack("x", "a"); h.pop("y", "", "b") }},
+		{"two pops of one member", Holding, all, func(h *history) { h.pop("x", "1", "a"); h.pop("x", "2", "a") }},
+		{"the same attempt", "", all, func(h *history) { h.pop("x", "1", "a"); h.pop("x", "1", "a") }},
+		{"the invisible time is over", "", all, func(h *history) { h.pop("x", "", "a"); time.Sleep(9 * time.Second); h.pop("y", "", "a") }},
+		{"the member has ended", "", all, func(h *history) { h.pop("x", "1", "a"); h.Left("x"); h.pop("y", "2", "a") }},
+		{"a fail-over between them", "", all, func(h *history) { h.pop("x", "", "a"); h.failOver(); h.pop("y", "", "a") }},
+		{"a fail-over before both", Holding, all, func(h *history) { h.failOver(); h.pop("x", "", "a"); h.pop("y", "", "a") }},
+		{"a deposed master runs on", "", all, func(h *history) { h.SetMaster("slave", true); h.pop("x", "", "a"); h.pop("y", "", "a") }},
+		{"a clock jumps between them", "", all, func(h *history) { h.pop("x", "", "a"); h.ClockSet(time.Minute); h.pop("y", "", "a") }},
+		{"a lost ping frees a receive", "", all, func(h *history) { h.pop("x", "1", "a"); h.ConnectionsReset(); h.pop("y", "2", "a") }},
+		{"but no pop", Holding, all, func(h *history) { h.pop("x", "", "a"); h.ConnectionsReset(); h.pop("y", "", "a") }},
+
+		{"two locks", Holding, nil, func(h *history) { h.lock("x", "master"); h.lock("y", "master") }},
+		{"a lock is given back", "", nil, func(h *history) { h.lock("x", "master"); h.Unlocking(ordered, "x")(nil); h.lock("y", "master") }},
+		{"a lock is old", "", nil, func(h *history) { h.lock("x", "master"); time.Sleep(lockTrust); h.lock("y", "master") }},
+		{"a lock of a dead master", "", nil, func(h *history) { h.lock("x", "master"); h.failOver(); h.lock("y", "master") }},
+		{"an unlock arrives late", "", nil, func(h *history) {
+			h.Unlocking(ordered, "x")(errors.New("no response"))
+			h.lock("x", "master")
+			h.lock("y", "master")
+		}},
+	})
+}
+
+func TestEventsHaveEachDelivery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &history{Ledger: New()}
+		h.send("a", "", 7)
+		h.pop("x", "", "a")
+		h.Acknowledging(ordered.Group, "x", "a")(errors.New("refused"))
+		h.DeliveredByPull(puller, &Response{Group: puller.Group, Member: "y", From: "slave", Asked: time.Now(), Found: []Found{{"a", 7}}})
+		h.Committed(puller, 7, time.Now())
+		h.Committed(puller, 8, time.Now())
+		var got []string
+		for _, e := range h.Events(h.byID["a"]) {
+			text, _, _ := strings.Cut(e.Text, " at ")
+			got = append(got, text)
+		}
+		want := []string{
+			"is sent", "is acknowledged with offset 7,",
+			"comes from master with offset 7 to x of ordered, which asked", "gets its ack from x, which fails",
+			"comes from slave with offset 7 to y of pulling, which asked", "gets the commit of offset 8 from y, which succeeds",
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
