@@ -48,6 +48,7 @@ func TestSlaveRemovesTheQueuesOfADeletedTopic(t *testing.T) {
 		slave.until("a copy after the message", func() bool { _, ok := slave.b.topics.Get("Mark"); return ok })
 		master.must(master.b.ops.DeleteTopic(t.Context(), "T"))
 		slave.until("the removal", func() bool { return len(slave.b.store.TopicQueues("T")) == 0 })
+		master.CreateTopic("T", 1)
 		master.Send("T", 0, "new")
 		slave.awaitBodies("new")
 	})

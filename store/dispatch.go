@@ -14,8 +14,9 @@ func (s *Store) dispatchEnv() dispatch.Env {
 		Log: s.log, Queues: s.queues, Index: s.index, Delays: s.format.delays,
 		QueueExt: s.opts.QueueExt, LightQueues: s.opts.LightQueues, TagIndex: !s.opts.NoTagIndex,
 		IsBatch: s.opts.IsBatchTopic, Following: s.replication.following.Load,
-		Removed: func(topic string, at message.PhysicalOffset) bool { return s.removed.Covers(topic, at) },
-		Damage:  s.reportDamage, Failed: s.reportWriteError,
+		Removed:   func(topic string, at message.PhysicalOffset) bool { return s.removed.Covers(topic, at) },
+		FormerEnd: s.formerEnd,
+		Damage:    s.reportDamage, Failed: s.reportWriteError,
 	}
 }
 

@@ -39,7 +39,7 @@ func (s *Store) RemoveIdleLightQueues(ctx context.Context, queues []QueueInfo, f
 		names[i], ends[q.Topic] = q.Topic, q.MaxOffset
 	}
 	hasMoved := func(name string) bool { return s.dispatcher.Table.Next(name, 0) != ends[name] }
-	return s.removeTopics(ctx, names, hasMoved, forget)
+	return s.removeTopics(ctx, names, removal{keep: hasMoved, forget: forget})
 }
 
 // withoutLightOffsets returns a message that enters no light queue without the offsets that it

@@ -37,11 +37,20 @@ const removalBatch = 4096
 // puts to them still wait. That is the time to delete consumer offsets durably, which would
 // skip the messages of a new queue. It must not call Sync, remove topics, or put to these.
 func (s *Store) RemoveTopics(ctx context.Context, topics []string, forget func(removed []string) error) error {
-	return s.removeTopics(ctx, topics, func(string) bool { return false }, forget)
+	return s.removeTopics(ctx, topics, removal{forget: forget})
 }
 
-// removeTopics leaves out the topics for which keep is true at a moment when no put runs.
-func (s *Store) removeTopics(ctx context.Context, topics []string, keep func(string) bool, forget func([]string) error) error {
+// A removal says how topics are removed. Each field may be zero.
+type removal struct {
+	// keep leaves out the topics for which it is true at a moment when no put runs.
+	keep   func(topic string) bool
+	forget func(removed []string) error // see RemoveTopics
+	// These are for Replication.RemoveKeepingEnds.
+	keepsEnds bool
+	consumed  map[string]bool
+}
+
+func (s *Store) removeTopics(ctx context.Context, topics []string, how removal) error {
 	for _, topic := range topics {
 		if err := s.checkRemovable(topic); err != nil {
 			return err
@@ -56,7 +65,7 @@ func (s *Store) removeTopics(ctx context.Context, topics []string, keep func(str
 		if err := s.log.Flush(ctx); err != nil { // shortens the flush that puts to the topics wait for
 			return fmt.Errorf("remove topic %s: %w", what, err)
 		}
-		found, err := s.removeBatch(batch, keep, forget)
+		found, err := s.removeBatch(batch, how)
 		if err != nil {
 			return fmt.Errorf("remove topic %s: %w", what, err)
 		}
@@ -85,10 +94,10 @@ func (s *Store) checkRemovable(topic string) error {
 
 // removeBatch syncs beside the dispatcher, so that messages of other topics are
 // delivered meanwhile. Puts to the topics themselves wait until it returns.
-func (s *Store) removeBatch(topics []string, keep func(string) bool, forget func([]string) error) (changed bool, err error) {
+func (s *Store) removeBatch(topics []string, how removal) (changed bool, err error) {
 	s.checkpointMu.Lock() // a checkpoint must not count queues that are half removed
 	defer s.checkpointMu.Unlock()
-	topics, found, err := s.stopDispatching(topics, keep)
+	topics, found, err := s.stopDispatching(topics, how)
 	if err != nil {
 		return false, err
 	}
@@ -97,8 +106,8 @@ func (s *Store) removeBatch(topics []string, keep func(string) bool, forget func
 	if found && err == nil {
 		s.opts.Logger.Info("removed the queues of a topic", "topic", describeTopics(topics))
 	}
-	if forget != nil && len(topics) > 0 { // the queues begin at 0 again even after an error
-		err = errors.Join(err, forget(topics))
+	if how.forget != nil && len(topics) > 0 { // the queues begin at 0 again even after an error
+		err = errors.Join(err, how.forget(topics))
 	}
 	return changed, err
 }
@@ -125,10 +134,10 @@ func (s *Store) removeRetired(topics []string, found bool) (changed bool, err er
 
 // stopDispatching makes the dispatcher skip the records that topics have so far. It returns the
 // topics that were not kept, and whether any had queues.
-func (s *Store) stopDispatching(topics []string, keep func(string) bool) (retired []string, found bool, err error) {
+func (s *Store) stopDispatching(topics []string, how removal) (retired []string, found bool, err error) {
 	s.dispatcher.Lock()
 	defer s.dispatcher.Unlock()
-	retired, ends, err := s.retire(topics, keep)
+	retired, ends, err := s.retire(topics, how)
 	if len(ends) > 0 {
 		s.setRemovals(ends)
 	}
@@ -163,13 +172,17 @@ func (s *Store) setRemovals(changed removals.Table) {
 
 // retire takes the queues of topics away from puts. For each topic that had queues, ends has a
 // position before which all its records lie.
-func (s *Store) retire(topics []string, keep func(string) bool) (retired []string, ends removals.Table, err error) {
+func (s *Store) retire(topics []string, how removal) (retired []string, ends removals.Table, err error) {
 	s.gate.Lock() // no put is between its offset and its record
 	defer s.gate.Unlock()
 	if s.closed.Load() {
 		return nil, nil, ErrClosed
 	}
-	retired, ends = slices.DeleteFunc(topics, keep), make(removals.Table)
+	retired, ends = topics, make(removals.Table)
+	if how.keep != nil {
+		retired = slices.DeleteFunc(topics, how.keep)
+	}
+	s.noteFormerEnds(retired, how)
 	for _, topic := range retired {
 		s.forgetBatchTopic(topic)
 	}
@@ -181,7 +194,7 @@ func (s *Store) retire(topics []string, keep func(string) bool) (retired []strin
 
 // saveRemovals writes the removals. The caller holds checkpointMu, or is recovery.
 func (s *Store) saveRemovals() error {
-	err := removals.Save(s.fs, s.dir, s.allLogDirs(), s.removed)
+	err := removals.SaveWithFormers(s.fs, s.dir, s.allLogDirs(), s.removed, s.formers())
 	s.removalsUnsaved = err != nil
 	return err
 }
@@ -209,6 +222,7 @@ func (s *Store) loadRemovals(plan *recoveryPlan, end message.PhysicalOffset) {
 		s.warn("messages of deleted topics may come back: %v", err)
 	}
 	s.removed = c.Table
+	s.setFormers(c.Formers)
 	for _, topic := range slices.Sorted(maps.Keys(s.removed)) {
 		at := s.removed[topic]
 		_, sealed := c.Seals[topic]

@@ -157,12 +157,17 @@ func (r *Replication) ContinueQueues(ends []QueueEnd) error {
 			q.SetNext(e.Offset)
 		}
 	}
-	r.continued.Add(1)
-	s.ends.content = append(slices.Clip(s.ends.content), queueends.End{}) // the file is written even if nobody asks for it
+	s.noteContinued()
 	return s.saveEnds()
 }
 
-// Continued counts the calls of ContinueQueues that have changed a queue. An earlier result of
+// noteContinued makes the next saveEnds write the file, even if nobody asks for it.
+func (s *Store) noteContinued() {
+	s.replication.continued.Add(1)
+	s.ends.content = append(slices.Clip(s.ends.content), queueends.End{})
+}
+
+// Continued counts how often the queues of a removed topic were given ends. An earlier result of
 // QueueEnds lacks those queues.
 func (r *Replication) Continued() uint64 { return r.continued.Load() }
 

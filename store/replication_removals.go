@@ -76,8 +76,37 @@ func (r *Replication) addRemovals(ctx context.Context, theirs removals.Table, ba
 	s := r.s
 	moved := s.lackingRemovals(theirs, slices.Values(batch))
 	topics = slices.Sorted(maps.Keys(moved))
+	mixed := make(removals.Table) // it outlasts an attempt that has removed queues and not filled them
 	// The file comes first, as in removeRetired.
-	return topics, r.moveRemovalsLocked(ctx, moved, s.saveRemovals, func() error { return s.dropRemovedUnits(topics) })
+	return topics, r.moveRemovalsLocked(ctx, moved, s.saveRemovals, func() error {
+		if err := s.dropRemovedUnits(topics); err != nil {
+			return err
+		}
+		for _, topic := range topics {
+			if s.holdsRemoved(topic) {
+				mixed[topic] = moved[topic]
+			}
+		}
+		return s.rebuildAfterRemovals(mixed)
+	})
+}
+
+// rebuildAfterRemovals rebuilds the queues of topics from the records after their removals. A new
+// topic that continues the offsets of the old one has added its units to the old queues.
+func (s *Store) rebuildAfterRemovals(removed removals.Table) error {
+	if len(removed) == 0 {
+		return nil
+	}
+	if _, ext := s.checkpoint.Load(); ext != nil { // the new queues will end as the old ones did
+		if err := s.withdrawFingerprint(); err != nil {
+			return err
+		}
+	}
+	topics := slices.Sorted(maps.Keys(removed))
+	if err := s.removeQueues(topics); err != nil {
+		return err
+	}
+	return s.dispatcher.Refill(topics, slices.Min(slices.Collect(maps.Values(removed))))
 }
 
 // UndoRemovals takes back the removals that a follower has beyond those of its leader,
@@ -204,7 +233,7 @@ func (r *Replication) checkpointAfter(ctx context.Context, topics []string, err 
 }
 
 // dropRemovedUnits empties the queues of topics that are from before their removal. The
-// others have begun again at 0 with the first message of a new topic of that name.
+// others have a message of a new topic of that name.
 func (s *Store) dropRemovedUnits(topics []string) error {
 	var gone []string
 	for _, topic := range topics {

@@ -57,6 +57,10 @@ type Store struct {
 	removalFailed   bool // guarded by checkpointMu
 	removalsUnsaved bool // likewise; the last saveRemovals has failed
 
+	// former changes under checkpointMu; see formers.
+	former         atomic.Pointer[formerEnds]
+	formersUnsaved atomic.Bool // the last changeFormers has failed
+
 	// purged changes under the cleaner's lock; see purges.
 	purged atomic.Pointer[removals.Table]
 

@@ -284,6 +284,10 @@ func (s *Store) createAgain(d deletion) error {
 		return err
 	}
 	s.term.Add(1) // a view from before the deletion lacks the new notes
+	// The store may have the ends of a later topic of that name, which the archive does not continue.
+	if err := s.Replication().ForgetFormerEnds(d.Topic); err != nil {
+		return err
+	}
 	if err := s.Replication().ContinueQueues(d.queueEnds()); err != nil {
 		return err
 	}

@@ -15,6 +15,8 @@ type Queue struct {
 	ID         int32
 	First, End int64
 	Batch      bool
+	// Unused says that the queue only continues the offsets of a deleted topic, and has had no message since.
+	Unused bool
 }
 
 // hasMessages reports whether the queue has messages that have not expired.
@@ -52,7 +54,7 @@ func (t *Topics) coverStored(c *remoting.TopicConfig) {
 		return
 	}
 	for _, q := range t.store.Queues(c.TopicName) {
-		if !validQueueID(q.ID) {
+		if !validQueueID(q.ID) || q.Unused {
 			continue
 		}
 		c.ReadQueueNums, c.WriteQueueNums = max(c.ReadQueueNums, q.ID+1), max(c.WriteQueueNums, q.ID+1)

@@ -39,6 +39,8 @@ type Topics struct {
 	system map[string]bool // names, not changed after opening
 	store  Store           // nil before Attach
 
+	beforeCreate func(t NewTopic, bySend bool) // see BeforeCreate
+
 	drain atomic.Pointer[Drain] // follows the table; replaced under mu
 
 	servesLight        bool // see ServeLight
@@ -267,6 +269,13 @@ func (t *Topics) Update(config remoting.TopicConfig) (*remoting.TopicConfig, err
 		return nil, invalid(fmt.Sprintf("%d read queues and %d write queues: a topic has 0 to %d", config.ReadQueueNums, config.WriteQueueNums, MaxQueueNums))
 	case config.TopicFilterType != remoting.FilterTypeSingle && config.TopicFilterType != "MULTI_TAG":
 		return nil, invalid(fmt.Sprintf("topicFilterType %.40q is neither SINGLE_TAG nor MULTI_TAG", config.TopicFilterType))
+	}
+	if _, exists := t.table.get(name); !exists {
+		attributes, err := alter(topicAttributes, nil, config.Attributes, true)
+		if err != nil {
+			return nil, err
+		}
+		t.announce(&remoting.TopicConfig{TopicName: name, Attributes: attributes}, false)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -16,6 +16,22 @@ const (
 	TopicFlagUnitSub = 1 << 1
 )
 
+// A NewTopic is about to be created.
+type NewTopic struct {
+	Name  string
+	Batch bool // it has batch consume queues
+}
+
+// BeforeCreate makes t call fn, under none of its locks, before it creates a topic for a client or an
+// administrator. bySend says that a message is waiting for the topic. Call it before t is shared.
+func (t *Topics) BeforeCreate(fn func(t NewTopic, bySend bool)) { t.beforeCreate = fn }
+
+func (t *Topics) announce(c *remoting.TopicConfig, bySend bool) {
+	if _, exists := t.table.get(c.TopicName); !exists && t.beforeCreate != nil {
+		t.beforeCreate(NewTopic{c.TopicName, isBatch(c)}, bySend)
+	}
+}
+
 // CreateForSend returns a topic that a message is for, and creates it if need
 // be after the model of template, which is TBW102 as a rule: with as many
 // queues as the client wishes and the template has at most, and its permissions
@@ -38,6 +54,7 @@ func (t *Topics) CreateForSend(topic, template string, queues, sysFlag int32, au
 		config = newTopic(topic, 1, remoting.PermRead|remoting.PermWrite)
 	}
 	config.TopicSysFlag = sysFlag
+	t.announce(&config, true)
 	return t.create(config, false)
 }
 
@@ -93,16 +110,20 @@ func (t *Topics) create(config remoting.TopicConfig, setOrder bool) (_ *remoting
 func (t *Topics) CreateRetry(group string, queues int32, order bool, sysFlag int32) (_ *remoting.TopicConfig, changed bool, err error) {
 	config := newTopic(RetryTopic(group), min(max(queues, 1), MaxQueueNums), remoting.PermRead|remoting.PermWrite)
 	config.Order, config.TopicSysFlag = order, sysFlag
+	t.announce(&config, false)
 	return t.create(config, true)
 }
 
 // CreateDLQ returns the topic of a group's dead letters and creates it if need
 // be, with one queue. Errors are those of CreateRetry.
 func (t *Topics) CreateDLQ(group string) (_ *remoting.TopicConfig, created bool, err error) {
-	return t.create(newTopic(DLQTopic(group), 1, remoting.PermRead|remoting.PermWrite), false)
+	config := newTopic(DLQTopic(group), 1, remoting.PermRead|remoting.PermWrite)
+	t.announce(&config, true)
+	return t.create(config, false)
 }
 
-// CreatePopRetry creates the retry topic of a group that pops, unless it exists.
+// CreatePopRetry creates the retry topic of a group that pops, unless it exists. Its caller
+// holds locks that the store may wait for, so the func of BeforeCreate is not called.
 func (t *Topics) CreatePopRetry(name string) error {
 	_, _, err := t.create(newTopic(name, 1, remoting.PermRead|remoting.PermWrite), false)
 	return err

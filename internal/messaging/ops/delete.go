@@ -15,9 +15,9 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// DeleteTopic deletes topics with their queues, lite topics, consumer offsets and popped messages,
-// so a new topic of such a name begins at offset 0. The messages can be found by id and key until
-// they expire. If one name is refused, nothing is deleted.
+// DeleteTopic deletes topics with their queues, lite topics, consumer offsets and popped messages.
+// The messages can be found by id and key until they expire; beginTopics decides where a new topic
+// of such a name begins. If one name is refused, nothing is deleted.
 func (b *Broker) DeleteTopic(ctx context.Context, topics ...string) error {
 	b.queues.Rescue(ctx, topics)
 	return b.deleteMakingRoom(ctx, topics, false)
@@ -62,6 +62,7 @@ func (b *Broker) deleteTopics(topics []string, erase bool) error {
 		_, refusal := b.env.Topics.Delete(topics[i])
 		return invalidParameter(refusal)
 	}
+	defer b.deleted.beginDeletion(topics)()
 	err := b.queues.NoteDeletion(topics, erase)
 	if err != nil {
 		return err
@@ -102,10 +103,12 @@ func (b *Broker) deleteContents(topics []string) (err error) {
 	b.dropReaders(func(_, topic string) bool { return deleted[topic] })
 	var stored []string
 	for topic := range deleted {
-		for _, group := range b.env.Offsets.Groups(topic) {
+		groups := b.env.Offsets.Groups(topic)
+		for _, group := range groups {
 			err = errors.Join(err, b.deletePopRetries(group, topic))
 		}
 		if !message.IsLight(topic) {
+			b.noteDeleted(topic, groups)
 			stored = append(stored, topic)
 		}
 	}

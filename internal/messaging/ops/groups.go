@@ -92,6 +92,7 @@ func (b *Broker) PrepareGroup(name string, unitMode bool, pending *RetryTopics) 
 func (b *Broker) AwaitRetryTopics(ctx context.Context, pending RetryTopics) {
 	if pending.changed {
 		b.saveTopics()
+		b.publishBeginnings()
 	}
 	if pending.latest > 0 {
 		b.env.Register(ctx, pending.latest)

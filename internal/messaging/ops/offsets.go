@@ -44,7 +44,8 @@ func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bo
 		first, _, _ = b.env.Store.QueueRange(topic, queueID)
 	}
 	_, known := b.env.Topics.Get(topic)
-	if known && zeroIfNew && (first <= 0 || b.isPurged(topic, queueID, 0)) && (end == first || !b.tooOld(topic, queueID, first)) {
+	began := b.continuedFrom(topic, queueID)
+	if known && zeroIfNew && (first <= began || b.isPurged(topic, queueID, began)) && (end == first || !b.tooOld(topic, queueID, first)) {
 		return int64(first), nil
 	}
 	if zeroIfNew && b.isOwed(group, topic, queueID, first) {

@@ -16,11 +16,12 @@ import (
 // a crash or fail-over has lost, and that one would skip messages unnoticed. So no rate limits these
 // lines. They do not repeat, because the group has an offset afterwards, or soon commits one.
 func (b *Broker) logBeginning(group, topic string, queueID int32, offset int64) {
+	began := int64(b.continuedFrom(topic, queueID))
 	if id, s, ok := b.env.Static.Get(topic).SegmentIn(queueID); ok {
 		// Another broker may have the earlier segments, so a group that has read them is logged too.
-		queueID, offset = id, s.Logical(offset)
+		queueID, offset, began = id, s.Logical(offset), 0
 	}
-	if offset != 0 {
+	if offset > began {
 		b.env.Log.Info("a group begins a queue after its start, and may skip earlier messages; a seek brings back those that have not expired",
 			"group", group, "topic", topic, "queueID", queueID, "offset", offset)
 	}

@@ -186,6 +186,7 @@ type Broker struct {
 	keeper       *lifetime.Keeper
 	unread       unreadState
 	forks        *forks.Guard
+	deleted      deletedTopics
 	reads        *reads.History
 	firstReads   *reads.History // the pulls of groups that have no offset in the queue yet
 
@@ -227,6 +228,7 @@ func New(env Env) *Broker {
 	b.pops = newPopTracker(b)
 	b.retries = newRetryMover(b)
 	b.lites = newLiteRegistry(b)
+	env.Topics.BeforeCreate(func(t metadata.NewTopic, bySend bool) { b.beginTopics(bySend, t) })
 	env.Offsets.BeforeSave(b.saveBeforeOffsets)
 	return b
 }

@@ -66,6 +66,7 @@ func (b *Broker) flushPopWrites(ctx context.Context) error {
 // broker serves pops and redelivers messages.
 func (b *Broker) StartPop(ctx context.Context) error {
 	b.restartReads() // it has just become the master
+	b.resumeDeletedTopics()
 	b.versions.setMaster(true)
 	b.referee.Restart(b.env.Groups.WaitingForSubscribers())
 	if err := b.queues.Promoted(); err != nil {

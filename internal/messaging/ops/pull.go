@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"strings"
 	"time"
@@ -171,6 +172,9 @@ const ProbeQueue = 1<<31 - 1
 func (p *pull) admit() error {
 	b, req := p.b, &p.req
 	group, topic, err := b.checkReadable(req.Group, req.Topic)
+	if errors.Is(err, ErrNoTopic) {
+		b.notePullOfDeleted(req.Topic, p.done)
+	}
 	if err != nil {
 		return err
 	}
@@ -320,6 +324,7 @@ func (p *pull) resume(outbox *base.Outbox) {
 	if _, ok := p.b.env.Topics.Get(p.req.Topic); !ok {
 		p.memory.Take().Return()
 		p.endTurn(nil)
+		p.b.notePullOfDeleted(p.req.Topic, p.done)
 		p.later(PullResult{}, noTopic(p.req.Topic))
 	} else if err := p.followGroup(); err != nil {
 		p.memory.Take().Return()
@@ -331,14 +336,7 @@ func (p *pull) resume(outbox *base.Outbox) {
 	}
 }
 
-func (p *pull) cancelled() bool {
-	select {
-	case <-p.done:
-		return true
-	default:
-		return false
-	}
-}
+func (p *pull) cancelled() bool { return isClosed(p.done) }
 
 // read reads the queue once. The status PullHeld asks the caller to hold p.
 func (p *pull) read() (PullResult, error) {
@@ -375,7 +373,7 @@ func (p *pull) read() (PullResult, error) {
 	res.Next, res.First, res.End = got.NextOffset, got.MinOffset, got.MaxOffset
 	switch {
 	case res.Status != PullOffsetMoved:
-	case got.Status == store.OffsetTooSmall && (b.isPurged(req.Topic, req.QueueID, got.MinOffset-1) || b.queues.Covers(req.Topic)):
+	case got.Status == store.OffsetTooSmall && (b.beginsAfterPurge(req.Topic, req.QueueID, got.MinOffset) || b.queues.Covers(req.Topic)):
 		// A client that is told of a moved offset drops the queue until its next rebalance. After a
 		// purge it should go on at once.
 		res.Status = PullNoMatch

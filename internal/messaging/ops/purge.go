@@ -82,6 +82,12 @@ func (b *Broker) isPurged(topic string, queueID int32, offset message.QueueOffse
 	return errors.Is(err, store.ErrPurged)
 }
 
+// beginsAfterPurge reports whether a purge, or the deletion of an earlier topic, has ended the message
+// before the first one of a queue.
+func (b *Broker) beginsAfterPurge(topic string, queueID int32, first message.QueueOffset) bool {
+	return first > 0 && first == b.continuedFrom(topic, queueID) || b.isPurged(topic, queueID, first-1)
+}
+
 // FirstUnpurged returns offset or, if a purge has ended the message there, the first one that a
 // queue has. Offsets that only retention has passed stay as they are, as in RocketMQ.
 func (b *Broker) FirstUnpurged(topic string, queueID int32, offset int64) int64 {

@@ -13,8 +13,10 @@ import (
 type storedQueues struct{ store *store.Store }
 
 func (s storedQueues) Queues(topic string) (queues []metadata.Queue) {
+	formers, _ := s.store.Replication().FormerEnds()
 	for _, q := range s.store.TopicQueues(topic) {
-		queues = append(queues, metadata.Queue{ID: q.QueueID, First: int64(q.MinOffset), End: int64(q.MaxOffset), Batch: q.Batch})
+		unused := q.MaxOffset > 0 && q.MinOffset == q.MaxOffset && q.MaxOffset == formers[topic].Ends[q.QueueID]
+		queues = append(queues, metadata.Queue{ID: q.QueueID, First: int64(q.MinOffset), End: int64(q.MaxOffset), Batch: q.Batch, Unused: unused})
 	}
 	return queues
 }
@@ -76,6 +78,7 @@ func (b *Broker) ReconcileDelivered(ctx context.Context, names []string) {
 		changed = b.env.Topics.Reconcile(name) || changed
 	}
 	if changed {
+		b.continueExisting(names)
 		b.topicsChanged(ctx)
 	}
 }

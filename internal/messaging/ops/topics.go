@@ -43,6 +43,7 @@ func (b *Broker) resizesStatic(t remoting.TopicConfig) bool {
 }
 
 func (b *Broker) updateTopics(topics ...remoting.TopicConfig) error {
+	b.beginListed(topics)
 	var refused error
 	for _, t := range topics {
 		if refused = b.checkArchivable(&t); refused != nil {
@@ -78,7 +79,7 @@ func (b *Broker) removeUnusedTopics() error {
 // removeQueues removes the queues of deleted topics and wakes their held pulls. It
 // takes no context, so a client that disconnects does not interrupt it.
 func (b *Broker) removeQueues(topics ...string) error {
-	err := b.env.Store.RemoveTopics(context.Background(), topics, nil)
+	err := b.removeKeepingEnds(topics)
 	if errors.Is(err, store.ErrMessageIllegal) { // an illegal name has no queues, but the others may
 		err = nil
 		if half := len(topics) / 2; half > 0 {
@@ -100,6 +101,9 @@ func (b *Broker) createForSend(ctx context.Context, req *SendRequest) (*remoting
 	name := req.Message.Topic
 	if err := metadata.ValidTopic(name); err != nil {
 		return nil, malformed.In("topic", errorf(ErrInvalid, "%v", err))
+	}
+	if err := b.deleted.awaitDeletion(ctx, name); err != nil {
+		return nil, err
 	}
 	if group, ok := strings.CutPrefix(name, message.RetryPrefix); ok {
 		g, err := b.findGroup(group)
@@ -141,6 +145,7 @@ func retryTopicFlag(unit bool) int32 {
 // createRetryTopic makes sure that the retry topic of a group exists and that
 // name servers know it.
 func (b *Broker) createRetryTopic(ctx context.Context, g *remoting.GroupConfig, unit bool) (*remoting.TopicConfig, error) {
+	b.beginTopics(true, metadata.NewTopic{Name: metadata.RetryTopic(g.GroupName)}) // a heartbeat creates it too
 	topic, created, err := b.env.Topics.CreateRetry(g.GroupName, g.RetryQueueNums, g.ConsumeMessageOrderly, retryTopicFlag(unit))
 	if err != nil {
 		return nil, fmt.Errorf("topic[%s%s] not exist: %w", message.RetryPrefix, g.GroupName, err)
@@ -174,5 +179,6 @@ func (b *Broker) saveTopics() {
 // right away would not find it.
 func (b *Broker) topicsChanged(ctx context.Context) {
 	b.saveTopics()
+	b.publishBeginnings()
 	b.env.Register(ctx, b.env.Topics.Changes())
 }

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -11,9 +12,9 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// TestTopicMadeAgain: a topic that was deleted and made again begins at offset 0
-// and shows nothing of the one before, also after a crash; a pull held for its
-// messages is answered.
+// TestTopicMadeAgain: a topic that was deleted and made again without consumers
+// begins at offset 0 and shows nothing of the one before, also after a crash; a pull
+// held for its messages is answered.
 func TestTopicMadeAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t, crashable)
@@ -28,11 +29,14 @@ func TestTopicMadeAgain(t *testing.T) {
 		r.commit("G", "T", 0, 3)
 		req := pullAt("T", 0, 3)
 		req.Wait = MaxHold
-		held, before := r.beginPull(req), time.Now()
+		conn, hangUp := context.WithCancel(t.Context())
+		held, before := make(chan error, 1), time.Now()
+		must(r.Pull(conn, req, func(_ PullResult, err error) { held <- err }))
 		r.want(r.DeleteTopic(t.Context(), "T"), nil)
-		if _, err := held(); !errors.Is(err, ErrNoTopic) || time.Since(before) > time.Second {
+		if err := <-held; !errors.Is(err, ErrNoTopic) || time.Since(before) > time.Second {
 			t.Errorf("the held pull got %v after %v", err, time.Since(before))
 		}
+		hangUp()
 		r.createTopic("T", 2)
 		if first, end := r.QueueRange("T", 0); first != 0 || end != 0 || r.QueueEnd(t.Context(), "T", 0) != 0 {
 			t.Errorf("the new topic has offsets %d to %d", first, end)

@@ -9,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	storeremovals "github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -26,6 +27,8 @@ type ChangesRequest struct {
 	Removals bool `json:"removals,omitempty"`
 	// RemovalsFrom makes that one page of them. Earlier releases respond with all.
 	RemovalsFrom *Removal `json:"removalsFrom,omitempty"`
+	// Formers asks, with Removals, for the former ends of removed topics, unless it is the FormerChanges of the response.
+	Formers *uint64 `json:"formers,omitempty"`
 	// PurgesFrom asks for a page of the purged topics.
 	PurgesFrom *Removal `json:"purgesFrom,omitempty"`
 	// Challenge asks for the users; see access.Control.SealUsers.
@@ -73,6 +76,9 @@ type Changes struct {
 	Removals map[string]message.PhysicalOffset `json:"removals,omitempty"`
 	Users    []byte                            `json:"users,omitempty"`
 	Versions metadata.VersionTable             `json:"versions,omitzero"`
+	// FormerChanges counts as the others do, and is missing in the response of an earlier release.
+	FormerChanges uint64                `json:"formerChanges,omitempty"`
+	Formers       storeremovals.Formers `json:"formers,omitempty"`
 	// NextRemoval begins the next page of Removals, if there is one.
 	NextRemoval *Removal `json:"nextRemoval,omitempty"`
 	// Purges is missing in the response of an earlier release, which tells it from an empty table.
@@ -129,6 +135,11 @@ func (r *Roles) Changes(ctx context.Context, caller access.Caller, req ChangesRe
 		c.Removals = r.Store.Replication().Removals()
 		if req.RemovalsFrom != nil {
 			c.Removals, c.NextRemoval = pageOfRemovals(c.Removals, *req.RemovalsFrom)
+		}
+		if formers, changes := r.Store.Replication().FormerEnds(); req.Formers != nil {
+			if c.FormerChanges = 1 + changes; c.FormerChanges != *req.Formers {
+				c.Formers = formers
+			}
 		}
 		if c.Restored, err = r.restoredMark(); err != nil {
 			return c, err

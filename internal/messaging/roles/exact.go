@@ -11,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	storeremovals "github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -30,6 +31,7 @@ type exactMirror struct {
 	resets   metadata.OffsetTable
 	removals map[string]message.PhysicalOffset
 	purges   map[string]message.PhysicalOffset
+	formers  storeremovals.Formers
 	progress bool // offsets were applied since CopyChanges
 
 	leftOutAt time.Time // when the source was last asked about the part that this log lacks
@@ -54,7 +56,7 @@ func (m *exactMirror) copy(ctx context.Context, all bool) error {
 	req := ChangesRequest{OfMaster: m.ofMaster, Topics: m.theirs.Topics, Versions: new(m.theirs.VersionChanges), Removals: all, Slave: m.Ops.StoreHost().String()}
 	req.LogStart, _ = m.Store.Range()
 	if all {
-		req.Challenge = m.Access.Challenge()
+		req.Challenge, req.Formers = m.Access.Challenge(), new(m.theirs.FormerChanges)
 		_, req.Archive = m.Ops.ArchiveLedger().Ledger()
 	}
 	if from, to, ok := m.Store.Replication().TakeTimersToCopy(); ok {
@@ -84,6 +86,9 @@ func (m *exactMirror) copy(ctx context.Context, all bool) error {
 	}
 	if all {
 		m.removals = c.Removals
+		if c.FormerChanges != m.theirs.FormerChanges {
+			m.formers, m.theirs.FormerChanges = c.Formers, c.FormerChanges
+		}
 		m.purges, err = askPurges(ctx, m.source, m.ofMaster)
 		errs = append(errs, err, m.copyUsers(c.Users, req.Challenge), m.copyLedger(c))
 		if m.ofMaster {
@@ -290,12 +295,20 @@ func (m *exactMirror) fetchOffsets(ctx context.Context) (c Changes, err error) {
 }
 
 func (m *exactMirror) Save(ctx context.Context) (complete bool, err error) {
-	if err := errors.Join(m.Ops.AddRemovals(ctx, m.removals), m.Store.Replication().AddPurges(ctx, m.purges), m.Ops.ArchiveLedger().ContinueUndone()); err != nil {
+	if err := errors.Join(m.Ops.AddRemovals(ctx, m.removals), m.saveFormers(), m.Store.Replication().AddPurges(ctx, m.purges), m.Ops.ArchiveLedger().ContinueUndone()); err != nil {
 		return false, err
 	}
 	first, _ := m.Store.Range()
 	maps.DeleteFunc(m.removals, func(_ string, at message.PhysicalOffset) bool { return at <= first })
 	return m.progress, m.Offsets.Save()
+}
+
+// saveFormers keeps the local table if the source is of a release that has none.
+func (m *exactMirror) saveFormers() error {
+	if m.theirs.FormerChanges == 0 {
+		return nil
+	}
+	return m.Store.Replication().SetFormerEnds(m.formers)
 }
 
 // TakeTables implements replica.Broker.
@@ -318,7 +331,7 @@ func (r *Roles) TakeTables(ctx context.Context, slave replica.Peer, first messag
 
 // CompleteTables implements replica.Broker.
 func (r *Roles) CompleteTables(ctx context.Context, slave replica.Peer, removals bool) error {
-	req := ChangesRequest{Removals: removals, Challenge: r.Access.Challenge()}
+	req := ChangesRequest{Removals: removals, Formers: new(uint64), Challenge: r.Access.Challenge()}
 	c, err := askWithRemovals(ctx, slave, req, nil)
 	if err != nil {
 		return err
@@ -332,5 +345,9 @@ func (r *Roles) CompleteTables(ctx context.Context, slave replica.Peer, removals
 			return err
 		}
 	}
-	return errors.Join(r.Ops.AddRemovals(ctx, c.Removals), r.Access.TakeUsers(c.Users, req.Challenge, access.IfLost))
+	err = r.Ops.AddRemovals(ctx, c.Removals)
+	if own, _ := r.Store.Replication().FormerEnds(); err == nil && len(own) == 0 {
+		err = r.Store.Replication().SetFormerEnds(c.Formers)
+	}
+	return errors.Join(err, r.Access.TakeUsers(c.Users, req.Challenge, access.IfLost))
 }

@@ -47,7 +47,7 @@ type Dispatcher struct {
 
 // New returns a dispatcher for a log that is dispatched up to at.
 func New(env Env, events Events, at Position) *Dispatcher {
-	d := &Dispatcher{Table: newTable(env.Queues), events: events, hurry: make(chan struct{}, 1)}
+	d := &Dispatcher{Table: newTable(&env), events: events, hurry: make(chan struct{}, 1)}
 	d.w = writer{Env: &env, placer: &live{&env, events.Restarted}, index: d.indexLater, table: d.Table, indexedTo: -1}
 	d.unindexed.due = make(chan struct{}, 1)
 	d.MoveTo(at)

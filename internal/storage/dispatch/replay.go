@@ -23,7 +23,7 @@ type ReplayOptions struct {
 // they lack. It returns the position reached and the number of records.
 func Replay(ctx context.Context, env Env, from, to message.PhysicalOffset, opts ReplayOptions) (Position, int64, error) {
 	r := replay{&env, make(map[string]bool)}
-	w := writer{Env: &env, placer: r, table: newTable(env.Queues), at: Position{To: from, Last: -1}, indexedTo: -1}
+	w := writer{Env: &env, placer: r, table: newTable(&env), at: Position{To: from, Last: -1}, indexedTo: -1}
 	w.index = w.indexNow
 	if env.Index != nil {
 		_, w.indexedTo = env.Index.Last()

@@ -79,19 +79,24 @@ type queueKey struct {
 
 // Table holds a Queue for each queue that has been written since opening.
 type Table struct {
-	queues *derive.Queues
-	recent [256]atomic.Pointer[Queue] // a cache of m that needs no lock
+	queues    *derive.Queues
+	formerEnd func(topic string, id int32) message.QueueOffset
+	recent    [256]atomic.Pointer[Queue] // a cache of m that needs no lock
 
 	mu sync.RWMutex
 	m  map[queueKey]*Queue
 	// removing has the topics between Retire and Settle. Entries that are made
-	// meanwhile start at offset 0.
+	// meanwhile start at their former end, or at offset 0.
 	removing    map[string]bool
 	removalDone chan struct{}
 }
 
-func newTable(queues *derive.Queues) *Table {
-	return &Table{queues: queues, m: make(map[queueKey]*Queue)}
+func newTable(env *Env) *Table {
+	t := &Table{queues: env.Queues, formerEnd: env.FormerEnd, m: make(map[queueKey]*Queue)}
+	if t.formerEnd == nil {
+		t.formerEnd = func(string, int32) message.QueueOffset { return 0 }
+	}
+	return t
 }
 
 // Get finds or makes the entry of a queue. It keeps no reference to topic, which
@@ -134,6 +139,7 @@ func (t *Table) add(topic string, id int32) *Queue {
 	q := &Queue{Topic: topic, ID: id}
 	if t.removing[topic] {
 		q.usable = t.removalDone
+		q.SetNext(t.formerEnd(topic, id))
 	} else {
 		q.SetNext(t.end(q)) // no put has touched the queue since recovery
 	}
@@ -141,12 +147,38 @@ func (t *Table) add(topic string, id int32) *Queue {
 	return q
 }
 
-// end returns the end of q's consume queue.
+// end returns the end of q's consume queue, or its former end if that queue is empty.
 func (t *Table) end(q *Queue) message.QueueOffset {
-	if units := t.queues.Get(q.Topic, q.ID); units != nil {
+	if units := t.queues.Get(q.Topic, q.ID); units != nil && units.Max() > 0 {
 		return units.Max()
 	}
-	return 0
+	return t.formerEnd(q.Topic, q.ID)
+}
+
+// Ends returns the offsets of the next puts, by topic and queue id, for those queues of some topics
+// that do not end at 0. No append runs.
+func (t *Table) Ends(topics []string) map[string]map[int32]message.QueueOffset {
+	wanted, ends := base.SetOf(topics), make(map[string]map[int32]message.QueueOffset)
+	add := func(topic string, id int32, end message.QueueOffset) {
+		if end <= ends[topic][id] {
+			return
+		}
+		if ends[topic] == nil {
+			ends[topic] = make(map[int32]message.QueueOffset)
+		}
+		ends[topic][id] = end
+	}
+	for _, q := range t.all() {
+		if wanted[q.Topic] {
+			add(q.Topic, q.ID, q.Next())
+		}
+	}
+	for _, topic := range topics {
+		for q := range t.queues.Topic(topic) {
+			add(topic, q.ID(), q.Max())
+		}
+	}
+	return ends
 }
 
 func (t *Table) all() []*Queue {

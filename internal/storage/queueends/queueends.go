@@ -25,9 +25,6 @@ import (
 // Name is the path of the file below the store's directory.
 const Name = "config/queueEnds.json"
 
-// maxOffset is far above any real offset, and below those that a queue has no file name for.
-const maxOffset = 1 << 56
-
 // End is the offset that the next message of a queue gets.
 type End struct {
 	Topic   string              `json:"topic"`
@@ -50,7 +47,7 @@ func (e End) IsVoid(removed removals.Table, logStart message.PhysicalOffset) boo
 
 // Check returns an error unless a store can have the queue and its end.
 func (e End) Check() error {
-	if e.Offset <= 0 || e.Offset > maxOffset {
+	if e.Offset <= 0 || e.Offset > removals.MaxOffset {
 		return fmt.Errorf("queue %q/%d cannot end at %d", e.Topic, e.QueueID, e.Offset)
 	}
 	return consumequeue.CheckTopic(e.Topic)

@@ -5,7 +5,8 @@
 //
 // The queues of topic T were removed when the log ended at 4711. The seal ties
 // the entry to that log, so that the file of another store hides no messages.
-// Early releases wrote no seals.
+// Early releases wrote no seals. The optional member "formerEnds" has where the queues of
+// recently removed topics ended; see [Former].
 //
 // config/purgedTopics.json has the same form, with the member "purgedTopics". The records
 // of T before that position keep their places in the queues, but no reader gets them.
@@ -72,7 +73,8 @@ func (t Table) WithoutExpired(first message.PhysicalOffset, n int) Table {
 type Content struct {
 	Table Table `json:"removedTopics"`
 	// Seals has an element for each entry that is known to belong to the log.
-	Seals map[string]uint32 `json:"seals,omitempty"`
+	Seals   map[string]uint32 `json:"seals,omitempty"`
+	Formers Formers           `json:"formerEnds,omitempty"`
 	// Foreign are the topics, sorted, whose entries do not belong to the log.
 	// They are not in Table.
 	Foreign []string `json:"-"`
@@ -82,6 +84,7 @@ type Content struct {
 type purgedContent struct {
 	Table   Table             `json:"purgedTopics"`
 	Seals   map[string]uint32 `json:"seals,omitempty"`
+	Formers Formers           `json:"-"`
 	Foreign []string          `json:"-"`
 }
 
@@ -98,8 +101,9 @@ func LoadPurged(fsys vfs.FS, dir string, logDirs []string) (Content, error) {
 
 func load[F Content | purgedContent](fsys vfs.FS, name string, logDirs []string) (c Content, err error) {
 	_, cause, err := javajson.Load(fsys, name, func(read F) { c = Content(read) })
+	c.Formers = c.Formers.Valid()
 	if err = errors.Join(cause, err); len(c.Table) == 0 {
-		return Content{}, err
+		return Content{Formers: c.Formers}, err
 	}
 	log := listLog(fsys, logDirs)
 	for _, topic := range slices.Sorted(maps.Keys(c.Table)) {
@@ -114,15 +118,24 @@ func load[F Content | purgedContent](fsys vfs.FS, name string, logDirs []string)
 		if !fits {
 			delete(c.Table, topic)
 			delete(c.Seals, topic)
+			delete(c.Formers, topic)
 			c.Foreign = append(c.Foreign, topic)
 		}
 	}
 	return c, err
 }
 
-// Save replaces the file of the removed topics. The log must be flushed up to the positions in t.
+// Save replaces the removed topics in their file, and keeps its former ends. The log must be flushed
+// up to the positions in t.
 func Save(fsys vfs.FS, dir string, logDirs []string, t Table) error {
-	return save[Content](fsys, filepath.Join(dir, Name), logDirs, t)
+	var old Content
+	_, _, _ = javajson.Load(fsys, filepath.Join(dir, Name), func(c Content) { old = c }) // a damaged file is replaced
+	return SaveWithFormers(fsys, dir, logDirs, t, old.Formers)
+}
+
+// SaveWithFormers is Save that also replaces the former ends.
+func SaveWithFormers(fsys vfs.FS, dir string, logDirs []string, t Table, formers Formers) error {
+	return save[Content](fsys, filepath.Join(dir, Name), logDirs, t, formers)
 }
 
 // SavePurged is Save for the purged topics.
@@ -131,13 +144,13 @@ func Save(fsys vfs.FS, dir string, logDirs []string, t Table) error {
 // damaged file, it would bring messages back, or after a cut of the log hide new ones.
 func SavePurged(fsys vfs.FS, dir string, logDirs []string, t Table) (err error) {
 	for i := 0; i < 2 && err == nil; i++ {
-		err = save[purgedContent](fsys, filepath.Join(dir, PurgedName), logDirs, t)
+		err = save[purgedContent](fsys, filepath.Join(dir, PurgedName), logDirs, t, nil)
 	}
 	return err
 }
 
-func save[F Content | purgedContent](fsys vfs.FS, name string, logDirs []string, t Table) error {
-	c := Content{Table: t, Seals: make(map[string]uint32, len(t))}
+func save[F Content | purgedContent](fsys vfs.FS, name string, logDirs []string, t Table, formers Formers) error {
+	c := Content{Table: t, Formers: formers, Seals: make(map[string]uint32, len(t))}
 	log := listLog(fsys, logDirs)
 	for topic, end := range t {
 		if seal, ok := log.seal(topic, int64(end)); ok {

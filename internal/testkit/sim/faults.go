@@ -104,6 +104,7 @@ var faults = []fault{
 	{name: "promoted", class: event, weight: 2, targets: aSlave, cause: (*nemesis).promote, needs: shape(Pair)},
 	{name: "topic-made-again", class: event, weight: 3, cause: (*nemesis).remakeTopic, needs: spareTopicsWork},
 
+	{name: "topic-made-under-consumer", class: episode, weight: 2, targets: theMaster, cause: (*nemesis).remakeUnderConsumer, needs: spareTopicsWork},
 	{name: "power-cut", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).cutPower},
 	{name: "power-cut-at-write", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).cutPowerAtWrite, virtual: true},
 	{name: "set-change-unheard", class: episode, weight: 2, targets: aSlave, cause: (*nemesis).rejoinUnheard, virtual: true, needs: controllers},

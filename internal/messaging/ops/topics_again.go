@@ -1,0 +1,269 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/storage/removals"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A running consumer keeps its offsets when its topic is deleted. If a new topic of that name began at
+// 0, the consumer would skip that many messages. So a topic that is created again within a day
+// continues the offsets of its queues, if a send creates it or one of its consumers is still connected.
+// Otherwise it begins at 0, as in RocketMQ.
+
+// reconnectTime is how long a new master allows for the consumers of a deleted topic to connect to it.
+// A client may need one look-up of its route and one heartbeat, and may miss one of each.
+const reconnectTime = 2 * time.Minute
+
+// maxPullers is the number of connections that are remembered for one deleted topic.
+const maxPullers = 16
+
+// deletedTopics has what a master knows about deleted topics besides the store's former ends.
+type deletedTopics struct {
+	// unpublished says that a topic has been continued or begun at 0 since the last publishBeginnings.
+	unpublished atomic.Bool
+
+	mu          sync.Mutex // held across no call
+	masterSince time.Time
+	consumers   map[string]formerConsumers
+	running     map[string]chan struct{} // closed when the deletion of that topic ends
+}
+
+// formerConsumers are those consumers of a deleted topic that no subscription may show.
+type formerConsumers struct {
+	deletedHere bool              // since masterSince
+	groups      []string          // of pull consumers that had offsets in it
+	pullers     []<-chan struct{} // each is closed with a connection that has pulled it since
+}
+
+func (b *Broker) former(topic string) removals.Former {
+	all, _ := b.env.Store.Replication().FormerEnds()
+	return all[topic]
+}
+
+// continuedFrom returns the offset from which a queue continues that of a deleted topic, or 0.
+func (b *Broker) continuedFrom(topic string, queueID int32) message.QueueOffset {
+	return b.former(topic).Ends[queueID]
+}
+
+// beginDeletion makes sends wait that would create one of the topics, until end is called. The
+// deletion would otherwise remove their messages from the new topic.
+func (d *deletedTopics) beginDeletion(topics []string) (end func()) {
+	ended := make(chan struct{})
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.running == nil {
+		d.running = make(map[string]chan struct{})
+	}
+	for _, topic := range topics {
+		d.running[topic] = ended
+	}
+	return func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		maps.DeleteFunc(d.running, func(_ string, c chan struct{}) bool { return c == ended })
+		close(ended)
+	}
+}
+
+func (d *deletedTopics) awaitDeletion(ctx context.Context, topic string) error {
+	d.mu.Lock()
+	ended := d.running[topic]
+	d.mu.Unlock()
+	if ended == nil {
+		return nil
+	}
+	select {
+	case <-ended:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (d *deletedTopics) changeConsumers(topic string, change func(*formerConsumers)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.consumers == nil {
+		d.consumers = make(map[string]formerConsumers)
+	}
+	c := d.consumers[topic]
+	change(&c)
+	d.consumers[topic] = c
+}
+
+// noteDeleted is called before the offsets of a topic are deleted. groups are those that have some.
+func (b *Broker) noteDeleted(topic string, groups []string) {
+	pulling := slices.DeleteFunc(slices.Clone(groups), func(name string) bool {
+		g, online := b.env.Clients.Members.Group(name)
+		return !online || !g.PullsActively()
+	})
+	b.deleted.changeConsumers(topic, func(c *formerConsumers) {
+		c.deletedHere = true
+		if len(groups) > 0 { // a repeated deletion finds none
+			c.groups = pulling
+		}
+	})
+}
+
+// notePullOfDeleted is called when a pull is refused for want of its topic. closed is that of its connection.
+func (b *Broker) notePullOfDeleted(topic string, closed <-chan struct{}) {
+	if len(b.former(topic).Ends) == 0 {
+		return
+	}
+	b.deleted.changeConsumers(topic, func(c *formerConsumers) {
+		c.pullers = slices.DeleteFunc(slices.Clone(c.pullers), isClosed)
+		if len(c.pullers) < maxPullers && !slices.Contains(c.pullers, closed) {
+			c.pullers = append(c.pullers, closed)
+		}
+	})
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// hasConsumer reports whether a consumer of a deleted topic is connected, or may be on its way to a new master.
+func (b *Broker) hasConsumer(topic string) bool {
+	b.deleted.mu.Lock()
+	c, masterSince := b.deleted.consumers[topic], b.deleted.masterSince
+	b.deleted.mu.Unlock()
+	isOnline := func(group string) bool {
+		_, online := b.env.Clients.Members.Group(group)
+		return online
+	}
+	if group, isRetry := strings.CutPrefix(topic, message.RetryPrefix); isRetry && isOnline(group) {
+		return true
+	}
+	mayReconnect := !c.deletedHere && b.former(topic).HadConsumers && time.Since(masterSince) < reconnectTime
+	isOpen := func(closed <-chan struct{}) bool { return !isClosed(closed) }
+	return mayReconnect || slices.ContainsFunc(c.pullers, isOpen) || slices.ContainsFunc(c.groups, isOnline) ||
+		len(b.env.Clients.Members.GroupsOf(topic)) > 0
+}
+
+// removeKeepingEnds removes the queues of deleted topics.
+func (b *Broker) removeKeepingEnds(topics []string) error {
+	consumed := make(map[string]bool)
+	for _, topic := range topics {
+		consumed[topic] = b.hasConsumer(topic)
+	}
+	err := b.env.Store.Replication().RemoveKeepingEnds(context.Background(), topics, consumed)
+	kept, _ := b.env.Store.Replication().FormerEnds()
+	b.deleted.mu.Lock()
+	maps.DeleteFunc(b.deleted.consumers, func(topic string, _ formerConsumers) bool {
+		return len(kept[topic].Ends) == 0 && b.deleted.running[topic] == nil
+	})
+	b.deleted.mu.Unlock()
+	b.continueExisting(topics) // a heartbeat may have created one of them meanwhile
+	return err
+}
+
+// beginTopics decides where the queues of topics begin that are about to be created. A failure is only
+// logged: offsets then go on, and a full disk must not keep a consumer from its retry topic.
+func (b *Broker) beginTopics(bySend bool, topics ...metadata.NewTopic) {
+	var anew []string
+	continued := make(map[string]bool)
+	for _, t := range topics {
+		f := b.former(t.Name)
+		if _, exists := b.env.Topics.Get(t.Name); exists || len(f.Ends) == 0 || !b.IsMaster() {
+			continue
+		}
+		switch {
+		case !f.IsRecent(b.env.Now()) || !bySend && !f.Continued && !b.hasConsumer(t.Name):
+			anew = append(anew, t.Name)
+		case !f.Continued || f.Batch != t.Batch:
+			continued[t.Name] = t.Batch
+		}
+	}
+	if len(anew) > 0 {
+		if err := b.env.Store.Replication().ForgetFormerEnds(anew...); err != nil {
+			b.env.Log.Error("cannot begin a topic that is created again at offset 0", "topic", anew[0], "err", err)
+		}
+		b.deleted.unpublished.Store(true)
+	}
+	b.continueTopics(continued)
+}
+
+// beginListed is beginTopics for an administrator's list, whose topics then share their writes.
+func (b *Broker) beginListed(list []remoting.TopicConfig) {
+	if len(list) < 2 {
+		return
+	}
+	topics := make([]metadata.NewTopic, len(list))
+	for i, c := range list {
+		topics[i] = metadata.NewTopic{Name: c.TopicName, Batch: c.Attributes["+"+metadata.AttrQueueType] == metadata.QueueTypeBatch}
+	}
+	b.beginTopics(false, topics...)
+}
+
+func (b *Broker) continueTopics(isBatch map[string]bool) {
+	if len(isBatch) == 0 {
+		return
+	}
+	names := slices.Sorted(maps.Keys(isBatch))
+	if err := b.env.Store.Replication().ContinueTopics(context.Background(), isBatch); err != nil {
+		b.env.Log.Error("cannot save that a topic continues the offsets of a deleted one", "topic", names[0], "err", err)
+	} else {
+		b.env.Log.Info("a topic that is created again continues the offsets of the deleted one", "topic", names[0], "topics", len(names))
+	}
+	b.deleted.unpublished.Store(true)
+}
+
+// continueExisting continues those of the topics that exist without a decision by beginTopics. A crash
+// or a fail-over may have lost that, or the topic was made from its queues.
+func (b *Broker) continueExisting(topics []string) {
+	isBatch := make(map[string]bool)
+	for _, topic := range topics {
+		if _, exists := b.env.Topics.Get(topic); exists && b.lacksFormerEnds(topic) {
+			isBatch[topic] = b.env.IsBatchTopic(topic)
+		}
+	}
+	b.continueTopics(isBatch)
+}
+
+// lacksFormerEnds reports whether a step of store.Replication.ContinueTopics is still to do for a topic.
+func (b *Broker) lacksFormerEnds(topic string) bool {
+	f := b.former(topic)
+	for id := range f.Ends {
+		_, end, _ := b.env.Store.QueueRange(topic, id)
+		if !f.Continued || end == 0 || !b.env.Store.HasPurged(topic) {
+			return true
+		}
+	}
+	return false
+}
+
+// resumeDeletedTopics is called when the broker has become the master.
+func (b *Broker) resumeDeletedTopics() {
+	b.deleted.mu.Lock()
+	b.deleted.masterSince, b.deleted.consumers = time.Now(), nil
+	b.deleted.mu.Unlock()
+	all, _ := b.env.Store.Replication().FormerEnds()
+	b.continueExisting(slices.Collect(maps.Keys(all)))
+}
+
+// publishBeginnings tells the slaves what beginTopics has decided for a client. It need not wait for
+// them: a slave that is promoted without that continues the topic.
+func (b *Broker) publishBeginnings() {
+	if !b.deleted.unpublished.Swap(false) {
+		return
+	}
+	if _, err := b.publish(func() error { return nil }); err != nil && !errors.Is(err, errChangeAtMaster) {
+		b.env.Log.Error("cannot tell the slaves where a topic begins that is created again", "err", err)
+	}
+}
