@@ -58,7 +58,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 		Settings: b.values.Load, Now: b.now, Log: b.log, Observer: b.counters, Register: b.registrar.AwaitTopic, BeginChange: b.replica.BeginChange,
 		Archive: archive, HasReplicas: b.hasReplicas, Replicated: b.replica.Replicated, Slaves: b.replica.Slaves,
 		ChangesReplicated: b.replica.ChangesReplicated, MarkChanges: b.replica.MarkChanges, Forks: b.replica.Forks,
-		Holds: b.holdSources(), PermissionChanged: b.registrar.BrokerChanged,
+		Holds: b.holdSources(), PermissionChanged: b.registrar.BrokerChanged, Withdraw: b.registrar.Withdraw,
 		OtherBrokers: roles.OtherBrokers{Registrar: &b.registrar, Invoke: call.Via(b.peers)},
 		FindProducer: checker.FindProducer, FindSender: checker.FindSender,
 	})

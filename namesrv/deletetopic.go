@@ -9,8 +9,12 @@ import (
 
 // deleteTopic answers 216 DELETE_TOPIC_IN_NAMESRV. A broker that still has the
 // topic brings it back with its next registration.
-func (s *Server) deleteTopic(_ context.Context, h *remoting.DeleteTopicRequest) (*remoting.Command, error) {
-	s.routes.deleteTopic(h.Topic, h.ClusterName)
+func (s *Server) deleteTopic(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+	var h remoting.DeleteTopicRequest
+	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
+		return nil, err
+	}
+	s.routes.deleteTopic(h.Topic, h.ClusterName, req.Ext.Value(handler.FieldOnlyBroker))
 	s.refused.Forget(h.Topic)
 	s.log.Info("topic deleted", "topic", clipped(h.Topic), "cluster", clipped(h.ClusterName))
 	return handler.Success(), nil

@@ -164,7 +164,7 @@ func (s *Server) mux() *remoting.Mux {
 	m.Handle(s.getTopicsByCluster, remoting.ReqGetTopicsByCluster)
 	m.Handle(s.getSystemTopics, remoting.ReqGetSystemTopicListFromNS)
 	m.Handle(s.getUnitTopics, remoting.ReqGetUnitTopicList, remoting.ReqGetHasUnitSubTopicList, remoting.ReqGetHasUnitSubUnunitTopicList)
-	m.Handle(handler.WithHeader(s.deleteTopic), remoting.ReqDeleteTopicInNamesrv)
+	m.Handle(s.deleteTopic, remoting.ReqDeleteTopicInNamesrv)
 	m.Handle(s.registerTopic, remoting.ReqRegisterTopicInNamesrv)
 	m.Handle(s.retireBroker, remoting.ReqRetireBroker)
 	m.Handle(s.updateConfig, remoting.ReqUpdateNamesrvConfig)

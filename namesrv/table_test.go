@@ -92,7 +92,9 @@ func alive(cluster, name, addr string) step {
 	return func(tt *tableTest) { tt.touch(cluster, name, addr) }
 }
 
-func del(topic, cluster string) step { return func(tt *tableTest) { tt.deleteTopic(topic, cluster) } }
+func del(topic, cluster string) step {
+	return func(tt *tableTest) { tt.deleteTopic(topic, cluster, "") }
+}
 
 func wipe(name string) step {
 	return func(tt *tableTest) { tt.setWiped(name, true) }
@@ -527,7 +529,7 @@ func TestStaticTopicComesBackWithItsMapping(t *testing.T) {
 	register := reg(master, func(r *registration) { r.mappings = map[string][]byte{"T1": []byte(`{"bname":"broker-a"}`)} })
 	register(tt)
 	want := string(tt.route("T1", false, ""))
-	tt.deleteTopic("T1", "")
+	tt.deleteTopic("T1", "", "")
 	register(tt)
 	if got := string(tt.route("T1", false, "")); got != want {
 		t.Errorf("got %s\nwant %s", got, want)

@@ -38,8 +38,9 @@ func (t *routeTable) setWiped(name string, wiped bool) int {
 	return t.setPermsLocked(b, func(int32) int32 { return remoting.PermRead | remoting.PermWrite })
 }
 
-// deleteTopic removes a topic from the brokers of a cluster, from all if it is "".
-func (t *routeTable) deleteTopic(name, cluster string) {
+// deleteTopic removes a topic from the brokers of a cluster, from all if it is "". A broker
+// other than "" limits that to the broker of this name.
+func (t *routeTable) deleteTopic(name, cluster, broker string) {
 	t.mu.Lock()
 	defer t.unlock()
 	tp := t.mu.topics[name]
@@ -47,7 +48,7 @@ func (t *routeTable) deleteTopic(name, cluster string) {
 		return
 	}
 	for _, q := range slices.Clone(tp.queues) {
-		if b := t.mu.brokers[q.BrokerName]; cluster == "" || b.cluster == cluster {
+		if b := t.mu.brokers[q.BrokerName]; (cluster == "" || b.cluster == cluster) && (broker == "" || b.name == broker) {
 			t.removeQueueLocked(b, name)
 		}
 	}

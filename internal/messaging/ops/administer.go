@@ -16,7 +16,20 @@ func (b *Broker) Administer(ctx context.Context, change func() error) error {
 
 // administerTopics is Administer for a change that clients must find in their routes.
 func (b *Broker) administerTopics(ctx context.Context, change func() error) error {
-	return b.administer(ctx, change, func() { b.env.Register(ctx, b.env.Topics.Changes()) })
+	return b.administer(ctx, change, func() { b.registerTopics(ctx) })
+}
+
+// registerTopics reports all changes of topics to the name servers. That includes the deletion of POP
+// retry topics, which the administrator's tool does not know of.
+func (b *Broker) registerTopics(ctx context.Context) {
+	b.deleted.mu.Lock()
+	retries := b.deleted.popRetries
+	b.deleted.popRetries = nil
+	b.deleted.mu.Unlock()
+	if b.env.Withdraw != nil {
+		b.env.Withdraw(ctx, retries)
+	}
+	b.env.Register(ctx, b.env.Topics.Changes())
 }
 
 func (b *Broker) administer(ctx context.Context, change func() error, register func()) error {

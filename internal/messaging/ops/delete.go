@@ -107,6 +107,9 @@ func (b *Broker) deleteContents(topics []string) (err error) {
 		for _, group := range groups {
 			err = errors.Join(err, b.deletePopRetries(group, topic))
 		}
+		if group, ok := b.deletedOwnerOf(topic); ok {
+			err = errors.Join(err, b.deleteAllPopRetries(group))
+		}
 		if !message.IsLight(topic) {
 			b.noteDeleted(topic, groups)
 			stored = append(stored, topic)
@@ -114,6 +117,21 @@ func (b *Broker) deleteContents(topics []string) (err error) {
 	}
 	b.env.Offsets.DeleteTopics(topics)
 	return errors.Join(err, b.removeQueues(stored...), b.removeLight(deleted))
+}
+
+// deletedOwnerOf returns the deleted group whose retry topic for pulls has this name. Tools delete that
+// topic after the group, also if they keep its offsets, and mean all of its retries.
+func (b *Broker) deletedOwnerOf(topic string) (group string, ok bool) {
+	group, isRetry := strings.CutPrefix(topic, message.RetryPrefix)
+	_, exists := b.env.Groups.Get(group)
+	return group, isRetry && !exists
+}
+
+func (b *Broker) deleteAllPopRetries(group string) (err error) {
+	for _, topic := range b.env.Offsets.Topics(group) {
+		err = errors.Join(err, b.deletePopRetries(group, topic))
+	}
+	return err
 }
 
 // removeLight removes the LMQs that are among the deleted topics, or are lite topics of those.
@@ -177,8 +195,8 @@ func (b *Broker) deleteGroups(names []string, withOffsets bool) error {
 		}
 		return errors.Join(b.clearGroups(cleared), b.env.Groups.Save(), b.env.Offsets.Save())
 	}, func() {
-		if now := b.env.Topics.Changes(); now != before {
-			b.env.Register(ctx, now)
+		if b.env.Topics.Changes() != before {
+			b.registerTopics(ctx)
 		}
 	})
 }
@@ -189,9 +207,7 @@ func (b *Broker) clearGroups(groups map[string]bool) (err error) {
 	b.dropReaders(func(group, _ string) bool { return groups[group] })
 	before := b.env.Topics.Changes()
 	for name := range groups {
-		for _, topic := range b.env.Offsets.Topics(name) {
-			err = errors.Join(err, b.deletePopRetries(name, topic))
-		}
+		err = errors.Join(err, b.deleteAllPopRetries(name))
 	}
 	if b.env.Topics.Changes() != before {
 		b.saveTopics()

@@ -109,6 +109,8 @@ type Env struct {
 	// Topics.Changes. It returns before a client's request would time out, and at once if the name
 	// servers already know that change.
 	Register func(ctx context.Context, change uint64)
+	// Withdraw takes deleted topics out of the routes, and returns as Register does. It may be nil.
+	Withdraw func(ctx context.Context, topics []string)
 	// PermissionChanged is Register for the beginning or end of a drain, which changes every route.
 	PermissionChanged func(context.Context)
 	// FindProducer looks for a connected producer of a group that may send to topic. It returns a

@@ -144,6 +144,9 @@ func (b *Broker) deletePopRetries(group, topic string) (err error) {
 			err = errors.Join(err, b.queues.NoteDeletion([]string{name}, false))
 			_, deleted := b.env.Topics.Delete(name)
 			b.env.Offsets.DeleteTopic(name)
+			b.deleted.mu.Lock()
+			b.deleted.popRetries = append(b.deleted.popRetries, name)
+			b.deleted.mu.Unlock()
 			err = errors.Join(err, deleted, b.removeQueues(name))
 		}
 	}

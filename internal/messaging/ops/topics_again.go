@@ -35,6 +35,7 @@ type deletedTopics struct {
 
 	mu          sync.Mutex // held across no call
 	masterSince time.Time
+	popRetries  []string // that are deleted, and still in the routes
 	consumers   map[string]formerConsumers
 	running     map[string]chan struct{} // closed when the deletion of that topic ends
 }

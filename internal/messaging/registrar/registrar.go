@@ -117,9 +117,10 @@ type nameServer struct {
 	// electedMaster says that the name server knows the broker as a master under a controller.
 	electedMaster bool
 
-	removed bool // from namesrvAddr; it gets no more rounds
-	running *round
-	next    *round // waits until the running one is over
+	removed   bool     // from namesrvAddr; it gets no more rounds
+	withdrawn []string // see Withdraw
+	running   *round
+	next      *round // waits until the running one is over
 }
 
 // round is one registration with one name server.
@@ -304,7 +305,7 @@ func (r *Registrar) begin(s *nameServer) *round {
 func (r *Registrar) run(s *nameServer, rd *round) {
 	defer r.wg.Done()
 	for rd != nil {
-		rd.err = withAdvice(r.registerWith(s))
+		rd.err = withAdvice(r.registerAndWithdraw(s))
 		if was := s.failing.Swap(rd.err != nil); rd.err != nil && !was && r.ctx.Err() == nil {
 			r.env.Log.Warn("cannot register with name server", "addr", s.addr, "err", rd.err)
 		} else if rd.err == nil && was {

@@ -52,3 +52,6 @@ const FieldPopIDs = "gantryPopIds"
 
 // FieldClientKind and FieldClientVersion go with FieldProtocol. They have the fields of a remoting.Library.
 const FieldClientKind, FieldClientVersion = "gantryClientKind", "gantryClientVersion"
+
+// FieldOnlyBroker makes a name server delete a topic only from the broker of that name.
+const FieldOnlyBroker = "gantryOnlyBroker"
