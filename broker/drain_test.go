@@ -38,7 +38,7 @@ func TestDrainSurvivesFailOver(t *testing.T) {
 		b.agree(1, 2)
 		g.awaitPerm(b, remoting.PermRead)
 		b.Send("T", 0, "within the grace")
-		time.Sleep(drainwire.Grace / 2)
+		time.Sleep(drainwire.Grace)
 		b.Refused(remoting.CodeNoPermission, remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("m"))
 
 		b.setDrain(drainwire.Off)
@@ -48,6 +48,39 @@ func TestDrainSurvivesFailOver(t *testing.T) {
 		g.awaitPerm(a, remoting.PermRead|remoting.PermWrite)
 		a.Send("T", 0, "again")
 	})
+}
+
+// A client looks its route up every 30 s, so one that misses a look-up sends here for a minute.
+func TestOneWaySenderThatMissesALookUpLosesNothing(t *testing.T) {
+	for _, upset := range []string{"none", "a fail-over"} {
+		runWithGroup(t, upset, func(t *testing.T, g *replicaGroup) {
+			a, b := g.controlledPair()
+			sender, master := newClient(t, g.host), a
+			a.setDrain(drainwire.On)
+			began := time.Now()
+			var sent []string
+			for i := range 7 {
+				if time.Sleep(9 * time.Second); i == 4 && upset != "none" {
+					b.lead(2, 2)
+					a.follow(1, b)
+					b.agree(1, 2)
+					master = b
+				}
+				req := remoting.NewRequest(remoting.ReqSendMessageV2, SendHeader("T", 0))
+				req.Body, sent = []byte(name("m", i)), append(sent, name("m", i))
+				master.must(sender.InvokeOneway(t.Context(), master.b.addr, req))
+				time.Sleep(time.Second)
+			}
+			master.wantBodies("T", 0, sent...)
+
+			for master.sendCode("ignores its route") == remoting.CodeSuccess && time.Since(began) < 2*drainwire.MaxGrace {
+				time.Sleep(time.Second)
+			}
+			if took := time.Since(began); (took - drainwire.MaxGrace).Abs() > 2*time.Second {
+				t.Errorf("it has taken sends for %v, want %v", took, drainwire.MaxGrace)
+			}
+		})
+	}
 }
 
 func TestDrainSurvivesAPowerCut(t *testing.T) {

@@ -13,9 +13,10 @@ import (
 )
 
 const drainSummary = `Take a broker out of the cluster, and wait until it can be switched off
-Producers turn to the other brokers; this one takes sends for 35 s more. Consumers go on. The
-command shows what still waits there and what only this broker has. It exits with 0 when the
-broker can be switched off, and with 1 when the time is over or the rest needs your decision.
+Producers turn to the other brokers; this one takes sends until none has come for 35 s, and
+for 95 s at most. Consumers go on. The command shows what still waits there and what only
+this broker has. It exits with 0 when the broker can be switched off, and with 1 when the time
+is over or the rest needs your decision.
 The broker goes on draining, also after a restart or a fail-over, until "gantry cluster undrain".
 A topic that only this broker has, or whose keys would change their queue, is refused without
 --force. Messages that still wait are never forced.`
@@ -103,7 +104,7 @@ func (s *session) previewDrain(ctx context.Context, name string, force bool) err
 	err = d.PreviewErr()
 	if err == nil && !d.Draining {
 		s.text("\n")
-		s.wrapped("A drain would turn the producers of %s to the other brokers, refuse its sends after %v, and wait until no message is left to deliver there.", name, drainwire.Grace)
+		s.wrapped("A drain would turn the producers of %s to the other brokers, refuse its sends once none has come for %v, and wait until no message is left to deliver there.", name, drainwire.Grace)
 	}
 	return err
 }

@@ -64,7 +64,8 @@ func TestDrainWithdrawsTheRouteAndRefusesAfterTheGrace(t *testing.T) {
 		time.Sleep(drainwire.Grace - time.Second)
 		r.notYet("cluster drain broker-b --wait 0", "sends, for 3s more") // repeating it does not restart the grace
 		r.Must(r.sendToB("T"))
-		time.Sleep(time.Second)
+		r.notYet("cluster drain broker-b --wait 0", "sends, for 37s more") // a send does
+		time.Sleep(drainwire.Grace)
 		for _, topic := range []string{"T", "New"} {
 			if err := r.sendToB(topic); !admin.HasCode(err, remoting.CodeNoPermission) || !strings.Contains(err.Error(), "broker-b is draining") {
 				r.t.Errorf("send to %s after the grace: %v", topic, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -28,11 +29,59 @@ func (b *Broker) SetDrain(ctx context.Context, mode drainwire.Mode) error {
 	}, func() { b.env.PermissionChanged(ctx) })
 }
 
-// graceLeft returns how much longer a draining broker takes sends; it is negative afterwards. The
-// mark may be from a clock that was ahead, so the time for which this process has had it counts too.
+// A lastSend says how far into a drain the broker last took a producer's message.
+type lastSend struct {
+	mu    sync.Mutex
+	since int64 // of that drain
+	after time.Duration
+}
+
+// drainAge returns how long a drain has lasted. The mark may be from a clock that was ahead, so the time
+// for which this process has had it counts too.
+func (b *Broker) drainAge(d *metadata.Drain) time.Duration {
+	return max(time.UnixMilli(b.env.Now()).Sub(time.UnixMilli(d.Since)), time.Since(d.Seen))
+}
+
+// graceLeft returns how much longer a draining broker takes sends if none arrives; it is negative afterwards.
 func (b *Broker) graceLeft(d *metadata.Drain) time.Duration {
-	byClock := time.UnixMilli(b.env.Now()).Sub(time.UnixMilli(d.Since))
-	return drainwire.Grace - max(byClock, time.Since(d.Seen))
+	b.lastSend.mu.Lock()
+	defer b.lastSend.mu.Unlock()
+	return b.lastSend.graceLocked(d) - b.drainAge(d)
+}
+
+func (s *lastSend) graceLocked(d *metadata.Drain) time.Duration {
+	if s.since != d.Since {
+		return drainwire.Grace
+	}
+	return min(s.after+drainwire.Grace, drainwire.MaxGrace)
+}
+
+// extendGrace reports whether the grace still lasts, and then counts it from now. Its sender may have
+// missed a look-up of its route. A grace that has ended stays so, since the operator may have been told.
+func (b *Broker) extendGrace(d *metadata.Drain) bool {
+	s := &b.lastSend
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	age := b.drainAge(d)
+	if age >= s.graceLocked(d) {
+		return false
+	}
+	s.since, s.after = d.Since, age
+	return true
+}
+
+// resumeGrace is called when the broker has become the master. It takes the last record of its log for
+// the former master's last send, which cannot have been later.
+func (b *Broker) resumeGrace() {
+	d := b.env.Topics.Drain()
+	if d == nil {
+		return
+	}
+	info, _ := b.env.Store.Info() // without it, the grace counts from the beginning of the drain
+	after := time.UnixMilli(info.LatestTimestamp).Sub(time.UnixMilli(d.Since))
+	b.lastSend.mu.Lock()
+	defer b.lastSend.mu.Unlock()
+	b.lastSend.since, b.lastSend.after = d.Since, min(max(after, 0), b.drainAge(d))
 }
 
 // IsClosedByDrain reports whether the broker refuses producers because it drains.
@@ -44,7 +93,8 @@ func (b *Broker) IsClosedByDrain() bool {
 // admitWhileDraining refuses a producer's message after the grace. Consumers send retries and dead
 // letters too, and would otherwise be stuck with the messages that the drain waits for.
 func (b *Broker) admitWhileDraining(topic string) error {
-	if !b.IsClosedByDrain() || IsRetryTopic(topic) || strings.HasPrefix(topic, message.DLQPrefix) {
+	d := b.env.Topics.Drain()
+	if d == nil || IsRetryTopic(topic) || strings.HasPrefix(topic, message.DLQPrefix) || b.extendGrace(d) {
 		return nil
 	}
 	return b.drainRefusal()

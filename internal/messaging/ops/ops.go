@@ -189,6 +189,7 @@ type Broker struct {
 	unread       unreadState
 	forks        *forks.Guard
 	deleted      deletedTopics
+	lastSend     lastSend
 	reads        *reads.History
 	firstReads   *reads.History // the pulls of groups that have no offset in the queue yet
 

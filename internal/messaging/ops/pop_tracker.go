@@ -67,6 +67,7 @@ func (b *Broker) flushPopWrites(ctx context.Context) error {
 func (b *Broker) StartPop(ctx context.Context) error {
 	b.restartReads() // it has just become the master
 	b.resumeDeletedTopics()
+	b.resumeGrace()
 	b.versions.setMaster(true)
 	b.referee.Restart(b.env.Groups.WaitingForSubscribers())
 	if err := b.queues.Promoted(); err != nil {

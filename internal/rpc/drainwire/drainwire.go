@@ -14,9 +14,14 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// Grace is how long a draining broker still takes sends. Clients fetch their routes every 30 s, and
-// Java's asynchronous sends are not repeated after a refusal.
+// Grace is how long a draining broker still takes sends, from the beginning of the drain and from each
+// send. Clients fetch their routes every 30 s. Java's asynchronous sends are not repeated after a refusal,
+// and a one-way sender never learns of it.
 const Grace = 35 * time.Second
+
+// MaxGrace bounds the grace from the beginning of the drain, because a client may ignore its route.
+// It allows for two look-ups that fail.
+const MaxGrace = Grace + time.Minute
 
 // A Mode says whether a broker drains.
 type Mode string

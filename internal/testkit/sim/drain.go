@@ -30,7 +30,8 @@ func (n *nemesis) drain(master *host) {
 	stopCrews(n.crews.consumers)
 	time.Sleep(time.Second)
 	stopCrews(n.crews.producers) // a whole grace under load would cost as much as the rest of the run
-	time.Sleep(time.Until(began.Add(drainwire.Grace)))
+	n.sendWithOldRoute(began)
+	time.Sleep(time.Until(began.Add(drainwire.MaxGrace)))
 	n.eventually(draining, func() error {
 		if err := n.sendToDraining(); call.Code(err) != remoting.CodeNoPermission {
 			return errors.Join(errors.New("a send is not refused after the grace"), err)
@@ -44,6 +45,19 @@ func (n *nemesis) drain(master *host) {
 	n.stopClients()
 	n.startClients()
 	n.awaitHealth()
+}
+
+// sendWithOldRoute sends as a client does that has missed one look-up of its route. The margins are
+// for the clocks of the members.
+func (n *nemesis) sendWithOldRoute(drainBegan time.Time) {
+	for accepted := drainBegan; time.Since(drainBegan) < time.Minute; time.Sleep(10 * time.Second) {
+		switch err := n.sendToDraining(); {
+		case err == nil:
+			accepted = time.Now()
+		case call.Code(err) == remoting.CodeNoPermission && time.Since(accepted) < drainwire.Grace/2:
+			n.must(draining, fmt.Errorf("a send is refused while sends still arrive: %w", err))
+		}
+	}
 }
 
 func (g *group) setDrain(mode drainwire.Mode) {
