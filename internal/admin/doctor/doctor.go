@@ -114,6 +114,7 @@ var diagnoses = []diagnosis{
 	{StuckMember, stuckMember},
 	{RateLimited, rateLimited},
 	{StalledQueue, stalledQueue},
+	{UnreadQueues, unreadQueues},
 	{GroupOffline, groupOffline},
 	{SlowGroup, slowGroup},
 	{RetriesGrow, retriesGrow},

@@ -27,7 +27,7 @@ var (
 	brokerCauses = []Cause{ReplicaBehind, WrongClock, DiskFills, LogHeld, ArchiveDisputed, ArchiveLacks, ArchiveFails, BackupBehind, BackupDamaged, BackupHeld, LostUnarchived, ArchiveErased, ExpiredUnread, SubscriptionSkips, CertificateExpires, OpenPorts, MalformedRequests, SendsRefused, SendsLimited}
 	topicCauses  = []Cause{NoRoute, PartialTopic, TopicDiffers, UnreadableQueues, HotQueue, UnansweredTransactions, FilterMatchesNothing, RetriesGrow, DeadLettersGrow}
 	memberCauses = []Cause{SharedClientID, PullAndPop, SubscriptionsDiffer, MissingGroup, GroupDisabled, MissingTopic, FIFOUnordered, FilterMatchesNothing, IdleMembers, RetriesGrow}
-	offsetCauses = []Cause{OffsetBeyondEnd, StrandedRetries, UnheldQueue, OrderBlocked, StuckMember, StalledQueue, GroupOffline, SlowGroup, GroupPaused, RateLimited}
+	offsetCauses = []Cause{OffsetBeyondEnd, StrandedRetries, UnheldQueue, OrderBlocked, StuckMember, StalledQueue, UnreadQueues, GroupOffline, SlowGroup, GroupPaused, RateLimited}
 	tableCauses  = slices.Concat(topicCauses, memberCauses, offsetCauses)
 )
 
