@@ -90,12 +90,12 @@ sim_totals() {
 		fi
 	done | awk '
 		$1 == "FAIL" && $2 == "seed" && !failed[$3]++ { seeds = seeds " " ($3 + 0); since = 0 }
-		$1 == "ok" && $2 == "seed" && match($0, /[0-9]+ faults in /) && !passed[$3]++ {
-			n = substr($0, RSTART) + 0
-			runs++; faults += n; since += n
+		$1 == "ok" && $2 == "seed" && match($0, /[0-9]+ faults and [0-9]+ planned /) && !passed[$3]++ {
+			split(substr($0, RSTART, RLENGTH), word, " ")
+			runs++; faults += word[1]; since += word[1]; planned += word[4]
 		}
 		END {
-			printf "The simulator has passed %d faults in %d runs", faults, runs
+			printf "The simulator has passed %d faults and %d planned actions in %d runs", faults, planned, runs
 			if (seeds == "") print ", and no run has failed."
 			else printf ", %d of those faults since the last failure. These seeds have failed:%s\n", since, seeds
 		}'

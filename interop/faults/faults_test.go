@@ -90,10 +90,12 @@ func TestFaults(t *testing.T) {
 
 func printTotals(passed []sim.Outcome, firstSeed uint64) {
 	line := func(format string, args ...any) { fmt.Printf("faults: "+format+"\n", args...) }
-	sum := sim.Outcome{Faults: sim.Tally{}, Messages: sim.Tally{}, Changes: sim.Tally{}}
+	sum := sim.Outcome{Faults: sim.Tally{}, Planned: sim.Tally{}, Excused: sim.Tally{}, Changes: sim.Tally{}}
 	for _, o := range passed {
 		sum.Faults.Add(o.Faults)
-		sum.Messages.Add(o.Messages)
+		sum.Planned.Add(o.Planned)
+		sum.Checked += o.Checked
+		sum.Excused.Add(o.Excused)
 		sum.Changes.Add(o.Changes)
 		sum.Recoveries = append(sum.Recoveries, o.Recoveries...)
 		sum.Expired, sum.Switches, sum.LocksKept = sum.Expired+o.Expired, sum.Switches+o.Switches, sum.LocksKept+o.LocksKept
@@ -103,8 +105,9 @@ func printTotals(passed []sim.Outcome, firstSeed uint64) {
 	}
 	slices.Sort(sum.Recoveries)
 	line("%d in the %d runs from seed %d that passed %v", sum.Faults.Sum(), len(passed), firstSeed, sum.Faults)
+	line("%d planned actions besides %v", sum.Planned.Sum(), sum.Planned)
 	line("in sync again after a median of %v, at most %v", sum.Recoveries[len(sum.Recoveries)/2], slices.Max(sum.Recoveries))
 	line("retention deleted %d log files meanwhile; a queue lock survived %d of %d planned switches", sum.Expired, sum.LocksKept, sum.Switches)
-	line("%d messages acknowledged, none lost, replicas equal", sum.Messages.Sum())
+	line("%d messages checked, %d excused %v, no other lost, replicas equal", sum.Checked, sum.Excused.Sum(), sum.Excused)
 	line("%d changes done, none lost %v; state outside the log equal", sum.Changes.Sum(), sum.Changes)
 }

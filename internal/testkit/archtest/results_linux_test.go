@@ -92,10 +92,10 @@ func TestOnlyAWholePartOfACommitPasses(t *testing.T) {
 
 func TestSimulatedFaultsAreSummed(t *testing.T) {
 	c := newClone(t)
-	const run = `run() { printf '%-4s seed %d: pair [users backup], %d faults in 9m0s simulated, 3.1 s of CPU\n' "$@"; }; export -f run; `
+	const run = `run() { printf '%-4s seed %d: pair [users backup], %d faults and 7 planned actions in 9m0s simulated, 3.1 s of CPU\n' "$@"; }; export -f run; `
 	c.prints(run+`SIM='run ok 1 70; run ok 2 30' long sim; SIM='run ok 2 30; run ok 3 5' long sim; ! long --table`,
-		`passed 105 faults in 3 runs, and no run has failed`)
+		`passed 105 faults and 21 planned actions in 3 runs, and no run has failed`)
 	c.prints(run+`SIM='run FAIL 987654321 9; false' long sim; SIM='run ok 5 20' long sim; ! long --table`,
-		`passed 125 faults in 4 runs, 20 of those faults since the last failure. These seeds have failed: 987654321\n`)
-	c.prints(`echo 2 >store/put.go && commit second && ! long --table`, `passed 0 faults in 0 runs`)
+		`passed 125 faults and 28 planned actions in 4 runs, 20 of those faults since the last failure. These seeds have failed: 987654321\n`)
+	c.prints(`echo 2 >store/put.go && commit second && ! long --table`, `passed 0 faults and 0 planned actions in 0 runs`)
 }

@@ -49,7 +49,7 @@ type cluster struct {
 
 // newCluster creates the machines.
 func newCluster(w World, p *Plan, o Options) *cluster {
-	c := &cluster{Options: o, plan: p, world: w, outcome: Outcome{Faults: Tally{}, Messages: Tally{}, Changes: Tally{}, Excused: Tally{}, ExcusedChecks: Tally{}}}
+	c := &cluster{Options: o, plan: p, world: w, outcome: Outcome{Faults: Tally{}, Planned: Tally{}, Messages: Tally{}, Changes: Tally{}, Excused: Tally{}, ExcusedChecks: Tally{}}}
 	size := sizes[p.Shape]
 	c.names, c.controllers = c.newHosts(2, NameServer, "namesrv-", 9876), c.newHosts(size.controllers, Controller, "controller-", ControllerPort)
 	if p.has(WithProxy) {

@@ -62,6 +62,13 @@ func faultNamed(name string) fault {
 	return faults[slices.IndexFunc(faults, func(f fault) bool { return f.name == name })]
 }
 
+// plannedActions are the steps that happen in a cluster without any fault. The figures count them apart.
+var plannedActions = []string{
+	"terminated", "restarted", "reconfigured", "repaired", "backed-up", "elected", "topic-made-again", "members-change", "joined-from-last-file",
+	"switched-by-election", "switched-by-signal", "subscribed-elsewhere", "drained",
+	"listeners-slow", "consumers-wait", "drained-under-consumers", "transactions-left-open",
+}
+
 var faults = []fault{
 	{name: "killed", class: outage, weight: 3, targets: anyServer, cause: (*nemesis).kill},
 	{name: "terminated", class: outage, weight: 3, targets: anyServer, cause: (*nemesis).terminate},

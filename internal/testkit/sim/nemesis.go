@@ -33,10 +33,14 @@ func (n *nemesis) pause(most time.Duration) {
 	time.Sleep(time.Duration(n.random.Int64N(int64(most))))
 }
 
-// count notes that the fault of the present step has hit. h may be nil.
+// count notes that the fault or the planned action of the present step has happened. h may be nil.
 func (n *nemesis) count(h *host, details ...any) {
 	n.mu.Lock()
-	n.outcome.Faults[n.step.Fault]++
+	if slices.Contains(plannedActions, n.step.Fault) {
+		n.outcome.Planned[n.step.Fault]++
+	} else {
+		n.outcome.Faults[n.step.Fault]++
+	}
 	n.mu.Unlock()
 	what := []any{n.step.Fault}
 	if h != nil {

@@ -59,6 +59,9 @@ type Outcome struct {
 	// ExcusedChecks has a 1 for each other excuse that the run has needed.
 	ExcusedChecks Tally
 
+	// Planned counts the steps that an operator or an application takes in a cluster without any fault.
+	Planned Tally
+
 	Faults, Messages, Changes Tally
 	Recoveries                []time.Duration // from the end of faults until all brokers were in sync
 	FailOvers                 []time.Duration // from each death of a master until the next acknowledgement

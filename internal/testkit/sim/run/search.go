@@ -54,16 +54,18 @@ func (s *simulator) trials(from source, limit int) iter.Seq[trial] {
 
 // totals are the sums over some runs.
 type totals struct {
-	runs, failures, checked   int
-	faults, messages, changes sim.Tally
-	excused, excusedChecks    sim.Tally
-	cpu, simulated            time.Duration
-	memory                    uint64
+	runs, failures, checked int
+	faults, planned         sim.Tally
+	messages, changes       sim.Tally
+	excused, excusedChecks  sim.Tally
+	cpu, simulated          time.Duration
+	memory                  uint64
 }
 
 func (t *totals) add(r result) {
 	t.runs++
 	t.faults.Add(r.Faults)
+	t.planned.Add(r.Planned)
 	t.messages.Add(r.Messages)
 	t.changes.Add(r.Changes)
 	t.checked += r.Checked
@@ -74,6 +76,7 @@ func (t *totals) add(r result) {
 
 func (t *totals) print(first uint64) {
 	fmt.Printf("sim: %d faults in %d runs from seed %d %v\n", t.faults.Sum(), t.runs, first, t.faults)
+	fmt.Printf("sim: %d planned actions %v\n", t.planned.Sum(), t.planned)
 	fmt.Printf("sim: %d messages acknowledged, %d changes confirmed\n", t.messages.Sum(), t.changes.Sum())
 	fmt.Printf("sim: %s\n", describeExcused(t.checked, t.excused, t.excusedChecks))
 	fmt.Printf("sim: %v simulated in %v of CPU, %.0f faults a CPU minute, at most %d MiB\n",
@@ -97,7 +100,7 @@ func search(s *simulator, from source) error {
 	if limit == 0 && *minFaults == 0 && *maxCPU == 0 {
 		limit = 1
 	}
-	sum := totals{faults: sim.Tally{}, messages: sim.Tally{}, changes: sim.Tally{}, excused: sim.Tally{}, excusedChecks: sim.Tally{}}
+	sum := totals{faults: sim.Tally{}, planned: sim.Tally{}, messages: sim.Tally{}, changes: sim.Tally{}, excused: sim.Tally{}, excusedChecks: sim.Tally{}}
 	var failure *trial
 	for t := range s.trials(from, limit) {
 		sum.add(t.result)
@@ -123,14 +126,14 @@ func search(s *simulator, from source) error {
 	return nil
 }
 
-// printTrial prints a line for a run. .ci/results.sh sums up the seeds and faults of these lines.
+// printTrial prints a line for a run. .ci/results.sh sums up the seeds, faults and planned actions of these lines.
 func printTrial(from source, t trial) {
 	p, verdict := from.plan(t.seed), "ok"
 	if t.failed() {
 		verdict = "FAIL"
 	}
-	fmt.Printf("%-4s seed %d: %s %v, %d faults in %v simulated, %.1f s of CPU, trace %016x, %s\n",
-		verdict, t.seed, p.Shape, p.Traits, t.Faults.Sum(), t.Simulated.Round(time.Second), t.cpu.Seconds(), t.Trace, describeExcused(t.Checked, t.Excused, t.ExcusedChecks))
+	fmt.Printf("%-4s seed %d: %s %v, %d faults and %d planned actions in %v simulated, %.1f s of CPU, trace %016x, %s\n",
+		verdict, t.seed, p.Shape, p.Traits, t.Faults.Sum(), t.Planned.Sum(), t.Simulated.Round(time.Second), t.cpu.Seconds(), t.Trace, describeExcused(t.Checked, t.Excused, t.ExcusedChecks))
 	if t.failed() {
 		fmt.Printf("     %s: %.400s\n", t.Broken, strings.Join(strings.Fields(t.Failure), " "))
 	}
