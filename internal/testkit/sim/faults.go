@@ -91,6 +91,7 @@ var faults = []fault{
 	{name: "object-lost", class: outage, weight: 1, cause: (*nemesis).loseObject, virtual: true, needs: with(Archive)},
 
 	{name: "heal", class: event, cause: (*nemesis).heal},
+	{name: "checked", class: event, cause: (*nemesis).recoverAndCheck},
 	{name: "pause", class: event, weight: 3, cause: func(n *nemesis, _ *host) { n.pause(4 * time.Second) }},
 	{name: "long-pause", class: event, weight: 1, cause: func(n *nemesis, _ *host) { n.pause(pick(n.random, 8*time.Second, 30*time.Second)) }},
 	{name: "log-rolls-on", class: event, weight: 5, cause: (*nemesis).rollLog},

@@ -14,8 +14,9 @@ type nemesis struct {
 
 	outages []lasting
 	// remedies are what the operator does once the cluster is healthy again.
-	remedies []func()
-	passed   time.Duration // by which the clocks were set forward
+	remedies   []func()
+	passed     time.Duration // by which the clocks were set forward
+	checkedFor time.Duration // see checkNowAndThen
 	// archiveFullUntil is when the place of the archive last got room again.
 	archiveFullUntil time.Time
 }
@@ -131,6 +132,7 @@ func (n *nemesis) heal(*host) {
 	n.endOutages()
 	if n.chance(3) {
 		n.recover()
+		n.checkNowAndThen()
 		n.pause(500 * time.Millisecond)
 	}
 }

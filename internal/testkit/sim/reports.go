@@ -158,7 +158,7 @@ func (c *cluster) watchedAdmin(check func(*remoting.Command) error) (*admin.Admi
 }
 
 // harmless are the steps that are no faults.
-var harmless = []string{"pause", "long-pause", "heal", "switched-by-election"}
+var harmless = []string{"pause", "long-pause", "heal", "checked", "switched-by-election"}
 
 // watchForAlarms has the doctor examine a run without faults again and again, while the clients work.
 // Any finding is a false alarm, except that the servers do have open ports. await ends the examinations,

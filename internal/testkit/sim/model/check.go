@@ -116,6 +116,11 @@ func (l *Ledger) CheckCompacted(found []Found) error {
 // CheckDelivered returns an error unless every reader has got its messages that are due. An ordered
 // reader must have got them for the first time in the order of their producer.
 func (l *Ledger) CheckDelivered() error {
+	return l.CheckDeliveredBefore(time.Now().Add(time.Nanosecond))
+}
+
+// CheckDeliveredBefore is CheckDelivered for the messages that were acknowledged before a time.
+func (l *Ledger) CheckDeliveredBefore(t time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	type source struct {
@@ -124,7 +129,7 @@ func (l *Ledger) CheckDelivered() error {
 	}
 	previous, now := map[source]*Message{}, time.Now().UnixMilli()
 	for _, m := range l.messages {
-		if !m.Acknowledged || l.mayBeLostLocked(m) || m.Sent.Add(m.Delay).UnixMilli() > now {
+		if !m.Acknowledged || !m.Answered.Before(t) || l.mayBeLostLocked(m) || m.Sent.Add(m.Delay).UnixMilli() > now {
 			continue
 		}
 		for _, r := range m.Readers {
