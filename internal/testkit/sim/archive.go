@@ -44,15 +44,18 @@ func (g *group) lacking(topic string, dryRun bool) (ranges []archivewire.Range) 
 	return ranges
 }
 
-// giveUp gives up what the archive of a topic lacks. The ledger excuses only what the broker has named before.
-func (g *group) giveUp(topic string) {
+// giveUp gives up what the archive of a topic lacks. The ledger excuses only what the broker has
+// named before, and a fault can have taken.
+func (g *group) giveUp(topic string) { g.giveUpFor(model.GivenUp, topic) }
+
+func (g *group) giveUpFor(e model.Excuse, topic string) {
 	if !slices.Contains(g.givenUp, topic) {
 		g.givenUp = append(g.givenUp, topic)
 	}
-	g.hasGivenUp = true
 	if ranges := g.lacking(topic, true); len(ranges) > 0 {
+		g.hasGivenUp = true
 		g.note("the operator gives up", topic+":", describeRanges(ranges))
-		g.excuse(model.GivenUp, topic, ranges)
+		g.excuse(e, topic, ranges)
 		g.lacking(topic, false)
 	}
 }
@@ -86,12 +89,13 @@ func (g *group) acceptLostKeys() {
 		return
 	}
 	if slices.ContainsFunc(g.lacking(keyedTopic.name, true), func(r archivewire.Range) bool { return strings.Contains(r.Why, archive.ErrOvertaken.Error()) }) {
-		g.giveUp(keyedTopic.name)
+		g.ledger.ArchiveMayLack(keyedTopic.name, func(*model.Message) bool { return true })
+		g.giveUpFor(model.OvertakenKeys, keyedTopic.name)
 	}
 }
 
-// undoSlip ends the messages of an archived topic by mistake, and brings them back. The ledger is
-// told only of the gaps that the broker names, so all other messages must be there afterwards.
+// undoSlip ends the messages of an archived topic by mistake, and brings them back. The ledger excuses
+// only the gaps that the broker names in what it had yet to archive. All other messages must be there afterwards.
 func (n *nemesis) undoSlip(h *host) {
 	name, master := longTopic.name, func() string { return n.master.Addr }
 	if slices.Contains(n.givenUp, name) || n.isFragile || time.Since(n.archiveFullUntil) <= erasesFor {
@@ -108,6 +112,9 @@ func (n *nemesis) undoSlip(h *host) {
 		}
 		return err
 	})
+	if archivedTo := n.archivedTo(n.master); slip != "reserve.time" {
+		n.ledger.ArchiveMayLack(name, func(m *model.Message) bool { return m.At >= archivedTo })
+	}
 	n.eventually(tools, func() error {
 		switch slip {
 		case "purgeTopic":
@@ -128,7 +135,7 @@ func (n *nemesis) undoSlip(h *host) {
 		n.eventually(model.Keeping, func() error {
 			began := time.Now()
 			found, err := n.operator.readQueue(master(), name, q)
-			return cmp.Or(err, n.ledger.CheckQueue(name, q, found, began))
+			return cmp.Or(err, n.ledger.CheckQueue(name, q, found, began, n.master.logStart()))
 		})
 	}
 	n.startClients()

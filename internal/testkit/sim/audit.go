@@ -89,7 +89,7 @@ func (g *group) checkQueue(b *host, topic string, queue int) error {
 	began := time.Now()
 	found, err := g.operator.readQueue(b.Addr, topic, queue)
 	if err == nil {
-		err = cmp.Or(g.ledger.CheckQueue(topic, queue, found, began), g.checkNotReported(topic, queue, found))
+		err = cmp.Or(g.ledger.CheckQueue(topic, queue, found, began, b.logStart()), g.checkNotReported(topic, queue, found))
 	}
 	if err != nil {
 		return fmt.Errorf("%s, %s/%d: %w", b.name, topic, queue, err)

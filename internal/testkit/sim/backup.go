@@ -114,8 +114,9 @@ func (g *group) moments(r *rand.Rand, count int) (moments []int64) {
 	series, err := g.openBackup(g.backup).List(context.Background())
 	g.must(model.Restoring, err)
 	for _, s := range series[1:] {
-		hasJoinedThere := s.First.Break == backup.Gap && slices.Contains(g.ledger.Joins(), s.First.LogStart)
-		if !hasJoinedThere && !g.hasLost && !g.hasCleanedByForce() {
+		lacksLog := g.hasCleanedByForce() || slices.Contains(g.ledger.Joins(), s.First.LogStart)
+		g.use(model.BackupBreak)
+		if !g.hasLost && (s.First.Break != backup.Gap || !lacksLog) {
 			g.must(model.Restoring, fmt.Errorf("the back-up has a break (%s) before copy %d, whose log begins at %d", s.First.Break, s.First.Number, s.First.LogStart))
 		}
 	}

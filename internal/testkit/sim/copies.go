@@ -37,7 +37,7 @@ func (n *nemesis) startCopy(h *host) {
 	n.count(h)
 	twin := n.copyOf(h)
 	twin.start()
-	twin.mayEnd = true
+	twin.mayEnd = anyError
 	n.pause(5 * time.Second)
 	if n.chance(2) {
 		twin.stop()
@@ -65,7 +65,7 @@ func (n *nemesis) startLoneCopy(h *host) *host {
 	twin.NameServers = ""
 	twin.set("enableControllerMode=false brokerRole=ASYNC_MASTER inSyncReplicas=1 minInSyncReplicas=1 backupLocation=")
 	twin.start()
-	twin.mayEnd = true
+	twin.mayEnd = anyError
 	return twin
 }
 
@@ -104,6 +104,7 @@ func (n *nemesis) eraseAtCopy(h *host) {
 	n.awaitHealth()
 	n.nameOwner()
 
+	n.ledger.ArchiveMayLack(name, func(*model.Message) bool { return true }) // checkErased bounds that
 	lost, newestLost := 0, message.PhysicalOffset(-1)
 	for q, after := range n.readArchivedQueues(h, name) {
 		if gone := len(before[q]) - len(after); gone > 0 {

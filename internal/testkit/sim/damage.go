@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/store"
 )
 
 // checkedBytes are places in a record at which a reader notices damage: in its size, its magic,
@@ -62,7 +63,7 @@ func (n *nemesis) damageStopped(d *damage) {
 	h.stop()
 	n.must(tools, h.flip(d.place))
 	h.start()
-	h.mayEnd = true
+	h.excuseEnd(model.DamageAtStart, func(err error) bool { return errors.Is(err, store.ErrCorrupt) })
 	n.eventually(model.Keeping, func() error {
 		if h.hasEnded() {
 			return nil
@@ -70,7 +71,7 @@ func (n *nemesis) damageStopped(d *damage) {
 		return n.readDamaged(h, d)
 	})
 	if h.isUp() {
-		h.mayEnd = false
+		h.mayEnd = nil
 		return
 	}
 	if n.isDispensable(h) {

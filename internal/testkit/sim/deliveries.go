@@ -129,5 +129,6 @@ func (g *group) acceptOrSendBack(c *client, addr string, _ reader, m message.Ext
 		g.receive(retried, idOf(m))
 	} else {
 		g.sentBack.Add(1)
+		g.sentBackIDs.Store(idOf(m), nil)
 	}
 }

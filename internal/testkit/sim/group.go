@@ -23,6 +23,8 @@ type group struct {
 	stopsBegun, stopsEnded atomic.Int64 // of its brokers, by SIGTERM
 	unreplicated           atomic.Int64 // counts the sends that have waited for a slave in vain
 	sentBack               atomic.Int64 // counts the messages that its consumer of Retried has failed
+	// sentBackIDs has the ids of those messages as keys.
+	sentBackIDs sync.Map
 	// The producers of the topics beside Faults hold this for reading while they send.
 	delivering sync.RWMutex
 	// positions has the offset at which each consumer that pulls has stopped, by reader.
@@ -59,6 +61,8 @@ type group struct {
 	hasForgottenLosses    bool     // see forgetForcedLosses
 	undone                []string // the topics in which an accepted loss may have undone a purge, or the record of a loss
 	hasSkippedIndex       bool     // a member has run without an index, so the indexes may differ
+
+	hasNewLoss bool // see findSurvivors
 
 	// cluster.mu guards these.
 	subjects []*subject
@@ -128,10 +132,13 @@ func (g *group) newID(topic string) string { return fmt.Sprint(topic, "#", g.las
 // acceptLoss notes that the group may have gone back to a time; see [model.Ledger.AcceptLoss].
 func (g *group) acceptLoss(e model.Excuse, since time.Time, keptTo int64) {
 	g.note(g.name, "may have lost what came after", since.Format(model.Clock))
+	// The copy of a message that was sent back is later than the message, so it can be lost without it.
+	g.ledger.ExcuseAwaited(model.LostRetry, func(m *model.Message) bool {
+		_, isSentBack := g.sentBackIDs.Load(m.ID)
+		return isSentBack
+	})
 	g.ledger.AcceptLoss(e, since, keptTo)
-	// The copy of a message that was sent back is later than the message.
-	g.ledger.ExcuseAwaited(model.LostRetry, func(m *model.Message) bool { return m.Topic == retried.Topic })
-	g.hasLost = true
+	g.hasLost, g.hasNewLoss = true, true
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.reports.unarchived = nil // their offsets may be given again
@@ -141,4 +148,20 @@ func (g *group) acceptLoss(e model.Excuse, since time.Time, keptTo int64) {
 		// A change that has failed may have taken effect at any time.
 		s.isUnknown = s.isUnknown || slices.ContainsFunc(s.changes, func(c change) bool { return isLost(c.answered) || !c.done })
 	}
+}
+
+// findSurvivors ends the excuse of an accepted loss for the messages that a healthy group still has.
+func (g *group) findSurvivors() {
+	if !g.hasNewLoss {
+		return
+	}
+	g.hasNewLoss = false
+	files := map[int64][]byte{}
+	g.ledger.Survived(func(m *model.Message) bool {
+		start := m.At - m.At%LogFileSize
+		if _, isRead := files[start]; !isRead {
+			files[start] = g.master.logFrom(start)
+		}
+		return len(files[start]) == LogFileSize && beginsWithMessage(files[start][m.At-start:], m.ID)
+	})
 }

@@ -73,9 +73,10 @@ func (t *trial) judge() {
 		return
 	}
 	g := t.lateFailOver()
-	if g == nil {
+	if g == nil || failure.Promise == model.Order && t.n.plan.isRedundant() { // only a loss can break the order
 		t.n.must("", failure)
 	}
+	t.n.use(model.LateFailOver)
 	t.n.note("a late fail-over of", g.name, "excuses that", failure)
 	t.isVoid = true
 }

@@ -126,9 +126,10 @@ func (g *group) awaitHealth() (master *host) {
 		}
 		g.ledger.AtRisk(p.sent)
 	}
+	g.findSurvivors()
 	g.eventually(tools, g.giveUpLeftOut)
 	for _, h := range slices.Concat(g.controllers, g.brokers) {
-		h.mayEnd = false
+		h.mayEnd = nil
 	}
 	g.epoch, g.copiedAt, g.isFragile = p.epoch, p.sent, false
 	return g.master

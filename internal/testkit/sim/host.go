@@ -1,9 +1,13 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/store"
 )
 
 // A host is a machine with its server.
@@ -17,8 +21,8 @@ type host struct {
 	ended <-chan error // nil while it is down
 	// wasCleanedByForce says that its store may have the only record of a loss.
 	wasCleanedByForce bool
-	// mayEnd says that the server has a reason to end by itself, such as a start on a full disk.
-	mayEnd    bool
+	// mayEnd, unless nil, reports whether the server has a reason to end by itself with an error.
+	mayEnd    func(error) bool
 	isFull    bool // its disk
 	impaired  [resources]bool
 	skew      time.Duration // of its clock, for good
@@ -52,7 +56,10 @@ func (h *host) virtual() VirtualMachine { return h.machine.(VirtualMachine) }
 func (h *host) isUp() bool { return h.ended != nil }
 
 func (h *host) start() {
-	h.mayEnd = h.isFull
+	h.mayEnd = nil
+	if h.isFull {
+		h.excuseEnd(model.FullAtStart, isDiskFull)
+	}
 	if h.group != nil {
 		h.group.starts.Add(1)
 		h.group.ledger.SetMaster(h.name, h == h.group.master && !h.cluster.plan.isControlled())
@@ -77,13 +84,31 @@ func (h *host) hasEnded() bool {
 		return false
 	}
 	err := <-h.ended
-	if !h.mayEnd {
+	if h.mayEnd == nil || !h.mayEnd(err) {
 		h.cluster.must(running, fmt.Errorf("%s has ended by itself: %v", h.name, err))
 	}
 	h.cluster.note(h.name, "has ended:", err)
 	h.machine.Kill()
 	h.setEnded(nil)
 	return true
+}
+
+// excuseEnd lets the server end by itself with an error that matches. A real process has only an exit code.
+func (h *host) excuseEnd(e model.Excuse, matches func(error) bool) {
+	_, isVirtual := h.machine.(VirtualMachine)
+	h.mayEnd = func(err error) bool {
+		if err == nil || isVirtual && !matches(err) {
+			return false
+		}
+		h.cluster.use(e)
+		return true
+	}
+}
+
+func anyError(error) bool { return true }
+
+func isDiskFull(err error) bool {
+	return errors.Is(err, store.ErrDiskFull)
 }
 
 func (h *host) kill() {

@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"math"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/objects"
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -131,9 +134,35 @@ func (n *nemesis) loseObject(*host) {
 			return putBack
 		}
 		return func() {
-			n.remedies = append(n.remedies, func() { g.giveUp(topicOfSegment(path)) })
+			n.remedies = append(n.remedies, func() { g.giveUpSegment(path) })
 		}
 	})
+}
+
+// giveUpSegment excuses the messages from a lost segment's start to that of the next one. A compacted
+// segment overlaps others, so it may have had any message of its queue.
+func (g *group) giveUpSegment(path string) {
+	topic, dir := topicOfSegment(path), filepath.Dir(path)
+	queue, err := strconv.Atoi(filepath.Base(dir))
+	g.must(tools, err)
+	from, to := startOfSegment(path), int64(math.MaxInt64)
+	for _, other := range g.segments() {
+		if start := startOfSegment(other); filepath.Dir(other) == dir && start > from {
+			to = min(to, start)
+		}
+	}
+	g.ledger.ArchiveMayLack(topic, func(m *model.Message) bool {
+		return m.Indirect || m.Queue == queue && (topic == keyedTopic.name || from <= m.Offset && m.Offset < to)
+	})
+	g.giveUp(topic)
+}
+
+// startOfSegment returns the first offset. A segment's name begins with the nines' complement of that.
+func startOfSegment(path string) int64 {
+	const nines = "9999999999999999999"
+	complement, _ := strconv.ParseUint(filepath.Base(path)[:len(nines)], 10, 64) // a broker has named it
+	all, _ := strconv.ParseUint(nines, 10, 64)
+	return int64(all - complement)
 }
 
 // lateDirectory moves the archive while the group is stopped. One of some directories, or all

@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -123,7 +124,8 @@ func (n *nemesis) awaitStart(h *host) {
 	if h != n.master || n.plan.isControlled() {
 		return
 	}
-	h.mayEnd = true
+	// The operator goes by the advice in the error.
+	h.excuseEnd(model.MasterRefuses, func(err error) bool { return strings.Contains(err.Error(), "move this store away") })
 	n.eventually(running, func() error {
 		if h.hasEnded() || n.serves(h) {
 			return nil
@@ -134,6 +136,7 @@ func (n *nemesis) awaitStart(h *host) {
 		h.emptyDisk()
 		h.start()
 	}
+	h.mayEnd = nil
 }
 
 // isDispensable reports whether a stopped server of a cluster that was healthy leaves the in-sync

@@ -86,10 +86,9 @@ func (g *group) forget(hosts ...*host) {
 // that it lacks the older messages, but it must know where their queues end, and serve archived topics whole.
 func (n *nemesis) joinFromLastFile(h *host) {
 	n.checkTopics(n.workloadQueues()) // what is lost already must not be excused
-	joined := n.ledger.Joining()
 	h.set("syncFromLastFile=true")
 	n.loseDisk(h)
-	joined(h.logStart(), n.takenOffsets())
+	n.ledger.Joined(h.logStart(), n.takenOffsets())
 	h.set("syncFromLastFile=false")
 	h.stop()
 	h.start()

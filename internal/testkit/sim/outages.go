@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -110,7 +111,9 @@ func fill(percent int64) func(*nemesis, *host) {
 		n.impair(h, disk, func() func() {
 			n.count(h)
 			// A server may refuse to start on a full disk, but one that serves must go on.
-			h.mayEnd = h.mayEnd || !n.serves(h)
+			if h.mayEnd == nil && !n.serves(h) {
+				h.excuseEnd(model.FullAtStart, isDiskFull)
+			}
 			h.isFull = true
 			undo := h.machine.FillDisk(percent)
 			return func() {

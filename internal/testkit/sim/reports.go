@@ -23,7 +23,7 @@ type reports struct {
 	unread     map[reader]int // by topic and group, with queue 0
 	beginnings map[reader]int // how often a group is logged as beginning a queue after its start
 	unarchived []unarchived
-	waiting    bool // messages that waited for their delivery were removed
+	lostHalves int // half messages that a check has not found
 	// lostPops is the number of revive records that a starting master has lacked.
 	lostPops int
 	// hasCleanedSlave says that a slave's disk was filled. Until then only a master's reports count.
@@ -66,11 +66,13 @@ func (g *group) reported(text string, attrs attributes) {
 		r = sourceOfDeadLetters(r)
 		g.reports.unread[r] += max(int(number("messages")), 1)
 	case "removed a file with messages that still waited for delivery":
-		g.reports.waiting = true
+		g.ledger.WarnedOfFile(attrs.fileStart() + LogFileSize)
 	case lacksRevive:
 		g.reports.lostPops += int(number("records"))
 	case "cannot check a transaction": // a closed connection has this text too
-		g.reports.waiting = g.reports.waiting || strings.Contains(attrs["err"].String(), "the half message is lost")
+		if strings.Contains(attrs["err"].String(), "the half message is lost") {
+			g.reports.lostHalves++
+		}
 	case logDiverged:
 		if from, first := number("physicalOffset"), number("masterFirst"); from < first && first < from+number("bytes") {
 			g.reports.forkedEarly = append(g.reports.forkedEarly, attrs["dir"].String())
@@ -113,15 +115,23 @@ func (g *group) checkForcedLossesReported() error {
 	for r, n := range g.ledger.TakenByForce() {
 		unread[reader{Topic: r.Topic, Group: r.Group}] += n
 	}
+	for r, n := range g.ledger.TakenWithWarning() {
+		if r.Queue = 0; slices.Contains(waiting, r) {
+			unread[r] -= n
+		}
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for r, n := range unread {
 		counted := g.reports.unread[r]
+		if r == transacted || r == relayedTransacted || r == polledTransacted {
+			counted += g.reports.lostHalves
+		}
 		// An archived message outlasts the record that it is in flight, and is then not counted for its group.
 		if g.plan.archives() && slices.Contains([]reader{popped, jobs, purgedPops, deployedPops, pausing, pushed, polled, polledTransacted}, r) {
 			counted += g.reports.lostPops
 		}
-		if counted < n && g.wasKnownAtCleanings(r) && !(g.reports.waiting && slices.Contains(waiting, r)) {
+		if counted < n && g.wasKnownAtCleanings(r) {
 			return fmt.Errorf("forced cleaning has taken %d messages of %s from %s, and has reported %d", n, r.Topic, r.Group, counted)
 		}
 	}

@@ -138,6 +138,9 @@ func (c *cluster) fail(p model.Promise, err error) {
 	c.outcome.Broken, c.outcome.Failure = p, err.Error()
 }
 
+// use notes that the run has needed an excuse which covers no message.
+func (c *cluster) use(e model.Excuse) { c.groups[0].ledger.Use(e) }
+
 // must is fail for the nemesis. It ends the run if that has failed, also by a client.
 func (c *cluster) must(p model.Promise, err error) {
 	c.fail(p, err)

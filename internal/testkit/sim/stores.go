@@ -107,11 +107,15 @@ func (g *group) checkDiverged(b *host) error {
 	for _, path := range filesBelow(v.fs, filepath.Join(v.dir, "diverged")) {
 		start, err := strconv.ParseInt(filepath.Base(path), 10, 64)
 		data, _ := vfs.ReadFile(v.fs, path, LogFileSize) // other files have no messages
-		if err != nil || g.hasUnknownFork(path) {
+		if err != nil {
 			continue
 		}
 		for _, m := range g.ledger.Acknowledgements(faultsTopic) {
 			if at := m.At - start; at >= 0 && at < int64(len(data)) && beginsWithMessage(data[at:], m.ID) {
+				if g.hasUnknownFork(path) {
+					g.use(model.UnknownFork)
+					break
+				}
 				return &model.Violation{Promise: space, Text: fmt.Sprintf("%s keeps in %s the confirmed", b.name, strings.TrimPrefix(path, v.dir)), Message: m}
 			}
 		}

@@ -66,7 +66,8 @@ func (l *Ledger) isOwedLocked(r Reader, m *Message) bool {
 }
 
 // CheckQueue checks all that a healthy member serves of a queue, in a reading that began at a time.
-func (l *Ledger) CheckQueue(topic string, queueID int, found []Found, began time.Time) error {
+// logStart is where that member's log begins afterwards.
+func (l *Ledger) CheckQueue(topic string, queueID int, found []Found, began time.Time, logStart int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	q, got := l.queueLocked(topic, queueID), make(map[int64]bool, len(found))
@@ -87,7 +88,7 @@ func (l *Ledger) CheckQueue(topic string, queueID int, found []Found, began time
 	}
 	for _, offset := range slices.Sorted(maps.Keys(q.acknowledged)) {
 		switch m := q.acknowledged[offset]; {
-		case got[offset] || !m.Answered.Before(began) || l.mayLackLocked("", m):
+		case got[offset] || !m.Answered.Before(began) || l.mayMemberLackLocked(m, logStart):
 		case !l.rules[topic].Compacted:
 			return violation(Keeping, m, "lost")
 		case newest[m.Key] <= offset:

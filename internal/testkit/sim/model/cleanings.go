@@ -23,6 +23,7 @@ type Cleaning struct {
 type cleaned struct {
 	isRemoved    bool     // its record was in a removed file
 	isUnarchived bool     // and the archive may have lacked it then
+	isWarnedOf   bool     // a broker has warned of a removed file in which it may have waited
 	takenBy      []Reader // their POP checkpoint or retry may have been in such a file
 }
 
@@ -44,7 +45,7 @@ func (l *Ledger) CleanedByForce(c Cleaning) {
 		m.isRemoved = true
 		m.isUnarchived = m.isUnarchived || m.At == 0 || m.At >= c.ArchivedTo
 		for _, r := range m.Readers {
-			if m.Offset < c.Taken[r] {
+			if m.Offset < c.Taken[r] && !l.hasReceivedLocked(r, m) {
 				m.takenBy = append(m.takenBy, r)
 			}
 		}
@@ -58,6 +59,16 @@ func (l *Ledger) ReportedLost(topic string, queueID int, from, to int64) {
 	defer l.mu.Unlock()
 	q := l.queueLocked(topic, queueID)
 	q.lost = append(q.lost, lostRange{from, to, time.Now()})
+}
+
+// WarnedOfFile notes that a broker has warned of the removal of a log file with messages that still
+// waited. The file ends at a position. A message may have been copied there from an earlier file.
+func (l *Ledger) WarnedOfFile(end int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, m := range l.messages {
+		m.isWarnedOf = m.isWarnedOf || m.leastPosition() < end
+	}
 }
 
 // isLostByForceLocked reports whether a cleaning lets all readers and members lack a message. An Indirect
@@ -81,4 +92,13 @@ func (l *Ledger) TakenByForce() map[Reader]int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.countLocked(func(r Reader, m *Message) bool { return l.isTakenByForceLocked(r, m) && l.isOwedLocked(r, m) })
+}
+
+// TakenWithWarning counts those among the messages of TakenByForce that WarnedOfFile covers.
+func (l *Ledger) TakenWithWarning() map[Reader]int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.countLocked(func(r Reader, m *Message) bool {
+		return m.isWarnedOf && l.isTakenByForceLocked(r, m) && l.isOwedLocked(r, m)
+	})
 }

@@ -10,10 +10,9 @@ import (
 
 // endings are the reasons, besides a message's own fields, for which it may be absent.
 type endings struct {
-	joins        []int64          // see Joining
+	joins        []join
 	purgedBefore map[string]int64 // the latest time of a purge, confirmed or not, in ms
 	purges       []purge          // those of a time, confirmed or not
-	excuse       Excuse           // holds for all messages while it is set
 	atRiskSince  time.Time        // unless zero, later messages may be lost
 	aloneSince   time.Time        // unless zero, too few replicas have run since
 }
@@ -35,7 +34,27 @@ func (l *Ledger) isAtRiskLocked(confirmed time.Time) bool {
 
 // mayHaveLeftLogLocked reports whether retention may have removed the log file of a message.
 func (l *Ledger) mayHaveLeftLogLocked(m *Message) bool {
-	return m.expired || !m.Indirect && m.At < l.expiredTo || l.isOlderLocked(m, l.LogHours) || l.mayHaveLeftLogEarlyLocked(m)
+	return l.mayHaveExpiredLocked(m) || l.mayHaveLeftLogEarlyLocked(m)
+}
+
+// mayHaveExpiredLocked is mayHaveLeftLogLocked without the excuse of a clock that is ahead.
+func (l *Ledger) mayHaveExpiredLocked(m *Message) bool {
+	return m.expired || !m.Indirect && m.At < l.expiredTo || l.isOlderLocked(m, l.LogHours)
+}
+
+// mayMemberLackLocked reports whether a member whose log begins at a position may do without a message.
+// A join, a cleaning or a wrong clock takes log files, so it excuses no member that still has the file.
+func (l *Ledger) mayMemberLackLocked(m *Message, logStart int64) bool {
+	rules := l.rules[m.Topic]
+	if rules.Archived || m.At < logStart {
+		return l.mayLackLocked("", m)
+	}
+	return l.mayBeGoneLocked(m) || l.mayHaveExpiredLocked(m) || l.isOlderLocked(m, rules.Hours) || l.mayHaveEndedEarlyLocked("", m)
+}
+
+// mayBeGoneLocked reports whether a purge or an excuse that names a message lets everybody do without it.
+func (l *Ledger) mayBeGoneLocked(m *Message) bool {
+	return l.mayBeLostLocked(m) || m.isEnded() || l.earliestStoreTimeLocked(m) < l.purgedBefore[m.Topic]
 }
 
 // mayLackLocked reports whether a group may do without a message. The group "" stands for the members that keep it.
@@ -45,8 +64,7 @@ func (l *Ledger) mayLackLocked(group string, m *Message) bool {
 
 // mayHaveEndedLocked reports whether a rule or an accepted loss lets a group do without a message.
 func (l *Ledger) mayHaveEndedLocked(group string, m *Message) bool {
-	stored := l.earliestStoreTimeLocked(m)
-	if l.mayBeLostLocked(m) || m.isEnded() || l.excuse != "" || stored < l.purgedBefore[m.Topic] {
+	if l.mayBeGoneLocked(m) {
 		return true
 	}
 	if l.Keepers[group] || m.Delay > 0 {
@@ -112,26 +130,6 @@ func (l *Ledger) Deleting(topic string) (confirmed func()) {
 	}
 }
 
-// GiveUp lets the messages be absent that a broker has named to an operator as lost. In a compaction
-// topic they may have replaced any older one. A message whose offset the ledger does not know may be among them.
-func (l *Ledger) GiveUp(e Excuse, topic string, queueID int, from, to int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.rules[topic].Compacted {
-		from = 0
-	}
-	for offset, m := range l.queueLocked(topic, queueID).acknowledged {
-		if from <= offset && offset < to {
-			m.endedBy = cmp.Or(m.endedBy, e)
-		}
-	}
-	for _, m := range l.messages {
-		if m.Topic == topic && (m.Indirect || !m.Acknowledged) {
-			m.endedBy = cmp.Or(m.endedBy, e)
-		}
-	}
-}
-
 // ExcuseAwaited lets those of the messages be absent that a reader still awaits, and for which match is true.
 func (l *Ledger) ExcuseAwaited(e Excuse, match func(*Message) bool) {
 	l.mu.Lock()
@@ -177,6 +175,20 @@ func (l *Ledger) AcceptLoss(e Excuse, since time.Time, keptTo int64) {
 	}
 	l.confirmed, l.expiredTo = 0, 0
 	l.undoClockRemediesLocked(since)
+}
+
+// Survived ends the excuse of an accepted loss for the messages whose records are still in the log of
+// a healthy group. isInLog is asked only for messages whose position is known.
+func (l *Ledger) Survived(isInLog func(*Message) bool) {
+	l.mu.Lock()
+	doubtful := slices.DeleteFunc(slices.Clone(l.messages), func(m *Message) bool { return m.lostBy == "" || m.At == 0 })
+	l.mu.Unlock()
+	survivors := slices.DeleteFunc(doubtful, func(m *Message) bool { return !isInLog(m) }) // a disk may wait
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, m := range survivors {
+		m.lostBy = ""
+	}
 }
 
 // SetAlone says whether too few members run to confirm a message.

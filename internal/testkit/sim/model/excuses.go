@@ -23,27 +23,41 @@ const (
 	GivenUp        Excuse = "given-up"
 	NotArchived    Excuse = "not-archived"
 	ErasedByCopy   Excuse = "erased-by-copy"
+	OvertakenKeys  Excuse = "overtaken-keys"
 
 	// These excuse another check than that for a lost message.
 
-	OtherMaster Excuse = "other-master"
-	ClockJump   Excuse = "clock-jump"
-	LostPing    Excuse = "lost-ping"
+	OtherMaster   Excuse = "other-master"
+	ClockJump     Excuse = "clock-jump"
+	LostPing      Excuse = "lost-ping"
+	LateFailOver  Excuse = "late-fail-over"
+	MasterRefuses Excuse = "master-refuses"
+	DamageAtStart Excuse = "damage-at-start"
+	FullAtStart   Excuse = "full-at-start"
+	BackupBreak   Excuse = "backup-break"
+	UnknownFork   Excuse = "unknown-fork"
 )
 
 // Excuses has the place in the manual, below docs/, whose rule allows each excuse.
 var Excuses = map[Excuse]string{
 	PowerCut:       "reference/losses.md#disk-and-power",
 	OlderDisk:      "reference/losses.md#disk-and-power",
-	Restore:        "operating/backup.md",
+	Restore:        "operating/backup.md#restore",
 	AsyncFailOver:  "reference/losses.md#replication",
 	LostRetry:      "reference/losses.md#replication",
 	ClockAhead:     "operating/clocks.md",
 	ForcedCleaning: "reference/losses.md#disk-and-power",
 	LeftOut:        "reference/losses.md#a-master-that-lacks-older-messages",
-	GivenUp:        "operating/archive.md",
+	GivenUp:        "operating/archive.md#when-something-is-missing",
 	NotArchived:    "reference/losses.md#the-archive",
 	ErasedByCopy:   "reference/losses.md#the-archive",
+	OvertakenKeys:  "reference/losses.md#the-archive",
+	LateFailOver:   "reference/pop.md#after-a-fail-over",
+	MasterRefuses:  "reference/replication.md#a-master-that-starts",
+	DamageAtStart:  "reference/replication.md#damaged-records",
+	FullAtStart:    "internals/crash-safety.md",
+	BackupBreak:    "operating/backup.md#breaks",
+	UnknownFork:    "reference/replication.md#a-slave-has-set-messages-aside",
 	OtherMaster:    "reference/pop.md#after-a-fail-over",
 	ClockJump:      "reference/pop.md#after-a-fail-over",
 	LostPing:       "reference/pop.md#a-response-that-is-lost",

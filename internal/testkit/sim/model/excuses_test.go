@@ -228,11 +228,73 @@ func TestExcusedCountsEachMessageOnce(t *testing.T) {
 		h.Sending(&Message{ID: "unanswered", Topic: "T"})
 		h.Purging("T", All)
 		h.CleanedByForce(Cleaning{LogStart: 200})
+		h.ArchiveMayLack("T", func(*Message) bool { return true })
 		h.GiveUp(GivenUp, "T", 0, 1, 3)
 		h.AcceptLoss(PowerCut, time.Time{}, 400)
 		want := map[string]int{"forced-cleaning": 1, "given-up": 2, "power-cut": 1}
 		if checked, excused := h.Excused(); checked != 5 || !maps.Equal(excused, want) {
 			t.Errorf("%d checked and %v excused, want 5 and %v", checked, excused, want)
 		}
+	})
+}
+
+func TestExcuseNeedsItsCause(t *testing.T) {
+	only := func(id string) func(*Message) bool { return func(m *Message) bool { return m.ID == id } }
+	all := func(*Message) bool { return true }
+	giveUp := func(h *history, match func(*Message) bool, from, to int64) {
+		h.ArchiveMayLack("T", match)
+		h.GiveUp(GivenUp, "T", 0, from, to)
+	}
+	runCases(t, func(h *history) { h.LogHours = 2 }, []ledgerCase{
+		{"a gap that a fault has caused", "", nil, func(h *history) { giveUp(h, all, 0, 2); h.stored("") }},
+		{"a gap without a fault", Keeping, nil, func(h *history) { h.GiveUp(GivenUp, "T", 0, 0, 2); h.stored("") }},
+		{"a gap that is wider than its fault", Keeping, nil, func(h *history) { giveUp(h, only("a"), 0, 2); h.stored("") }},
+		{"a loss that is wider than its gap", Keeping, nil, func(h *history) { giveUp(h, all, 1, 2); h.stored("") }},
+		{"a lost value has replaced older ones", "", nil, func(h *history) { h.SetRules("T", Rules{Compacted: true}); giveUp(h, only("b"), 1, 2); h.stored("") }},
+		{"a gap may have a timer", "", nil, func(h *history) { h.sendTimer(0); giveUp(h, all, 5, 6); h.receive(puller, "") }},
+		{"an empty gap has none", Delivery, nil, func(h *history) { h.sendTimer(0); giveUp(h, all, 5, 5); h.receive(puller, "") }},
+		{"a pending timer is in no gap", Delivery, nil, func(h *history) {
+			h.sendTimer(day)
+			giveUp(h, all, 0, 9)
+			time.Sleep(day)
+			h.receive(puller, "")
+		}},
+
+		{"a timer before a joined log", "", nil, func(h *history) { h.sendTimer(0); h.Joined(300, nil); h.receive(puller, "") }},
+		{"a timer in a joined log", Delivery, nil, func(h *history) { h.sendTimer(0); h.Joined(200, nil); h.receive(puller, "") }},
+		{"a position that is given after the join", Keeping, nil, func(h *history) { h.Joined(1000, nil); time.Sleep(time.Second); h.send("c", "", 2); h.stored("") }},
+		{"the member that has joined", "", nil, func(h *history) { h.Joined(200, nil); h.storedWithLog(200, "") }},
+		{"a member with the older log", Keeping, nil, func(h *history) { h.Joined(200, nil); h.storedWithLog(0, "") }},
+		{"a member that was not cleaned", Keeping, nil, func(h *history) { h.CleanedByForce(Cleaning{LogStart: 200}); h.storedWithLog(100, "") }},
+		{"a member whose clock was right", Keeping, nil, func(h *history) { h.wrongClock(day, 200); h.storedWithLog(0, "") }},
+
+		{"a message has not survived a loss", "", nil, func(h *history) { h.AcceptLoss(PowerCut, time.Time{}, 0); h.Survived(only("a")); h.stored("a") }},
+		{"a survivor is kept", Keeping, nil, func(h *history) { h.AcceptLoss(PowerCut, time.Time{}, 0); h.Survived(all); h.stored("a") }},
+		{"a survivor is delivered", Delivery, []Reader{puller}, func(h *history) { h.AcceptLoss(PowerCut, time.Time{}, 0); h.Survived(all); h.receive(puller, "a") }},
+	})
+}
+
+func TestWarningCoversOnlyMessagesUpToItsFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &history{Ledger: New()}
+		for i, id := range []string{"a", "b", "c"} {
+			h.send(id, "", int64(i), puller)
+		}
+		h.WarnedOfFile(100)
+		h.CleanedByForce(Cleaning{LogStart: 300})
+		if warned := h.TakenWithWarning()[puller]; warned != 1 {
+			t.Errorf("the warning covers %d messages, want 1", warned)
+		}
+	})
+}
+
+func TestCheckDuringARunLeavesOutLaterMessages(t *testing.T) {
+	runCases(t, func(*history) {}, []ledgerCase{
+		{"an earlier one is stuck", Delivery, []Reader{puller}, func(h *history) { h.note(h.CheckDeliveredBefore(time.Now())) }},
+		{"a later one is on its way", "", nil, func(h *history) {
+			began := time.Now()
+			h.send("c", "", 2, puller)
+			h.note(h.CheckDeliveredBefore(began))
+		}},
 	})
 }

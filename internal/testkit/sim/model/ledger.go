@@ -144,6 +144,11 @@ func (l *Ledger) hasReceivedLocked(r Reader, m *Message) bool {
 	return ok
 }
 
+// isUnreadLocked reports whether one of a message's readers has not got it.
+func (l *Ledger) isUnreadLocked(m *Message) bool {
+	return slices.ContainsFunc(m.Readers, func(r Reader) bool { return !l.hasReceivedLocked(r, m) })
+}
+
 // Acknowledgements returns the messages of a topic that were acknowledged and cannot be lost.
 func (l *Ledger) Acknowledgements(topic string) []*Message {
 	l.mu.Lock()

@@ -91,15 +91,16 @@ type Message struct {
 	Sent, Answered time.Time
 	Acknowledged   bool
 
-	heldAt   int64     // a position in the log that is not after the message
-	expired  bool      // retention may have removed it from the log
-	isPurged bool      // a purge of All or a deletion was asked for
-	endedBy  Excuse    // lets it be absent
-	excused  []Reader  // these may lack it, although it must be kept
-	lostBy   Excuse    // lets it be absent, and its offset be given again
-	seenAt   int64     // one more than the offset at which a reader has found it
-	goneAt   time.Time // of the confirmed purge or deletion after which it must not be served
-	recall   *recall   // nil unless the producer has tried one
+	heldAt     int64     // a position in the log that is not after the message
+	expired    bool      // retention may have removed it from the log
+	isPurged   bool      // a purge of All or a deletion was asked for
+	endedBy    Excuse    // lets it be absent
+	excused    []Reader  // these may lack it, although it must be kept
+	lostBy     Excuse    // lets it be absent, and its offset be given again
+	seenAt     int64     // one more than the offset at which a reader has found it
+	goneAt     time.Time // of the confirmed purge or deletion after which it must not be served
+	recall     *recall   // nil unless the producer has tried one
+	mayBeInGap bool      // see ArchiveMayLack
 	cleaned
 
 	previous   *Message // the producer's last acknowledged message when this one was sent

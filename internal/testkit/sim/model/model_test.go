@@ -2,6 +2,7 @@ package model
 
 import (
 	"errors"
+	"math"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -45,14 +46,14 @@ func (h *history) receive(r Reader, ids string) {
 // joinAfterPops lets a member join after a reader has popped some messages of an archived topic.
 func (h *history) joinAfterPops(r Reader, next, logStart int64) {
 	h.SetRules("T", Rules{Archived: true})
-	h.Joining()(logStart, map[Reader]int64{r: next})
+	h.Joined(logStart, map[Reader]int64{r: next})
 }
 
 // joinAfterA lets a member join after b, which the puller has yet to get.
 func (h *history) joinAfterA() {
 	h.LogHours = 1
 	h.note(h.Received(puller, "a"))
-	h.Joining()(200, nil)
+	h.Joined(200, nil)
 }
 
 // recallB recalls b, which was sent two seconds ago.
@@ -70,7 +71,14 @@ func found(ids string) (all []Found) {
 	return all
 }
 
-func (h *history) stored(ids string) { h.note(h.CheckQueue("T", 0, found(ids), time.Now())) }
+func (h *history) stored(ids string) {
+	h.note(h.CheckQueue("T", 0, found(ids), time.Now(), math.MaxInt64))
+}
+
+// storedWithLog is stored for a member whose log begins at a position.
+func (h *history) storedWithLog(logStart int64, ids string) {
+	h.note(h.CheckQueue("T", 0, found(ids), time.Now(), logStart))
+}
 
 func (h *history) restored(by time.Time, ids string) {
 	byOffset := strings.Split(ids, ",")

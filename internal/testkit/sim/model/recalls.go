@@ -36,7 +36,7 @@ func (l *Ledger) isRecalledLocked(m *Message) bool {
 		return false
 	}
 	// A recall waits in the log as its timer does, so what may end the timer may take the recall alone.
-	if r.lost || l.isAtRiskLocked(r.confirmed) || m.isEnded() || l.excuse != "" {
+	if r.lost || l.isAtRiskLocked(r.confirmed) || m.isEnded() {
 		return false
 	}
 	// A broker compares the handle with its clock, and does not look for the timer. So it confirms a
