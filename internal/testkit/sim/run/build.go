@@ -43,7 +43,12 @@ func build(dir string, withMutations bool) (*simulator, error) {
 	if withMutations {
 		s.binary = filepath.Join(dir, "mutant.test")
 	}
-	cmd := exec.Command("go", "test", "-c", "-vet=off", "-tags", "invariants", "-overlay", overlay, "-o", s.binary, "./"+simDir+"/virtual")
+	args := []string{"test", "-c", "-vet=off", "-tags", "invariants", "-overlay", overlay}
+	if *coverFile != "" {
+		s.binary, s.coverage = filepath.Join(dir, "covering.test"), newCoverage()
+		args = append(args, "-covermode=set", "-coverpkg=./"+strings.Join(coveredPackages, ",./"))
+	}
+	cmd := exec.Command("go", append(args, "-o", s.binary, "./"+simDir+"/virtual")...)
 	cmd.Dir, cmd.Env = root, append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("the simulator does not build; if the errors are in Go's library, its overlay does not fit this version of Go: %w\n%s", err, out)

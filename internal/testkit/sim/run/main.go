@@ -45,6 +45,7 @@ var (
 	logFile     = flag.String("log", "", "write the servers' logs of one run to this `file`")
 	wireFile    = flag.String("wire", "", "write the network's segments of one run to this `file`")
 	profileFile = flag.String("profile", "", "write a CPU profile of one run to this `file`")
+	coverFile   = flag.String("cover", "", "report what the runs do not reach of the broker's code, and write their coverage profile to this `file`")
 )
 
 // errFailed is returned after a failure has been printed.
@@ -76,6 +77,8 @@ func run(verb string) error {
 		return errors.New("-jobs must be 1 or more, and -runs not negative")
 	case verb != "table" && flag.NArg() > 1:
 		return fmt.Errorf("%s takes no arguments; flags come before it", verb)
+	case *coverFile != "" && (plans.mutation != "" || verb == "table"): // Go's coverage reads a file from the disk, and not from the overlay
+		return errors.New("-cover cannot be used with mutations")
 	case verb == "print":
 		_, err := fmt.Print(plans.plan(plans.first))
 		return err
@@ -101,7 +104,11 @@ func run(verb string) error {
 	if err != nil {
 		return err
 	}
-	return do(s, plans)
+	err = do(s, plans)
+	if s.coverage != nil {
+		err = errors.Join(err, s.coverage.report(os.Stdout, s.root), os.WriteFile(*coverFile, []byte(s.coverage.profile()), 0o600))
+	}
+	return err
 }
 
 // A source gives the plan of each seed.

@@ -25,7 +25,10 @@ const (
 const watchdog = 2 * time.Minute
 
 // A simulator is the test binary. Each run has a process of its own.
-type simulator struct{ root, binary string }
+type simulator struct {
+	root, binary string
+	coverage     *coverage // nil unless the binary measures it
+}
 
 type result struct {
 	sim.Result
@@ -47,7 +50,27 @@ func (h *heartbeats) Write(p []byte) (int, error) {
 
 func (s *simulator) run(p *sim.Plan, mutation string) result { return s.runWith(p, mutation) }
 
-func (s *simulator) runWith(p *sim.Plan, mutation string, flags ...string) (r result) {
+func (s *simulator) runWith(p *sim.Plan, mutation string, flags ...string) result {
+	if s.coverage == nil {
+		return s.execute(p, mutation, flags)
+	}
+	flag, add, err := s.coverage.collect()
+	if err != nil {
+		return crashOf(err)
+	}
+	r := s.execute(p, mutation, append(flags, flag))
+	if err := add(); err != nil {
+		return crashOf(err)
+	}
+	return r
+}
+
+func crashOf(err error) (r result) {
+	r.Broken, r.Failure = crashed, err.Error()
+	return r
+}
+
+func (s *simulator) execute(p *sim.Plan, mutation string, flags []string) (r result) {
 	cmd := exec.Command(s.binary, append([]string{"-test.run=^TestRun$", "-log=" + *logFile, "-wire=" + *wireFile, "-profile=" + *profileFile}, flags...)...)
 	// Nothing of this machine's environment may reach the servers.
 	cmd.Env = []string{"GOMAXPROCS=1", mutationVariable + "=" + mutation}
@@ -63,7 +86,7 @@ func (s *simulator) runWith(p *sim.Plan, mutation string, flags ...string) (r re
 	err := cmd.Run()
 	stdout.dog.Stop()
 	if err == nil {
-		err = json.Unmarshal(stdout.output.Bytes(), &r.Result)
+		err = json.NewDecoder(bytes.NewReader(stdout.output.Bytes())).Decode(&r.Result) // with coverage, the test's verdict follows
 	}
 	if cmd.ProcessState != nil {
 		r.cpu = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()

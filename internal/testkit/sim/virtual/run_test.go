@@ -40,15 +40,10 @@ func TestRun(t *testing.T) {
 	}
 	// The goroutines of killed processes never end, so neither does the bubble.
 	done, never := make(chan struct{}), make(chan struct{})
-	go func() {
-		<-done
-		pprof.StopCPUProfile()
-		syscall.Exit(0)
-	}()
 	time.Local = time.UTC
 	cryptotest.SetGlobalRandom(t, plan.Seed)
 	seeded.Start(plan.Seed)
-	synctest.Test(t, func(*testing.T) {
+	go synctest.Test(t, func(*testing.T) {
 		time.Sleep(time.Until(time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)))
 		w, began := New(), time.Now()
 		w.Log, w.Wire = create(*logFile), create(*wireFile)
@@ -61,6 +56,11 @@ func TestRun(t *testing.T) {
 		close(done)
 		<-never
 	})
+	<-done
+	pprof.StopCPUProfile()
+	if testing.CoverMode() == "" { // otherwise package testing has yet to write the profile
+		syscall.Exit(0)
+	}
 }
 
 func create(name string) io.Writer {
