@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -226,13 +227,26 @@ func (c *client) pullBy(addr string, req *remoting.Command) (found []message.Ext
 	if !isNormal(resp.Code) {
 		return nil, 0, resp.Err()
 	}
+	offset, _ := strconv.ParseInt(req.Ext.Value("queueOffset"), 10, 64) // pullRequest has written it
+	return c.decodePull(resp, offset)
+}
+
+// decodePull compares the messages in a normal response with what was sent.
+func (c *client) decodePull(resp *remoting.Command, offset int64) (found []message.Ext, next int64, err error) {
 	for rest := resp.Body; len(rest) > 0; {
 		size := binary.BigEndian.Uint32(rest)
-		m, err := message.Decode(rest[:size])
+		record, err := message.Decode(rest[:size])
 		if err != nil {
 			return nil, 0, err
 		}
-		found, rest = append(found, m), rest[size:]
+		messages, err := unpack(record, offset)
+		if err != nil {
+			return nil, 0, err
+		}
+		found, rest = append(found, messages...), rest[size:]
+	}
+	for _, m := range found {
+		c.group.checkContent(m, true)
 	}
 	var result remoting.PullMessageResponse
 	err = remoting.DecodeHeader(resp.Ext, &result)
@@ -247,9 +261,11 @@ func pullRequest(r reader, offset int64, atMaster bool) *remoting.Command {
 		SysFlag: remoting.PullSubscription | remoting.PullCommitOffset | remoting.PullSuspend, Subscription: "*", SuspendTimeoutMillis: 1000,
 	}
 	switch {
-	case r == filtered: // the broker has the filter from the heartbeats
+	case r.Group == filtered.Group: // the broker has the filter from the heartbeats
 		h.SysFlag, h.Subscription, h.ExpressionType = remoting.PullCommitOffset, "", remoting.ExpressionSQL92
-	case r == deployedPulls:
+	case r.Group == filteredByTag.Group:
+		h.Subscription, h.ExpressionType = wantedTags, remoting.ExpressionTag
+	case r.Group == deployedPulls.Group:
 		h.SysFlag, h.Subscription, h.SubVersion = remoting.PullCommitOffset, "", 1
 	case r.Group == inspector, r.Group == steady && !atMaster:
 		h.SysFlag = remoting.PullSubscription

@@ -98,7 +98,9 @@ func (n *nemesis) awaitArchivedBack(g *group) {
 	}
 	err := g.poll(30*time.Second, func() (err error) {
 		for _, b := range g.brokers {
-			err = errors.Join(err, g.checkQueue(b, longTopic.name, 0))
+			for q := range queues {
+				err = errors.Join(err, g.checkQueue(b, longTopic.name, q))
+			}
 		}
 		return err
 	})

@@ -41,6 +41,8 @@ type cluster struct {
 	groups                      []*group
 	nameServerTurn              atomic.Int32
 	lastClient                  atomic.Int32
+	// isUndisturbed says that a virtual cluster has been healthy since its start. Clients then check more.
+	isUndisturbed atomic.Bool
 
 	mu       sync.Mutex
 	outcome  Outcome

@@ -2,7 +2,10 @@ package sim
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -17,7 +20,10 @@ var (
 	farTimers = reader{Topic: "FarTimers", Group: steady}
 	retried   = reader{Topic: "Retried", Group: "retrying"}
 	filtered  = reader{Topic: "Filtered", Group: "filtering"}
-	idle      = reader{Topic: "Idle", Group: steady} // its messages all expire between two uses
+	// These two want the same messages as filtered: by their tag, and by SQL in a pop.
+	filteredByTag = reader{Topic: filtered.Topic, Group: "filteringTags"}
+	filteredPops  = reader{Topic: filtered.Topic, Group: "filteringPops"}
+	idle          = reader{Topic: "Idle", Group: steady} // its messages all expire between two uses
 )
 
 // retries is where the messages come again that the reader of Retried has sent back.
@@ -36,11 +42,13 @@ func startTimers(g *group, c *crews) {
 		}),
 		g.sendEvery(4, func() (*model.Message, string) {
 			m := g.newIndirect(delayed)
-			return m, property(message.PropDelay, 1) + property(message.PropUniqKey, m.ID)
+			level := 1 + rand.IntN(2)
+			m.Producer = fmt.Sprint("level", level) // the response has an offset in the queue of that level
+			return m, property(message.PropDelay, level) + property(message.PropUniqKey, m.ID)
 		}),
 		g.recallTimers,
 	)
-	c.consumers.start(worker, g.consume(timers, g.accept), g.consume(delayed, g.accept))
+	c.consumers.start(worker, g.consumeAll(timers, g.acceptInTime), g.consumeAll(delayed, g.acceptInTime))
 }
 
 // recallTimers sends timers, and recalls each some seconds before it is due, so that faults come between.
@@ -57,7 +65,8 @@ func (g *group) recallTimers(ctx context.Context, c *client) {
 		}
 		h := remoting.RecallMessageRequest{ProducerGroup: producerGroup, Topic: m.Topic, RecallHandle: sent.RecallHandle}
 		confirmed := g.ledger.Recalling(m, delay)
-		if c.ask(c.master(), remoting.ReqRecallMessage, &h, "", nil) == nil {
+		err = c.ask(c.master(), remoting.ReqRecallMessage, &h, "", nil)
+		if g.mustWork("a recall", err); err == nil {
 			confirmed()
 		}
 	}
@@ -78,30 +87,36 @@ func startFarTimers(g *group, c *crews) {
 			g.sendBesideFaults(c, m, property(message.PropTimerDelayMS, farDelay.Milliseconds()))
 		}
 	})
-	c.consumers.start(worker, g.consume(farTimers, g.accept))
+	c.consumers.start(worker, g.consumeAll(farTimers, g.accept))
 }
 
 func startIdle(g *group, c *crews) {
 	c.producers.start(worker, g.sendEvery(150, func() (*model.Message, string) { return g.newMessage(idle), "" }))
-	c.consumers.start(worker, g.consume(idle, g.accept))
+	c.consumers.start(worker, g.consumeAll(idle, g.accept))
 }
+
+const wantedSQL, wantedTags = "wanted = 'yes'", "wanted || other"
 
 func startFilter(g *group, c *crews) {
 	c.producers.start(worker, g.sendEvery(3, func() (*model.Message, string) {
-		m := g.newMessage(filtered)
+		m := g.newMessage(filtered, filteredByTag, filteredPops)
 		if rand.IntN(2) == 0 {
-			return m, property("wanted", "yes")
+			return m, property("wanted", "yes") + property(message.PropTags, []string{"wanted", "other"}[rand.IntN(2)])
 		}
 		m.ID, m.Readers, m.Indirect = model.Unwanted+m.ID, nil, true
 		return m, property("wanted", "no")
 	}))
-	c.consumers.start(worker, g.consume(filtered, g.accept))
-	g.subscribe(c.helpers, filtered, remoting.ExpressionSQL92, "wanted = 'yes'")
+	c.consumers.start(worker, g.consumeAll(filtered, g.accept), g.consumeAll(filteredByTag, g.accept), g.pop(filteredPops, 8))
+	g.subscribe(c.helpers, filtered, remoting.ExpressionSQL92, wantedSQL)
+}
+
+func prepareRetries(g *group, addr string) error {
+	return errors.Join(keepRetries(retries.Topic)(g, addr), g.prepareDeadLetters(addr, retried))
 }
 
 func startRetries(g *group, c *crews) {
-	c.producers.start(worker, g.sendTo(retried))
-	c.consumers.start(worker, g.consume(retried, g.acceptOrSendBack), g.consume(retries, g.acceptOrSendBack))
+	c.producers.start(worker, g.sendWithPoison(retried, 8))
+	c.consumers.start(worker, g.consumeAll(retried, g.acceptOrSendBack), g.consume(retries, g.acceptOrSendBack), g.bury(retried))
 	g.subscribe(c.helpers, retried, remoting.ExpressionTag, "*")
 }
 
@@ -121,14 +136,25 @@ func (g *group) subscribe(helpers *crew, r reader, kind, expression string) {
 	}
 }
 
-// acceptOrSendBack fails some first deliveries, so those must come again. Like Java's consumer,
-// it handles a message itself if the broker does not take it back.
+// mostRetries is how often the consumer of Retried lets a message come again.
+const mostRetries = 2
+
+// acceptOrSendBack fails some first deliveries, so those must come again, and all of poison. Like
+// Java's consumer, it handles a message itself if the broker does not take it back.
 func (g *group) acceptOrSendBack(c *client, addr string, _ reader, m message.Ext) {
-	h := remoting.SendBackRequest{Offset: int64(m.PhysicalOffset), Group: retried.Group, DelayLevel: 1, OriginTopic: retried.Topic, MaxReconsumeTimes: -1}
-	if m.ReconsumeTimes > 0 || rand.IntN(2) == 0 || c.ask(addr, remoting.ReqConsumerSendMsgBack, &h, "", nil) != nil {
-		g.receive(retried, idOf(m))
-	} else {
-		g.sentBack.Add(1)
-		g.sentBackIDs.Store(idOf(m), nil)
+	if m.ReconsumeTimes > mostRetries {
+		g.fail(model.Ending, fmt.Errorf("%s is retried %d times, and is no dead letter", idOf(m), m.ReconsumeTimes))
 	}
+	if !strings.HasPrefix(idOf(m), poison) && (m.ReconsumeTimes > 0 || rand.IntN(2) == 0) {
+		g.receive(retried, idOf(m))
+		return
+	}
+	h := remoting.SendBackRequest{Offset: int64(m.PhysicalOffset), Group: retried.Group, DelayLevel: 1, OriginTopic: retried.Topic, MaxReconsumeTimes: mostRetries}
+	err := c.ask(addr, remoting.ReqConsumerSendMsgBack, &h, "", nil)
+	if g.mustWork("a send-back", err); err != nil {
+		g.receive(retried, idOf(m))
+		return
+	}
+	g.sentBack.Add(1)
+	g.sentBackIDs.Store(idOf(m), nil)
 }

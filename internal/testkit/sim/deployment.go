@@ -110,7 +110,11 @@ func (m deployedMember) leave(addr string) {
 
 // read reports whether it has got a message.
 func (m deployedMember) read(addr string) bool {
-	return m.pullAndCommit(addr)+m.popAndAck(addr) > 0
+	count := m.popAndAck(addr)
+	for q := range queues {
+		count += m.pullAndCommit(addr, inQueue(deployedPulls, q))
+	}
+	return count > 0
 }
 
 // checkWanted fails for a message that Java's client would drop.
@@ -121,8 +125,8 @@ func (m deployedMember) checkWanted(r reader, got message.Ext) {
 }
 
 // pullAndCommit pulls as a push consumer does, so the broker has the filter from the heartbeats.
-func (m deployedMember) pullAndCommit(addr string) (count int) {
-	g, r := m.group, deployedPulls
+func (m deployedMember) pullAndCommit(addr string, r reader) (count int) {
+	g := m.group
 	offset, err := m.committedOffset(addr, r)
 	if err != nil {
 		return 0
@@ -135,7 +139,7 @@ func (m deployedMember) pullAndCommit(addr string) (count int) {
 		m.checkWanted(r, got)
 		g.receive(r, idOf(got))
 	}
-	_ = m.ask(addr, remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: r.Group, Topic: r.Topic, CommitOffset: next}, "", nil) // the messages then come again
+	_ = m.ask(addr, remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: r.Group, Topic: r.Topic, QueueID: int32(r.Queue), CommitOffset: next}, "", nil) // the messages then come again
 	return len(found)
 }
 

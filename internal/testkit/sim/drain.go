@@ -111,7 +111,7 @@ func (g *group) checkInventory(all *drainwire.Inventory) error {
 	g.eventually(tools, func() error {
 		return g.operator.ask(g.operator.master(), remoting.ReqGetAllConsumerOffset, nil, "", &offsets)
 	})
-	var missed []string
+	missed := g.unnamedFarTimers(all)
 	for r, count := range g.ledger.Unread() {
 		// No broker can know of a group that is offline, and has lost its first offsets in the crash.
 		if r.Topic != lite.Topic && offsets.OffsetTable[r.Topic+"@"+r.Group] == nil {
@@ -125,6 +125,26 @@ func (g *group) checkInventory(all *drainwire.Inventory) error {
 		return fmt.Errorf("%s, but %s names only %s", strings.Join(missed, ", "), g.name, describeItems(all.Items))
 	}
 	return nil
+}
+
+// unnamedFarTimers describes the pending timers that an inventory does not count.
+func (g *group) unnamedFarTimers(all *drainwire.Inventory) (missed []string) {
+	var pending, named int64
+	for _, m := range g.ledger.Acknowledgements(farTimers.Topic) {
+		isDue := time.Now().Add(g.ledger.ClockError()).UnixMilli() >= m.Sent.Add(m.Delay).UnixMilli()
+		if !isDue && g.ledger.MustKeep(m.ID) {
+			pending++
+		}
+	}
+	for _, i := range all.Items {
+		if i.Kind == drainwire.Timers && i.Topic == farTimers.Topic {
+			named += i.Count
+		}
+	}
+	if named < pending {
+		missed = append(missed, fmt.Sprintf("%d timers of %s are pending", pending, farTimers.Topic))
+	}
+	return missed
 }
 
 // mayHold reports whether an item can have a message for a reader.

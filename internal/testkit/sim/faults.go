@@ -141,6 +141,8 @@ var faults = []fault{
 	{name: "consumers-wait", class: episode, weight: 1, targets: theMaster, cause: (*nemesis).keepConsumersWaiting, virtual: true},
 	{name: "drained-under-consumers", class: episode, weight: 3, cause: (*nemesis).drainUnderConsumers, virtual: true, needs: shape(TwoGroups)},
 	{name: "transactions-left-open", class: episode, weight: 1, cause: (*nemesis).leaveTransactionsOpen, virtual: true},
+	{name: "transactions-given-up", class: episode, weight: 4, targets: theMaster, cause: (*nemesis).giveUpTransactions, virtual: true, needs: forGivingUp},
+	{name: "static-topic-moved", class: episode, weight: 4, cause: (*nemesis).moveStaticTopic, virtual: true, needs: forMove},
 	{name: "slip-undone", class: episode, weight: 3, targets: theMaster, cause: (*nemesis).undoSlip, virtual: true, needs: forUndo},
 	{name: "archive-late", class: episode, weight: 1, cause: lateDirectory(archiveOfBroker), virtual: true, needs: with(Archive)},
 	{name: "queue-directory-late", class: episode, weight: 2, cause: lateDirectory(directoriesOfQueues), virtual: true, needs: with(Archive)},

@@ -18,6 +18,7 @@ type group struct {
 	machines               []*host // under controllers one is spare
 	ledger                 *model.Ledger
 	lastID                 atomic.Int64
+	contents               sync.Map // a content for each message id
 	farTimers              atomic.Int64
 	starts                 atomic.Int64 // of its brokers
 	stopsBegun, stopsEnded atomic.Int64 // of its brokers, by SIGTERM
@@ -45,22 +46,23 @@ type group struct {
 	epoch      int32      // of the master when the group was last healthy
 	copiedAt   time.Time  // all members have had what was acknowledged before
 	// isFragile says that a member may have lost data since the group was last healthy.
-	isFragile             bool
-	hasLost               bool                       // the operator has accepted a loss
-	wasPutBack            bool                       // by a snapshot or a restore
-	hasRunSnapshot        bool                       // that no other member could bring up to date
-	hasPromotedAsyncSlave bool                       // in a pair
-	hasRestoredTopic      bool                       // longTopic, whose restored messages only the archive serves
-	wasErasedByCopy       bool                       // the archive of longTopic
-	wasDrained            bool                       // and that drain has ended
-	offsetsAtCleanings    []remoting.ConsumerOffsets // at the start of each forced cleaning
-	archivedRetries       []string                   // see keepRetries
-	givenUp               []string                   // the topics that the operator has given up for a lost object
-	hasGivenUp            bool
-	expiredEarlyTo        int64    // the highest start of a log whose broker's clock has just been far ahead
-	hasForgottenLosses    bool     // see forgetForcedLosses
-	undone                []string // the topics in which an accepted loss may have undone a purge, or the record of a loss
-	hasSkippedIndex       bool     // a member has run without an index, so the indexes may differ
+	isFragile              bool
+	hasLost                bool                       // the operator has accepted a loss
+	wasPutBack             bool                       // by a snapshot or a restore
+	hasRunSnapshot         bool                       // that no other member could bring up to date
+	hasPromotedAsyncSlave  bool                       // in a pair
+	hasRestoredTopic       bool                       // longTopic, whose restored messages only the archive serves
+	wasErasedByCopy        bool                       // the archive of longTopic
+	wasDrained             bool                       // and that drain has ended
+	offsetsAtCleanings     []remoting.ConsumerOffsets // at the start of each forced cleaning
+	archivedRetries        []string                   // see keepRetries
+	givenUp                []string                   // the topics that the operator has given up for a lost object
+	hasGivenUpTransactions bool                       // in the step of that name
+	hasGivenUp             bool
+	expiredEarlyTo         int64    // the highest start of a log whose broker's clock has just been far ahead
+	hasForgottenLosses     bool     // see forgetForcedLosses
+	undone                 []string // the topics in which an accepted loss may have undone a purge, or the record of a loss
+	hasSkippedIndex        bool     // a member has run without an index, so the indexes may differ
 
 	hasNewLoss bool // see findSurvivors
 

@@ -129,11 +129,18 @@ func (g *group) produceByGRPC(r reader, properties func(stream *string) *pb.Syst
 		c := g.newGRPCClient("producer-" + r.Topic)
 		defer c.close()
 		for n := 0; g.rest(ctx, 3); n++ {
-			m := g.newIndirect(r)
+			m := g.newUnplaced(r)
 			m.Producer = streamName(n % streams)
 			_, _ = g.sendByGRPC(c.call, m, properties(&m.Producer))
 		}
 	}
+}
+
+// newUnplaced returns a message whose queue a server chooses. The ledger has it in queue 0.
+func (g *group) newUnplaced(r reader) *model.Message {
+	m := g.newMessageIn(0, r)
+	m.Indirect = true
+	return m
 }
 
 func streamName(i int) string { return fmt.Sprint("stream", i) }
@@ -142,6 +149,7 @@ func streamName(i int) string { return fmt.Sprint("stream", i) }
 func (g *group) sendByGRPC(call func(grpcCall) error, m *model.Message, properties *pb.SystemProperties) (receipt *pb.SendResultEntry, err error) {
 	properties.MessageId, properties.BornTimestamp, properties.Tag = m.ID, timestamppb.Now(), new(deliveryMark)
 	req := &pb.SendMessageRequest{Messages: []*pb.Message{{Topic: &pb.Resource{Name: m.Topic}, Body: []byte(m.ID), SystemProperties: properties}}}
+	g.describeGRPC(m, req.Messages[0])
 	g.delivering.RLock()
 	defer g.delivering.RUnlock()
 	err = g.record(m, func() (model.Place, error) {
@@ -197,6 +205,7 @@ func (g *group) delivered(got *model.Response, found []*pb.Message) {
 	for _, m := range found {
 		got.Found = append(got.Found, model.Found{ID: string(m.Body), Offset: m.SystemProperties.GetQueueOffset()})
 	}
+	g.checkGRPCContents(found)
 	g.fail("", g.ledger.Delivered(got))
 }
 

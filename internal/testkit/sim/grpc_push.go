@@ -162,35 +162,11 @@ var (
 	pushedInOrder = reader{Topic: "PushedInOrder", Group: "listeningInOrder"}
 )
 
-// poison begins the id of a message that every listener refuses. It counts as received when its
-// dead letter is read.
-const poison = "poison:"
-
-// deadLetters returns the reader of the dead letters of another.
-func deadLetters(r reader) reader {
-	return reader{Topic: message.DLQPrefix + r.Group, Group: "burying"}
-}
-
-// sourceOfDeadLetters is the inverse of deadLetters. It returns any other reader as it is.
-func sourceOfDeadLetters(r reader) reader {
-	for _, source := range []reader{pushed, pushedInOrder} {
-		if r == deadLetters(source) {
-			return source
-		}
-	}
-	return r
-}
-
 func preparePush(g *group, addr string) error {
-	errs := []error{
+	return errors.Join(
 		g.operator.createGroup(addr, pushed, remoting.GroupConfig{RetryMaxTimes: 1}), keepRetries(popRetries(pushed))(g, addr),
-		orderedGroup(pushedInOrder)(g, addr),
-	}
-	for _, r := range []reader{deadLetters(pushed), deadLetters(pushedInOrder)} {
-		errs = append(errs, g.operator.updateTopic(addr, r.Topic, 1, ""), keepRetries(r.Topic)(g, addr))
-		errs = append(errs, g.operator.updateGroup(addr, remoting.NewGroupConfig(r.Group)), g.operator.resetOffset(addr, r, 0))
-	}
-	return errors.Join(errs...)
+		orderedGroup(pushedInOrder)(g, addr), g.prepareDeadLetters(addr, pushed), g.prepareDeadLetters(addr, pushedInOrder),
+	)
 }
 
 // startPush starts two members of each group. A message whose attempts were used up by faults

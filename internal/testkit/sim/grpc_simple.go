@@ -102,7 +102,7 @@ func poppingGroup(r reader) func(*group, string) error {
 
 // newUnordered returns a message whose queue a server chooses, so its offset follows no other.
 func (g *group) newUnordered(r reader) *model.Message {
-	m := g.newIndirect(r)
+	m := g.newUnplaced(r)
 	m.Producer = m.ID
 	return m
 }

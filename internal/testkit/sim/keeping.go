@@ -59,20 +59,20 @@ func (g *group) followKeys(ctx context.Context, c *client) {
 func startBrowsed(t topic) func(*group, *crews) {
 	return func(g *group, c *crews) {
 		c.producers.start(worker, g.sendEvery(4, func() (*model.Message, string) {
-			return &model.Message{ID: g.newID(t.name), Topic: t.name}, ""
+			return g.newUnread(t.name), ""
 		}))
 		c.consumers.start(worker, g.browse(t.name))
 	}
 }
 
-// browse reads a queue from its beginning again and again. It may get errors, but must not be
+// browse reads one queue after the other from its beginning, again and again. It may get errors, but must not be
 // sent past a message that has not ended.
 func (g *group) browse(topic string) work {
 	return func(ctx context.Context, c *client) {
-		for offset := int64(0); g.rest(ctx, 10); {
-			_, next, err := g.pullChecked(c, c.master(), reader{Topic: topic, Group: inspector}, offset)
+		for r, offset := (reader{Topic: topic, Group: inspector}), int64(0); g.rest(ctx, 10); {
+			_, next, err := g.pullChecked(c, c.master(), r, offset)
 			if err != nil || next <= offset {
-				next = 0
+				r.Queue, next = (r.Queue+1)%queues, 0
 			}
 			offset = next
 		}
@@ -89,7 +89,7 @@ func startKeeper(g *group, c *crews) {
 	c.consumers.start(worker, func(ctx context.Context, c *client) {
 		for g.rest(ctx, 120) {
 			awake, sleep := context.WithTimeout(ctx, 30*g.Pace)
-			g.consume(keeper, g.accept)(awake, c)
+			g.consumeAll(keeper, g.accept)(awake, c)
 			sleep()
 		}
 	})
@@ -108,7 +108,7 @@ func startPurges(g *group, c *crews) {
 			}
 		}
 	})
-	c.consumers.start(worker, g.consume(purgedPulls, g.accept), g.pop(purgedPops, 8))
+	c.consumers.start(worker, g.consumeAll(purgedPulls, g.accept), g.pop(purgedPops, 8))
 }
 
 // repeatFailedPurge is the manual's remedy. On a full share, a purge may delete its segments and then fail.

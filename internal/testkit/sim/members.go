@@ -118,15 +118,19 @@ func (n *nemesis) awaitOlderMessagesArchived() {
 // takenOffsets returns how far the readers have come that get a message again by a record in the log:
 // a POP checkpoint or a retry. An ordered pop needs none, because its offset stays at such a message.
 func (g *group) takenOffsets() map[reader]int64 {
-	taken := map[reader]int64{retried: math.MaxInt64, jobs: math.MaxInt64} // one offset does not tell for these
-	for _, r := range []reader{popped, deployedPops, purgedPops, pausing} {
-		if !slices.ContainsFunc(g.topics(), func(t topic) bool { return t.name == r.Topic }) {
-			continue
+	taken := map[reader]int64{}
+	for q := range queues {
+		taken[inQueue(retried, q)], taken[inQueue(jobs, q)] = math.MaxInt64, math.MaxInt64 // one offset does not tell for these
+		for _, r := range []reader{popped, hidden, rejected, filteredPops, deployedPops, purgedPops, pausing} {
+			if !slices.ContainsFunc(g.topics(), func(t topic) bool { return t.name == r.Topic }) {
+				continue
+			}
+			r.Queue = q
+			g.eventually(tools, func() (err error) {
+				taken[r], err = g.operator.committedOffset(g.master.Addr, r)
+				return err
+			})
 		}
-		g.eventually(tools, func() (err error) {
-			taken[r], err = g.operator.committedOffset(g.master.Addr, r)
-			return err
-		})
 	}
 	return taken
 }

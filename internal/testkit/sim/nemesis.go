@@ -54,6 +54,9 @@ func (n *nemesis) count(h *host, details ...any) {
 func (n *nemesis) play() {
 	n.random = rand.New(rand.NewPCG(0, 0))
 	n.recover()
+	_, isVirtual := n.world.(VirtualWorld)
+	n.isUndisturbed.Store(isVirtual)
+	defer n.isUndisturbed.Store(false)
 	began := time.Now()
 	for _, s := range n.plan.Steps {
 		if n.Length > 0 && time.Since(began) > n.Length {
@@ -64,8 +67,11 @@ func (n *nemesis) play() {
 		n.outcome.Steps++
 		n.mu.Unlock()
 		f := faultNamed(s.Fault)
-		if _, isVirtual := n.world.(VirtualWorld); !n.plan.allows(f) || n.plan.lacks(s.Target) || f.virtual && !isVirtual {
+		if !n.plan.allows(f) || n.plan.lacks(s.Target) || f.virtual && !isVirtual {
 			continue
+		}
+		if !hasWord("pause long-pause", s.Fault) {
+			n.isUndisturbed.Store(false)
 		}
 		n.step, n.random = s, rand.New(rand.NewPCG(uint64(s.Seed), 0))
 		if f.class == episode {

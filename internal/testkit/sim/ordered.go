@@ -57,33 +57,35 @@ func (g *group) popInOrder(ctx context.Context, c *client) {
 
 func startLocks(g *group, c *crews) {
 	c.producers.start(worker, g.sendTo(locked))
-	c.consumers.start(worker, g.consumeLocked("a"), g.consumeLocked("b"))
+	for _, member := range []string{"a", "b"} {
+		c.consumers.start(worker, onAllQueues(locked, func(r reader) work { return g.consumeLocked(r, member) }))
+	}
 }
 
 // consumeLocked is one of several members of a group that pulls in order. They take turns: the
 // one that gets the lock of the queue goes on at the offset that the last one has committed.
-func (g *group) consumeLocked(member string) work {
+func (g *group) consumeLocked(r reader, member string) work {
 	return func(ctx context.Context, c *client) {
 		for g.rest(ctx, 8) {
 			addr, asked := c.master(), time.Now()
-			if granted, _ := c.lock(addr, locked, member); granted {
-				g.fail("", g.ledger.Locked(locked, member, g.nameOf(addr), asked))
-				g.takeTurn(ctx, c, addr)
+			if granted, _ := c.lock(addr, r, member); granted {
+				g.fail("", g.ledger.Locked(r, member, g.nameOf(addr), asked))
+				g.takeTurn(ctx, c, addr, r)
 				// If this fails the member keeps the lock, and has the next turn too.
-				answered := g.ledger.Unlocking(locked, member)
-				answered(c.ask(addr, remoting.ReqUnlockBatchMQ, nil, g.lockBody(locked, member), nil))
+				answered := g.ledger.Unlocking(r, member)
+				answered(c.ask(addr, remoting.ReqUnlockBatchMQ, nil, g.lockBody(r, member), nil))
 			}
 		}
 	}
 }
 
-func (g *group) takeTurn(ctx context.Context, c *client, addr string) {
-	offset, err := c.committedOffset(addr, locked)
+func (g *group) takeTurn(ctx context.Context, c *client, addr string, r reader) {
+	offset, err := c.committedOffset(addr, r)
 	for pulls := 0; pulls < 10 && err == nil && g.rest(ctx, 3); pulls++ {
 		var found []message.Ext
-		found, offset, err = g.pullChecked(c, addr, locked, offset)
+		found, offset, err = g.pullChecked(c, addr, r, offset)
 		for _, m := range found {
-			g.receive(locked, idOf(m))
+			g.receive(r, idOf(m))
 		}
 	}
 }

@@ -34,8 +34,6 @@ func startPops(g *group, c *crews) {
 func startPriorities(g *group, c *crews) {
 	c.producers.start(worker, g.sendEvery(3, func() (*model.Message, string) {
 		m := g.newMessage(jobs)
-		m.Queue = rand.IntN(queues)
-		m.Producer = fmt.Sprint("priority", m.Queue)
 		return m, property(message.PropPriority, m.Queue)
 	}))
 	c.consumers.start(worker, g.pop(jobs, 12))
@@ -79,10 +77,17 @@ func checkPriorities(flights []flight) error {
 // popRequest returns a pop of all messages. As in RocketMQ, a broker whose clock is ahead takes
 // a pop for outdated, so the pop claims a later time.
 func popRequest(r reader, invisible time.Duration) *remoting.PopMessageRequest {
-	return &remoting.PopMessageRequest{
+	h := &remoting.PopMessageRequest{
 		ConsumerGroup: r.Group, Topic: r.Topic, QueueID: -1, MaxMsgNums: 32, InvisibleTime: invisible.Milliseconds(),
 		BornTime: time.Now().Add(farDelay).UnixMilli(), ExpType: remoting.ExpressionTag, Exp: "*", Order: slices.Contains(inOrder, r),
 	}
+	switch r {
+	case filteredPops:
+		h.ExpType, h.Exp = remoting.ExpressionSQL92, wantedSQL
+	case popped: // a long poll
+		h.PollTime = 1000
+	}
+	return h
 }
 
 func (g *group) popOnce(c *client, addr string, r reader, invisible time.Duration) []flight {
@@ -96,13 +101,17 @@ func (g *group) popWith(c *client, addr string, r reader, h *remoting.PopMessage
 	if err != nil {
 		return nil
 	}
-	result, _ := gantry.DecodePop(resp, g.name, r.Group) // a refusal has no messages
+	result, err := gantry.DecodePop(resp, g.name, r.Group) // a refusal has no messages
+	if r != pausing {
+		g.mustWork("a pop of "+r.Group, err)
+	}
 	for _, p := range result.Messages {
 		m, err := p.Decode(r.Topic)
 		if err != nil {
 			g.fail(model.Delivery, fmt.Errorf("%v has popped a message that cannot be decoded: %w", r, err))
 			return nil
 		}
+		g.checkContent(m, p.Handle.Retry == popwire.NotRetried)
 		flights = append(flights, flight{p, m})
 		got.Found = append(got.Found, model.Found{ID: idOf(m), Offset: int64(m.QueueOffset)})
 	}

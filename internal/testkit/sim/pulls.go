@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -100,9 +101,10 @@ func (g *group) send(c *client, addr string, m *model.Message, properties string
 // sendForResponse is send for a caller that needs the response.
 func (g *group) sendForResponse(c *client, addr string, m *model.Message, properties string, spaces int) (resp remoting.SendMessageResponse, err error) {
 	err = g.record(m, func() (model.Place, error) {
+		sent := g.describe(m, properties, len(m.ID)+spaces)
 		err := c.ask(addr, remoting.ReqSendMessage, &remoting.SendMessageRequest{
 			ProducerGroup: producerGroup, Topic: m.Topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: queues, QueueID: int32(m.Queue),
-			BornTimestamp: time.Now().UnixMilli(), Properties: properties,
+			BornTimestamp: sent.born, Flag: markOf(m.ID), Properties: string(sent.properties),
 		}, m.ID+strings.Repeat(" ", spaces), &resp)
 		if call.Code(err) == remoting.CodeFlushSlaveTimeout {
 			g.unreplicated.Add(1)
@@ -116,10 +118,39 @@ func (g *group) sendForResponse(c *client, addr string, m *model.Message, proper
 	return resp, err
 }
 
-// newMessage returns one for the queue of the first reader.
+// inQueue returns the reader of one queue. The workloads name their readers by queue 0.
+func inQueue(r reader, queue int) reader {
+	r.Queue = queue
+	return r
+}
+
+// newMessage returns one for any queue of the readers' topic.
 func (g *group) newMessage(readers ...reader) *model.Message {
-	r := readers[0]
-	return &model.Message{ID: g.newID(r.Topic), Topic: r.Topic, Queue: r.Queue, Readers: readers}
+	return g.newMessageIn(rand.IntN(queues), readers...)
+}
+
+// newMessageIn counts the messages of each queue as those of one producer.
+func (g *group) newMessageIn(queue int, readers ...reader) *model.Message {
+	m := &model.Message{ID: g.newID(readers[0].Topic), Topic: readers[0].Topic, Queue: queue, Producer: fmt.Sprint("queue", queue)}
+	for _, r := range readers {
+		m.Readers = append(m.Readers, inQueue(r, queue))
+	}
+	return m
+}
+
+// newUnread returns a message for any queue of a topic that no group consumes.
+func (g *group) newUnread(topic string) *model.Message {
+	m := g.newMessage(reader{Topic: topic})
+	m.Readers = nil
+	return m
+}
+
+// mustWork fails the run if a request of a client has failed before the first fault. Nobody awaits
+// what is not acknowledged, so a request that always fails would break no other promise.
+func (g *group) mustWork(what string, err error) {
+	if err != nil && g.isUndisturbed.Load() {
+		g.fail(healing, fmt.Errorf("without a fault, %s fails: %w", what, err))
+	}
 }
 
 // sendEvery returns a producer of a topic beside Faults. A message that fails is not awaited.
@@ -135,7 +166,7 @@ func (g *group) sendEvery(paces int, next func() (m *model.Message, properties s
 func (g *group) sendBesideFaults(c *client, m *model.Message, properties string) {
 	g.delivering.RLock()
 	defer g.delivering.RUnlock()
-	_ = g.send(c, c.master(), m, properties, 100)
+	g.mustWork("a send to "+m.Topic, g.send(c, c.master(), m, properties, 100))
 }
 
 // sendTo returns a producer of plain messages.
@@ -148,7 +179,13 @@ type listener func(c *client, addr string, r reader, m message.Ext)
 
 func (g *group) accept(_ *client, _ string, r reader, m message.Ext) { g.receive(r, idOf(m)) }
 
-func (g *group) receive(r reader, id string) { g.fail("", g.ledger.Received(r, id)) }
+// receive counts a message for the queue that it was sent to, also if it has come by a retry topic.
+func (g *group) receive(r reader, id string) {
+	if sent, ok := g.contentOf(id); ok {
+		r.Queue = sent.queue
+	}
+	g.fail("", g.ledger.Received(r, id))
+}
 
 // pullChecked is a pull whose response the ledger checks.
 func (g *group) pullChecked(c *client, addr string, r reader, offset int64) (messages []message.Ext, next int64, err error) {
@@ -173,6 +210,21 @@ func foundOf(messages []message.Ext) []model.Found {
 		found[i] = model.Found{ID: idOf(m), Offset: int64(m.QueueOffset)}
 	}
 	return found
+}
+
+// onAllQueues returns a client that does some work for each queue of a reader, over the same connections.
+func onAllQueues(r reader, ofQueue func(reader) work) work {
+	return func(ctx context.Context, c *client) {
+		var running sync.WaitGroup
+		for q := range queues {
+			running.Go(func() { ofQueue(inQueue(r, q))(ctx, c) })
+		}
+		running.Wait()
+	}
+}
+
+func (g *group) consumeAll(r reader, handle listener) work {
+	return onAllQueues(r, func(r reader) work { return g.consume(r, handle) })
 }
 
 // consume is a consumer that keeps its offset, unless its group is resuming.

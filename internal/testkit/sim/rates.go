@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,6 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
-	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -16,10 +16,11 @@ import (
 const limits model.Promise = "limits"
 
 // The rates of the topic Limited and its groups, in messages a second.
-const sendRate, replayRate, pausingRate = 3, 4, 20
+const sendRate, replayRate, pullRate, pausingRate = 3, 4, 5, 20
 
 var (
 	pausing   = reader{Topic: "Limited", Group: "pausing"}
+	throttled = reader{Topic: pausing.Topic, Group: "throttled"}
 	replaying = reader{Topic: pausing.Topic, Group: "replaying"}
 )
 
@@ -27,6 +28,7 @@ func prepareRates(g *group, master string) error {
 	return errors.Join(
 		g.operator.updateTopic(master, pausing.Topic, queues, fmt.Sprint("+send.rate=", sendRate)),
 		g.operator.limitGroup(master, replaying, "consume.rate", replayRate),
+		g.operator.limitGroup(master, throttled, "consume.rate", pullRate),
 		g.operator.limitGroup(master, pausing, "consume.rate", pausingRate),
 		keepRetries(popRetries(pausing))(g, master),
 	)
@@ -41,6 +43,7 @@ func (c *client) limitGroup(addr string, r reader, attribute string, value any) 
 func startRates(g *group, c *crews) {
 	c.producers.start(worker, g.sendAtLimit, g.replayAtLimit)
 	c.consumers.start(root, g.popBetweenPauses)
+	c.consumers.start(worker, g.pullAtLimit)
 }
 
 // A meter checks the rate of a client that makes one request at a time, and asks for much more.
@@ -81,7 +84,7 @@ func (m *meter) add(n int) {
 func (g *group) sendAtLimit(ctx context.Context, c *client) {
 	for m := g.newMeter("Limited has taken", sendRate); g.rest(ctx, 1); {
 		g.delivering.RLock()
-		err := g.send(c, c.master(), g.newMessage(pausing), "", 100)
+		err := g.send(c, c.master(), g.newMessage(pausing, throttled), "", 100)
 		g.delivering.RUnlock()
 		if err != nil {
 			g.rest(ctx, 4)
@@ -91,12 +94,26 @@ func (g *group) sendAtLimit(ctx context.Context, c *client) {
 	}
 }
 
-// replayAtLimit pulls the same messages again and again, so that it always has a backlog. It commits nothing.
+// pullAtLimit is a group that must get every message, although its limit cuts its pulls short. It
+// is away now and then, so that it has a backlog.
+func (g *group) pullAtLimit(ctx context.Context, c *client) {
+	for g.rest(ctx, 40) {
+		awake, sleep := context.WithTimeout(ctx, 200*g.Pace)
+		g.consumeAll(throttled, g.accept)(awake, c)
+		sleep()
+	}
+}
+
+// replayAtLimit pulls the same messages again and again, so that it always has a backlog. It commits
+// nothing. Its limit must neither be exceeded nor starve it, and no pull may skip a message.
 func (g *group) replayAtLimit(ctx context.Context, c *client) {
-	var offset int64
+	const mostHunger = 5 * time.Second
+	var offsets [queues]int64
+	fed := time.Now()
 	for m := g.newMeter("replaying has got", replayRate); g.rest(ctx, 2); {
+		r := inQueue(replaying, rand.IntN(queues))
 		resp, err := c.invokeWithin(requestTimeout, c.master(), remoting.NewRequest(remoting.ReqPullMessage, &remoting.PullMessageRequest{
-			ConsumerGroup: replaying.Group, Topic: replaying.Topic, QueueOffset: offset, MaxMsgNums: 32,
+			ConsumerGroup: r.Group, Topic: r.Topic, QueueID: int32(r.Queue), QueueOffset: offsets[r.Queue], MaxMsgNums: 32,
 			SysFlag: remoting.PullSubscription | remoting.PullSuspend, Subscription: "*", SuspendTimeoutMillis: 1000,
 		}))
 		var h remoting.PullMessageResponse
@@ -106,12 +123,16 @@ func (g *group) replayAtLimit(ctx context.Context, c *client) {
 		case err != nil || !isNormal(resp.Code) || remoting.DecodeHeader(resp.Ext, &h) != nil:
 			g.rest(ctx, 4)
 		default:
-			offset = max(h.MinOffset, h.MaxOffset-32)
-			n := 0
-			for rest := resp.Body; len(rest) > 0; rest = rest[message.Size(rest):] {
-				n++
+			found, next, err := c.decodePull(resp, offsets[r.Queue])
+			g.fail(model.Delivery, cmp.Or(err, g.ledger.Pulled(r, offsets[r.Queue], next, foundOf(found))))
+			offsets[r.Queue] = max(h.MinOffset, h.MaxOffset-32)
+			m.add(len(found))
+			if len(found) > 0 || offsets[r.Queue] == h.MaxOffset {
+				fed = time.Now()
 			}
-			m.add(n)
+		}
+		if time.Since(fed) > mostHunger && g.isUndisturbed.Load() {
+			g.fail(limits, fmt.Errorf("without a fault, %s has got nothing of its backlog for %v", r.Group, mostHunger))
 		}
 	}
 }

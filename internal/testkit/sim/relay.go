@@ -37,11 +37,11 @@ func (c *cluster) openRelay() {
 func startRelayed(g *group, c *crews) {
 	second := g.sendEvery(4, func() (*model.Message, string) {
 		m := g.newMessage(relayed)
-		m.Producer = "outside"
+		m.Producer += "-outside"
 		return m, ""
 	})
 	c.producers.start(worker, g.sendTo(relayed), g.outside(nil, second), g.outside(nil, g.leaveOpen))
-	c.consumers.start(worker, g.outside(nil, g.consume(relayed, g.acceptRelayed)), g.outside(nil, g.consume(relayedTransacted, g.accept)))
+	c.consumers.start(worker, g.outside(nil, g.consumeAll(relayed, g.acceptRelayed)), g.outside(nil, g.consumeAll(relayedTransacted, g.accept)))
 	c.helpers.start(worker, g.outside(namelessOutcomes(), g.reportAsProducer))
 }
 

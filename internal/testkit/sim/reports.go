@@ -128,7 +128,7 @@ func (g *group) checkForcedLossesReported() error {
 			counted += g.reports.lostHalves
 		}
 		// An archived message outlasts the record that it is in flight, and is then not counted for its group.
-		if g.plan.archives() && slices.Contains([]reader{popped, jobs, purgedPops, deployedPops, pausing, pushed, polled, polledTransacted}, r) {
+		if g.plan.archives() && slices.Contains([]reader{popped, hidden, rejected, filteredPops, jobs, purgedPops, deployedPops, pausing, pushed, polled, polledTransacted}, r) {
 			counted += g.reports.lostPops
 		}
 		if counted < n && g.wasKnownAtCleanings(r) {
@@ -189,7 +189,7 @@ func (c *cluster) watchForAlarms() (await func()) {
 		defer done()
 		for began := time.Now(); !played.Load() || time.Since(began) < 3*doctor.DefaultPatience; {
 			report, err := doctor.Examine(context.Background(), a, doctor.Options{Skip: skip})
-			for _, f := range slices.DeleteFunc(slices.DeleteFunc(report.Findings, isOfDeployment), c.isOfOwnRetries) {
+			for _, f := range slices.DeleteFunc(report.Findings, c.isDeserved) {
 				err = errors.Join(err, fmt.Errorf("without a fault the doctor finds %s", describeFinding(f)))
 			}
 			if c.fail(findings, err); err != nil {
@@ -201,6 +201,11 @@ func (c *cluster) watchForAlarms() (await func()) {
 		played.Store(true)
 		watching.Wait()
 	}
+}
+
+// isDeserved reports whether a finding tells the truth about what a workload does on purpose.
+func (c *cluster) isDeserved(f doctor.Finding) bool {
+	return isOfDeployment(f) || isOfPoison(f) || c.isOfOwnRetries(f)
 }
 
 // isOfOwnRetries reports whether a finding tells the truth about the consumer that fails half of its
@@ -239,7 +244,7 @@ func (g *group) explains(f doctor.Finding) bool {
 	case doctor.ExpiredUnread:
 		return g.ledger.MayHaveEnded(f.Topic, f.Group) || strings.HasPrefix(f.Topic, message.RetryPrefix) || strings.HasPrefix(f.Topic, message.DLQPrefix)
 	case doctor.DeadLettersGrow: // their listeners refuse every message that is poison
-		return f.Group == pushed.Group || f.Group == pushedInOrder.Group
+		return isOfPoison(f)
 	case doctor.LostUnarchived:
 		return g.hasCleanedByForce() || g.hasGivenUp
 	case doctor.ArchiveErased:
@@ -250,7 +255,7 @@ func (g *group) explains(f doctor.Finding) bool {
 		// A fail-over that undoes a deletion brings back no message from before the new master's log.
 		return len(g.ledger.Joins()) > 0 && g.mayHaveLostDeletion(f.Topic)
 	case doctor.UnansweredTransactions:
-		return g.hasCleanedByForce()
+		return g.hasCleanedByForce() || g.hasGivenUpTransactions && strings.Contains(f.Summary.String(), "has given up")
 	}
 	return false
 }

@@ -154,10 +154,10 @@ func (g *group) useIdleTopic() {
 	if !g.works("idle-topic") {
 		return
 	}
-	for range 3 {
+	for q := range queues {
 		g.eventually(healing, func() error {
-			m := g.newMessage(idle)
-			m.Producer = "operator"
+			m := g.newMessageIn(q, idle)
+			m.Producer += "-operator"
 			return g.send(g.operator, g.operator.master(), m, "", 0)
 		})
 	}

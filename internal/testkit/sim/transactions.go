@@ -12,15 +12,18 @@ import (
 
 var transacted = reader{Topic: "Transacted", Group: steady}
 
+// halfMessage is the properties that begin a transaction.
+var halfMessage = property(message.PropTransactionPrepared, true) + property(message.PropProducerGroup, producerGroup)
+
 func startTransactions(g *group, c *crews) {
 	c.producers.start(worker, g.transact)
-	c.consumers.start(worker, g.consume(transacted, g.accept))
-	c.helpers.start(worker, g.answerChecks)
+	c.consumers.start(worker, g.consumeAll(transacted, g.accept))
+	// Some checks get no answer, so that transactions stay open across faults.
+	c.helpers.start(worker, g.asProducer(answerIf(func(string) bool { return rand.IntN(3) > 0 })))
 }
 
 // transact sends half messages, and ends some of them only when a broker asks.
 func (g *group) transact(ctx context.Context, c *client) {
-	half := property(message.PropTransactionPrepared, true) + property(message.PropProducerGroup, producerGroup)
 	for g.rest(ctx, 4) {
 		m := g.newIndirect(transacted)
 		if rand.IntN(3) == 0 {
@@ -28,8 +31,9 @@ func (g *group) transact(ctx context.Context, c *client) {
 		}
 		g.delivering.RLock()
 		addr := c.master()
-		err := g.send(c, addr, m, half+property(message.PropUniqKey, m.ID), 0)
+		err := g.send(c, addr, m, halfMessage+property(message.PropUniqKey, m.ID), 0)
 		g.delivering.RUnlock()
+		g.mustWork("a half message", err)
 		if err == nil && rand.IntN(2) == 0 {
 			// If this request fails, the broker asks.
 			_ = c.ask(addr, remoting.ReqEndTransaction, outcome(m.ID, m.At, m.Offset, false), "", nil)
@@ -48,21 +52,27 @@ func outcome(id string, position, offset int64, asked bool) *remoting.EndTransac
 	return h
 }
 
-// answerChecks keeps a member of the producer group at the master, which tells it outcomes. It
-// leaves some checks unanswered, so that transactions stay open across faults.
-func (g *group) answerChecks(ctx context.Context, _ *client) {
+// answerIf returns the handler of a producer that tells the outcomes of some transactions when it is asked.
+func answerIf(answers func(id string) bool) *remoting.Mux {
 	mux := remoting.NewMux()
 	mux.Handle(func(_ context.Context, c *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 		var h remoting.CheckTransactionRequest
-		if err := remoting.DecodeHeader(req.Ext, &h); err != nil || rand.IntN(3) == 0 {
+		if err := remoting.DecodeHeader(req.Ext, &h); err != nil || !answers(h.TransactionID) {
 			return nil, err
 		}
 		return nil, c.InvokeOneway(remoting.NewRequest(remoting.ReqEndTransaction, outcome(h.TransactionID, h.CommitLogOffset, h.TranStateTableOffset, true)))
 	}, remoting.ReqCheckTransactionState)
-	member := g.newClient(worker, mux)
-	defer member.close()
-	heartbeat := encode(&remoting.Heartbeat{ClientID: "checker", Producers: []remoting.ProducerData{{GroupName: producerGroup}}})
-	for g.rest(ctx, 10) {
-		_ = member.ask(member.route()[0], remoting.ReqHeartBeat, nil, heartbeat, nil) // the next one follows
+	return mux
+}
+
+// asProducer keeps a member of the producer group at the master.
+func (g *group) asProducer(checks *remoting.Mux) work {
+	return func(ctx context.Context, _ *client) {
+		member := g.newClient(worker, checks)
+		defer member.close()
+		heartbeat := encode(&remoting.Heartbeat{ClientID: "checker", Producers: []remoting.ProducerData{{GroupName: producerGroup}}})
+		for g.rest(ctx, 10) {
+			_ = member.ask(member.route()[0], remoting.ReqHeartBeat, nil, heartbeat, nil) // the next one follows
+		}
 	}
 }

@@ -35,8 +35,12 @@ var workloads = []workload{
 	{name: "timers", percent: 30, aims: ofTime, topics: topicsOf(timers, delayed), start: startTimers},
 	{name: "far-timers", percent: 30, aims: ofLog + ofTime, virtual: true, topics: topicsOf(farTimers), start: startFarTimers},
 	{name: "pops", percent: 30, aims: ofLog + ofTime, topics: topicsOf(popped), prepare: keepRetries(popRetries(popped)), start: startPops},
-	{name: "retries", percent: 25, aims: ofLog, topics: topicsOf(retried), prepare: keepRetries(retries.Topic), start: startRetries},
-	{name: "filter", percent: 15, aims: ofTables, topics: topicsOf(filtered), start: startFilter},
+	{name: "invisible-times", percent: 25, aims: ofLog + ofTime, virtual: true, topics: topicsOf(hidden), prepare: keepRetries(popRetries(hidden)), start: startInvisible},
+	{name: "dead-letters", percent: 15, aims: ofLog, virtual: true, topics: topicsOf(rejected), prepare: prepareRejecting, start: startRejecting},
+	{name: "batches", percent: 20, aims: ofLog + ofMembers, virtual: true, topics: batchTopics, start: startBatches},
+	{name: "queries", percent: 20, aims: ofLog + ofArchive, virtual: true, topics: []topic{{name: indexedTopic, followsPlan: true}}, start: startQueries},
+	{name: "retries", percent: 25, aims: ofLog, topics: topicsOf(retried), prepare: prepareRetries, start: startRetries},
+	{name: "filter", percent: 15, aims: ofTables, topics: topicsOf(filtered), prepare: keepRetries(popRetries(filteredPops)), start: startFilter},
 	{name: "deployment", percent: 20, aims: ofTables, virtual: true, topics: topicsOf(deployedPulls), prepare: prepareDeployment, start: startDeployment},
 	{name: "transactions", percent: 45, aims: ofLog + "disk-slow", topics: topicsOf(transacted), start: startTransactions},
 	{name: "idle-topic", percent: 40, aims: ofLog + "replaced-after-retention joined-from-last-file", topics: []topic{{name: idle.Topic}}, start: startIdle},
@@ -123,7 +127,9 @@ func (g *group) topics() []topic {
 // prepare creates the topics, groups and users of the workloads.
 func (g *group) prepare() {
 	for _, r := range inOrder {
-		g.ledger.Ordered[r] = true
+		for q := range queues {
+			g.ledger.Ordered[inQueue(r, q)] = true
+		}
 	}
 	for _, r := range faultsReaders(-1) {
 		g.ledger.Ordered[r] = true

@@ -1,0 +1,96 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+var (
+	batched = reader{Topic: "Batched", Group: steady}
+	// A batch of this topic is stored as one record, which consumers unpack.
+	innerBatched = reader{Topic: "InnerBatched", Group: steady}
+	batchTopics  = append(topicsOf(batched), topic{name: innerBatched.Topic, attributes: "+queue.type=BatchCQ"})
+)
+
+func startBatches(g *group, c *crews) {
+	for _, r := range []reader{batched, innerBatched} {
+		c.producers.start(worker, func(ctx context.Context, c *client) {
+			for g.rest(ctx, 12) {
+				g.mustWork("a batch", g.sendBatch(c, r))
+			}
+		})
+		c.consumers.start(worker, g.consumeAll(r, g.accept))
+	}
+}
+
+// sendBatch sends some messages by one request. They must get consecutive offsets.
+func (g *group) sendBatch(c *client, r reader) (err error) {
+	g.delivering.RLock()
+	defer g.delivering.RUnlock()
+	addr, queue, batch := c.master(), rand.IntN(queues), make([]*model.Message, 1+rand.IntN(6))
+	h := remoting.SendMessageRequest{ProducerGroup: producerGroup, Topic: r.Topic, QueueID: int32(queue), Batch: true}
+	var body []byte
+	for i := range batch {
+		m := g.newMessageIn(queue, r)
+		item := message.BatchItem{Flag: markOf(m.ID), Body: []byte(m.ID + strings.Repeat(" ", rand.IntN(200)))}
+		sent := g.describe(m, property(message.PropKeys, m.ID)+property(message.PropUniqKey, m.ID), len(item.Body))
+		if i == 0 {
+			h.BornTimestamp = sent.born
+		}
+		sent.born = h.BornTimestamp // a batch has one for all
+		g.contents.Store(m.ID, sent)
+		batch[i], item.Properties = m, sent.properties
+		if body, err = message.AppendBatchItem(body, item); err != nil {
+			return err
+		}
+	}
+	for _, m := range batch {
+		g.ledger.Sending(m)
+	}
+	var resp remoting.SendMessageResponse
+	if err := c.ask(addr, remoting.ReqSendMessage, &h, string(body), &resp); err != nil {
+		for _, m := range batch {
+			g.ledger.Failed(m)
+		}
+		return err
+	}
+	ids := strings.Split(resp.MsgID, ",")
+	if r == batched && len(ids) != len(batch) {
+		g.fail(model.Offsets, fmt.Errorf("a batch of %d messages is acknowledged with the ids %s", len(batch), resp.MsgID))
+	}
+	for i, m := range batch {
+		_, at, err := message.ParseOffsetID(ids[min(i, len(ids)-1)])
+		g.fail(model.Offsets, err)
+		g.fail("", g.ledger.Acknowledged(m, model.Place{Offset: resp.QueueOffset + int64(i), At: int64(at)}))
+	}
+	return nil
+}
+
+// unpack returns the messages of a record from an offset on. Only an inner batch has several.
+func unpack(record message.Ext, from int64) (all []message.Ext, err error) {
+	if record.SysFlag&message.NeedUnwrap == 0 {
+		return []message.Ext{record}, nil
+	}
+	offset, _, ok := record.Properties.InnerBatch()
+	if !ok {
+		return nil, fmt.Errorf("the inner batch at %d has no offsets", record.PhysicalOffset)
+	}
+	for item, err := range message.SplitBatch(record.Body) {
+		if err != nil {
+			return nil, err
+		}
+		m := record
+		m.Flag, m.Body, m.Properties, m.QueueOffset = item.Flag, item.Body, item.Properties, offset
+		if int64(offset) >= from {
+			all = append(all, m)
+		}
+		offset++
+	}
+	return all, nil
+}
