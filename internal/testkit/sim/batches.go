@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync"
 
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
@@ -26,6 +27,21 @@ func startBatches(g *group, c *crews) {
 			}
 		})
 		c.consumers.start(worker, g.consumeAll(r, g.accept))
+	}
+	c.producers.start(worker, g.sendBursts)
+}
+
+// sendBursts is an asynchronous producer. A broker stores the sends of one read together, and each
+// must get its own response.
+func (g *group) sendBursts(ctx context.Context, c *client) {
+	for g.rest(ctx, 20) {
+		var sending sync.WaitGroup
+		for i := range 2 + rand.IntN(6) {
+			m := g.newMessage(batched)
+			m.Producer += fmt.Sprint("-burst", i)
+			sending.Go(func() { g.sendBesideFaults(c, m, "") })
+		}
+		sending.Wait()
 	}
 }
 
@@ -54,7 +70,9 @@ func (g *group) sendBatch(c *client, r reader) (err error) {
 		g.ledger.Sending(m)
 	}
 	var resp remoting.SendMessageResponse
-	if err := c.ask(addr, remoting.ReqSendMessage, &h, string(body), &resp); err != nil {
+	req := sendRequest(h)
+	req.Body = body
+	if err := c.exchange(addr, req, &resp); err != nil {
 		for _, m := range batch {
 			g.ledger.Failed(m)
 		}

@@ -53,12 +53,17 @@ func (g *group) describe(m *model.Message, properties string, size int) content 
 	if c.properties.Tags() == "" {
 		c.properties = c.properties.Set(message.PropTags, fmt.Sprint("t", markOf(m.ID)%8))
 	}
-	if delay, ok := c.properties.Get(message.PropTimerDelayMS); ok {
-		ms, _ := strconv.ParseInt(delay, 10, 64) // the workload has written it
-		c.due = c.born + ms
-	}
-	if level, _ := c.properties.DelayLevel(); level > 0 {
-		c.due = c.born + levelDelays[level].Milliseconds()
+	for name, value := range c.properties.All() {
+		switch n, _ := strconv.ParseInt(value, 10, 64); name {
+		case message.PropTimerDelayMS:
+			c.due = c.born + n
+		case message.PropTimerDelaySec:
+			c.due = c.born + 1000*n
+		case message.PropTimerDeliverMS:
+			c.due = n
+		case message.PropDelay:
+			c.due = c.born + levelDelays[n].Milliseconds()
+		}
 	}
 	g.contents.Store(m.ID, c)
 	return c

@@ -20,6 +20,9 @@ import (
 // dead letter is read.
 const poison = "poison:"
 
+// propRetryTopic has the first topic of a retry or a dead letter.
+const propRetryTopic = "RETRY_TOPIC"
+
 var (
 	rejected = reader{Topic: "Rejected", Group: "rejecting"}
 	// poisoned are the readers that make dead letters.
@@ -67,7 +70,7 @@ func (g *group) sendWithPoison(r reader, oneIn int) work {
 // bury returns the consumer of the dead letters of a reader that gives up nothing but poison.
 func (g *group) bury(source reader) work {
 	return g.consume(deadLetters(source), func(_ *client, _ string, _ reader, m message.Ext) {
-		origin, _ := m.Properties.Get("RETRY_TOPIC")
+		origin, _ := m.Properties.Get(propRetryTopic)
 		switch id := idOf(m); {
 		case !strings.HasPrefix(id, poison):
 			g.fail(model.Ending, fmt.Errorf("%s is a dead letter, although %s has not given it up", id, source.Group))

@@ -38,7 +38,8 @@ func (g *group) newIndirect(r reader) *model.Message {
 func startTimers(g *group, c *crews) {
 	c.producers.start(worker,
 		g.sendEvery(4, func() (*model.Message, string) {
-			return g.newIndirect(timers), property(message.PropTimerDelayMS, 1+rand.IntN(2000))
+			m := g.newIndirect(timers)
+			return m, drawTimer(m)
 		}),
 		g.sendEvery(4, func() (*model.Message, string) {
 			m := g.newIndirect(delayed)
@@ -49,6 +50,19 @@ func startTimers(g *group, c *crews) {
 		g.recallTimers,
 	)
 	c.consumers.start(worker, g.consumeAll(timers, g.acceptInTime), g.consumeAll(delayed, g.acceptInTime))
+}
+
+// drawTimer returns one of the three properties that make a timer. By a clock that is ahead, a
+// moment may be in the past. Its message then enters its queue at once, and has no offset among the timers.
+func drawTimer(m *model.Message) string {
+	switch rand.IntN(4) {
+	case 0:
+		return property(message.PropTimerDelaySec, 1+rand.IntN(2))
+	case 1:
+		m.Producer = m.ID
+		return property(message.PropTimerDeliverMS, time.Now().UnixMilli()+100+rand.Int64N(2000))
+	}
+	return property(message.PropTimerDelayMS, 1+rand.IntN(2000))
 }
 
 // recallTimers sends timers, and recalls each some seconds before it is due, so that faults come between.
@@ -149,12 +163,27 @@ func (g *group) acceptOrSendBack(c *client, addr string, _ reader, m message.Ext
 		g.receive(retried, idOf(m))
 		return
 	}
-	h := remoting.SendBackRequest{Offset: int64(m.PhysicalOffset), Group: retried.Group, DelayLevel: 1, OriginTopic: retried.Topic, MaxReconsumeTimes: mostRetries}
-	err := c.ask(addr, remoting.ReqConsumerSendMsgBack, &h, "", nil)
+	err := c.exchange(addr, sendBackRequest(m), nil)
 	if g.mustWork("a send-back", err); err != nil {
 		g.receive(retried, idOf(m))
 		return
 	}
 	g.sentBack.Add(1)
 	g.sentBackIDs.Store(idOf(m), nil)
+}
+
+// sendBackRequest returns one of the two ways in which Java's consumer fails a message. The second is a
+// send to the retry topic, which it uses when a send-back has failed, and when it consumes in order.
+func sendBackRequest(m message.Ext) *remoting.Command {
+	if rand.IntN(4) > 0 {
+		return remoting.NewRequest(remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{
+			Offset: int64(m.PhysicalOffset), Group: retried.Group, DelayLevel: 1, OriginTopic: retried.Topic, MaxReconsumeTimes: mostRetries,
+		})
+	}
+	req := sendRequest(remoting.SendMessageRequest{
+		ProducerGroup: producerGroup, Topic: retries.Topic, BornTimestamp: m.BornTimestamp, Flag: m.Flag, ReconsumeTimes: m.ReconsumeTimes + 1, MaxReconsumeTimes: mostRetries,
+		Properties: string(m.Properties.Set(propRetryTopic, retried.Topic).Set(message.PropDelay, "1")),
+	})
+	req.Body = m.Body
+	return req
 }

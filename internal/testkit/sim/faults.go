@@ -66,7 +66,7 @@ func faultNamed(name string) fault {
 var plannedActions = []string{
 	"terminated", "restarted", "reconfigured", "repaired", "backed-up", "elected", "topic-made-again", "members-change", "joined-from-last-file",
 	"switched-by-election", "switched-by-signal", "subscribed-elsewhere", "drained",
-	"listeners-slow", "consumers-wait", "drained-under-consumers", "transactions-left-open",
+	"listeners-slow", "consumers-wait", "drained-under-consumers", "transactions-left-open", "static-topic-moved", "transactions-given-up", "groups-sought",
 }
 
 var faults = []fault{
@@ -143,6 +143,8 @@ var faults = []fault{
 	{name: "transactions-left-open", class: episode, weight: 1, cause: (*nemesis).leaveTransactionsOpen, virtual: true},
 	{name: "transactions-given-up", class: episode, weight: 4, targets: theMaster, cause: (*nemesis).giveUpTransactions, virtual: true, needs: forGivingUp},
 	{name: "static-topic-moved", class: episode, weight: 4, cause: (*nemesis).moveStaticTopic, virtual: true, needs: forMove},
+	{name: "topic-created-by-send", class: episode, weight: 3, targets: theMaster, cause: (*nemesis).createTopicBySend, virtual: true, needs: withoutAsync},
+	{name: "groups-sought", class: episode, weight: 4, targets: theMaster, cause: (*nemesis).seekGroups, virtual: true, needs: withoutAsync},
 	{name: "slip-undone", class: episode, weight: 3, targets: theMaster, cause: (*nemesis).undoSlip, virtual: true, needs: forUndo},
 	{name: "archive-late", class: episode, weight: 1, cause: lateDirectory(archiveOfBroker), virtual: true, needs: with(Archive)},
 	{name: "queue-directory-late", class: episode, weight: 2, cause: lateDirectory(directoriesOfQueues), virtual: true, needs: with(Archive)},

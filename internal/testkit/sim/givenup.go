@@ -45,9 +45,7 @@ func (n *nemesis) giveUpTransactions(master *host) {
 	halves := n.sendHalves(r.Topic)
 	if n.chance(2) {
 		time.Sleep(time.Second)
-		n.dieAtWrite(master, Write{LogWrite, 1 + n.random.IntN(20)}, n.powerIfHarmless(master))
-		n.pause(4 * time.Second)
-		n.awaitHealth()
+		n.crashAndHeal(Write{LogWrite, 1 + n.random.IntN(20)})
 	}
 	givenUp := n.awaitGivenUp(halves)
 	n.must(asking, p.beginAnswering(mostChecks))

@@ -44,9 +44,10 @@ type delivery struct {
 	flight
 	handles []popwire.Handle // any of them acknowledges it
 	// visibleAt is when its invisible time ends at the earliest, by the wall clock.
-	visibleAt time.Time
-	ackAt     time.Time // zero if the consumer leaves it
-	isAcked   bool
+	visibleAt   time.Time
+	ackAt       time.Time // zero if the consumer leaves it
+	isAcked     bool
+	isSuspended bool // its redelivery counts as no attempt
 	// isDurable says that a broker has confirmed a change or an ack, so no fault may undo it. A pop
 	// waits for neither disk nor slave.
 	isDurable bool
@@ -88,6 +89,7 @@ func (h *hider) treat(addr string, d *delivery) {
 	case 0, 1:
 		d.ackAt = wallClock()
 	case 2:
+		d.isSuspended = rand.IntN(2) == 0
 		h.change(addr, d, shorterTime, false)
 	case 3:
 		h.change(addr, d, longerTime, rand.IntN(2) == 0)
@@ -105,6 +107,7 @@ func (h *hider) treat(addr string, d *delivery) {
 func (h *hider) change(addr string, d *delivery, to time.Duration, byRenewal bool) {
 	began, old := wallClock(), d.handles[len(d.handles)-1]
 	req := gantry.ChangeRequest(hidden.Group, hidden.Topic, old, to)
+	req.Ext.Set("suspend", fmt.Sprint(d.isSuspended))
 	if byRenewal {
 		req = gantry.RenewRequest(hidden.Group, hidden.Topic, old, []popwire.Handle{old}, to)
 	}
@@ -191,8 +194,8 @@ func (h *hider) takeAgain(addr string, f flight, first *delivery, arrived time.T
 		err = fmt.Errorf("%s has come again after its ack", id)
 	case early > g.ledger.ClockError():
 		err = fmt.Errorf("%s has come again %v before the end of its invisible time", id, early)
-	case f.decoded.ReconsumeTimes != 1 && g.isUndisturbed.Load():
-		err = fmt.Errorf("the second delivery of %s has reconsumeTimes %d", id, f.decoded.ReconsumeTimes)
+	case (f.decoded.ReconsumeTimes == 0) != first.isSuspended && g.isUndisturbed.Load():
+		err = fmt.Errorf("the second delivery of %s has reconsumeTimes %d; suspended: %t", id, f.decoded.ReconsumeTimes, first.isSuspended)
 	}
 	if err == nil {
 		return

@@ -98,14 +98,27 @@ func (g *group) send(c *client, addr string, m *model.Message, properties string
 	return err
 }
 
+// sendRequest returns a request without a body, in one of the two forms that clients use.
+func sendRequest(h remoting.SendMessageRequest) *remoting.Command {
+	switch {
+	case rand.IntN(2) == 0:
+		return remoting.NewRequest(remoting.ReqSendMessage, &h)
+	case h.Batch:
+		return remoting.NewRequest(remoting.ReqSendBatchMessage, &remoting.SendMessageRequestV2{SendMessageRequest: h})
+	}
+	return remoting.NewRequest(remoting.ReqSendMessageV2, &remoting.SendMessageRequestV2{SendMessageRequest: h})
+}
+
 // sendForResponse is send for a caller that needs the response.
 func (g *group) sendForResponse(c *client, addr string, m *model.Message, properties string, spaces int) (resp remoting.SendMessageResponse, err error) {
 	err = g.record(m, func() (model.Place, error) {
 		sent := g.describe(m, properties, len(m.ID)+spaces)
-		err := c.ask(addr, remoting.ReqSendMessage, &remoting.SendMessageRequest{
+		req := sendRequest(remoting.SendMessageRequest{
 			ProducerGroup: producerGroup, Topic: m.Topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: queues, QueueID: int32(m.Queue),
 			BornTimestamp: sent.born, Flag: markOf(m.ID), Properties: string(sent.properties),
-		}, m.ID+strings.Repeat(" ", spaces), &resp)
+		})
+		req.Body = []byte(m.ID + strings.Repeat(" ", spaces))
+		err := c.exchange(addr, req, &resp)
 		if call.Code(err) == remoting.CodeFlushSlaveTimeout {
 			g.unreplicated.Add(1)
 		}

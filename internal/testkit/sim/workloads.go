@@ -60,6 +60,7 @@ var workloads = []workload{
 	{name: "rates", percent: 25, virtual: true, topics: topicsOf(pausing), prepare: prepareRates, start: startRates},
 	{name: "newcomers", percent: 25, aims: ofTables, virtual: true, topics: []topic{{name: newcomersTopic, followsPlan: true}}, prepare: prepareNewcomers, start: startNewcomers},
 	{name: "relayed", percent: 60, aims: ofLinks, needs: with(WithProxy), virtual: true, topics: topicsOf(relayed, relayedTransacted), start: startRelayed},
+	{name: "refused", percent: 40, aims: ofTables, needs: with(Users), virtual: true, topics: []topic{{name: guardedTopic}}, prepare: prepareGuest, start: startRefused},
 	{name: "changes", percent: 50, aims: ofTables, start: func(g *group, c *crews) { c.producers.start(root, g.administer) }},
 	{name: "spare-topics", percent: 70, aims: ofTables + ofArchive, prepare: prepareSpareTopics, start: func(*group, *crews) {}},
 }
