@@ -39,6 +39,16 @@ func (h *storeHooks) install(so *store.Options, counters *stats.Counters) {
 		}
 		return lifetime.Unknown
 	}
+	so.SpareFrom = func() message.PhysicalOffset {
+		o := h.ops.Load()
+		switch {
+		case o == nil:
+			return lifetime.Unknown
+		case own.SpareFrom != nil:
+			return min(o.SpareFrom(), own.SpareFrom())
+		}
+		return o.SpareFrom()
+	}
 	so.IsReplicated = func(end message.PhysicalOffset) bool {
 		o := h.ops.Load()
 		return o != nil && o.IsReplicated(end) && (own.IsReplicated == nil || own.IsReplicated(end))

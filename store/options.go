@@ -215,6 +215,9 @@ type Options struct {
 	// Its file and later ones are not removed for their age, only by forced
 	// cleaning. nil keeps none.
 	KeepFrom func() message.PhysicalOffset
+	// SpareFrom, when not nil, is asked once before forced cleaning removes a file. The file of the
+	// position that it returns and later ones stay even then. It may put messages.
+	SpareFrom func() message.PhysicalOffset
 	// IsReplicated, when not nil, reports whether no fail-over cuts the log before a position. A file
 	// whose pending timers were copied to the end of the log is not removed for its age until then.
 	IsReplicated func(end message.PhysicalOffset) bool

@@ -75,9 +75,9 @@ func (s *Store) newCleaner() *retention.Cleaner {
 		Times:      func() func(message.PhysicalOffset, int64) int64 { return s.ExpiryTimes() },
 		Policy:     func() retention.Policy { return s.tuning.Load().retention() },
 		Dispatched: s.dispatcher.To, UnreadFrom: s.unreadFrom, TimersFrom: s.timersFrom, CopyForward: s.timers.CopyForward,
-		CopiesAreSafe: s.timerCopiesAreSafe,
-		Checkpoint:    func() error { return s.writeCheckpoint(context.Background(), false) },
-		Removing:      func() func() { return s.watchExpiry(s.queues.All(), false) },
+		CopiesAreSafe: s.timerCopiesAreSafe, SpareFrom: s.spareFrom,
+		Checkpoint: func() error { return s.writeCheckpoint(context.Background(), false) },
+		Removing:   func() func() { return s.watchExpiry(s.queues.All(), false) },
 		Removed: func(r retention.Removal) {
 			if s.opts.Events.Removed != nil {
 				s.opts.Events.Removed(Removal(r))
@@ -121,6 +121,14 @@ func (t *Tuning) retention() retention.Policy {
 		DiskMaxUsedPercent: t.DiskMaxUsedPercent, DiskCleanForciblyPercent: t.DiskCleanForciblyPercent, DiskWarningPercent: t.DiskWarningPercent,
 		KeepUnexpired: t.KeepUnexpired, KeepBytes: t.KeepBytes,
 	}
+}
+
+// spareFrom returns the position from which not even a full disk removes the log.
+func (s *Store) spareFrom() message.PhysicalOffset {
+	if s.opts.SpareFrom == nil {
+		return s.log.End()
+	}
+	return s.opts.SpareFrom()
 }
 
 // unreadFrom returns the position of the oldest record that waits for its delivery.

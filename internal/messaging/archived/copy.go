@@ -180,7 +180,7 @@ func (q *queue) due(v *view, end message.QueueOffset) func(*message.Header) bool
 	if q.isCopiedToEndOf(v, end) {
 		next = max(next, v.state.End)
 	}
-	at, closed, flushed := max(q.positionFrom(next, end), 0), s.lastFileStart(), s.Replication().Flushed()
+	at, closed, flushed := max(q.positionFrom(next, end), 0), s.LastFileStart(), s.Replication().Flushed()
 	if at >= flushed || at >= closed && !q.compacts {
 		return nil
 	}

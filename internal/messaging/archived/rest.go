@@ -43,7 +43,7 @@ func (r *rest) stir() { r.stirredAt.Store(new(time.Now())) }
 // skipsQueues reports whether this pass may skip the queues.
 func (p *pass) skipsQueues() bool {
 	r := &p.rest
-	now := circumstances{p.lastFileStart(), p.env.Topics.Changes(), uint64(p.term.Load()), p.env.IsMaster(), p.env.MayWrite()}
+	now := circumstances{p.LastFileStart(), p.env.Topics.Changes(), uint64(p.term.Load()), p.env.IsMaster(), p.env.MayWrite()}
 	if at := r.stirredAt.Load(); at == nil || now != r.seen {
 		r.seen = now
 		r.stir()

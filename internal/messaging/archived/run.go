@@ -348,8 +348,8 @@ func (q *queue) viewInterval(v *view) time.Duration {
 	return viewInterval
 }
 
-// lastFileStart returns the position of the log file that is being written.
-func (s *Store) lastFileStart() message.PhysicalOffset {
+// LastFileStart returns the position of the log file that is being written.
+func (s *Store) LastFileStart() message.PhysicalOffset {
 	_, end := s.Store.Range()
 	return end - end%message.PhysicalOffset(s.Replication().FileSize())
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
 )
 
 // cleanByForce removes all that the log has now, as a full disk does.
@@ -140,5 +141,82 @@ func TestPurgeGivesUpAMissingSegment(t *testing.T) {
 			t.Errorf("%d messages are purged", n)
 		}
 		r.wantDrained(10, []string{"new"})
+	})
+}
+
+// wantRedelivered pops T for a minute, and acknowledges what comes.
+func (r *archiveRig) wantRedelivered(want ...string) {
+	r.t.Helper()
+	r.popsFor(time.Minute, popOf("G", "T"), want...)
+}
+
+func TestPoppedMessageOutlastsForcedCleaningAndACrash(t *testing.T) {
+	for name, afterPop := range map[string]func(*archiveRig){
+		"just popped": func(*archiveRig) {},
+		"nearly due":  func(r *archiveRig) { r.pass(8 * time.Second) },
+		"its timer is delivered": func(r *archiveRig) {
+			r.want(r.Save(), nil)
+			r.pass(9500 * time.Millisecond)
+		},
+		"overdue while the archive is away": func(r *archiveRig) {
+			r.pass(time.Second)
+			r.cleanByForce()
+			away := r.bucket.Inject(objectstest.Rule{})
+			r.restart()
+			r.pass(time.Minute)
+			r.want(r.Save(), nil)
+			r.cleanByForce()
+			if first, _ := r.env.Store.Range(); first < r.queues.LastFileStart() {
+				r.t.Errorf("the checkpoint keeps the log from %d on", first)
+			}
+			r.crash(memfs.LoseUnsynced)
+			away.Remove()
+		},
+		"at a member that does not serve": func(r *archiveRig) { r.StopPop() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+				r.groupWith("G", "")
+				r.commit("G", "T", 0, 0)
+				r.send("a")
+				r.closeLogFile()
+				r.pass(logTime) // it is copied
+				r.popNow(1, 10*time.Second)
+				r.want(r.SaveOffsets(), nil)
+				afterPop(r)
+				if r.pops.Backlog().Overdue == 0 {
+					r.cleanByForce()
+					r.crash(memfs.LoseUnsynced)
+				}
+				r.wantLogFrom("T", 1)
+				r.wantRedelivered("a 1")
+			})
+		})
+	}
+}
+
+func TestMemberThatIsFarBehindFreesItsDisk(t *testing.T) {
+	withArchive(t, "+reserve.time=24", func(r *archiveRig) {
+		r.groupWith("G", "")
+		r.commit("G", "T", 0, 0)
+		r.send("a")
+		r.popNow(1, 10*time.Second)
+		r.StopPop()
+		for range stuckAfterFiles + 1 {
+			r.pass(stuckAfterTime)
+			r.closeLogFile()
+		}
+		logStartAt := func(usage vfs.Usage) message.PhysicalOffset {
+			r.opts.FS.(*memfs.FS).SetUsage(&usage)
+			r.clean()
+			first, _ := r.env.Store.Range()
+			return first
+		}
+		if first := logStartAt(vfs.Usage{Total: 100, Used: 86, Free: 14}); first > 0 {
+			t.Errorf("the log begins at %d, although the disk takes writes", first)
+		}
+		if logStartAt(vfs.Usage{Total: 100, Used: 95, Free: 5}) == 0 {
+			t.Error("the disk stays full")
+		}
 	})
 }

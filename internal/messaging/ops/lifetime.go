@@ -3,6 +3,7 @@ package ops
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/message"
@@ -72,4 +73,53 @@ func (b *Broker) popHolds() []lifetime.Hold {
 		return b.pops.RecordHolds()
 	}
 	return nil
+}
+
+// SpareFrom implements store.Options.SpareFrom. It keeps the revive records that recovery would read.
+//
+// An archived message outlasts the log, and its group's offset has passed it. Without its POP
+// checkpoint, nothing would redeliver it after a crash or a fail-over. Those records are at the end
+// of the log, because the master writes old checkpoints again; see pop.Env.RewriteBefore.
+func (b *Broker) SpareFrom() message.PhysicalOffset {
+	if !b.HasArchive() {
+		return lifetime.Nothing
+	}
+	isServing := b.pops.CheckStarted() == nil
+	if isServing {
+		_ = b.compactReviveLog() // after an error more is spared, and the next Save reports it
+	}
+	from := lifetime.Oldest(b.pops.RecordHolds())
+	if !isServing && b.isStuckBehind(from) {
+		return lifetime.Nothing
+	}
+	return from
+}
+
+// A slave that keeps up needs the revive records of fewer log files, or of a shorter time.
+const (
+	stuckAfterFiles = 4
+	stuckAfterTime  = time.Minute
+)
+
+// isStuckBehind reports whether a member cannot catch up while it keeps its log from a position on.
+//
+// A slave takes its master's offsets only when its log has caught up, so one that is far behind has
+// an old offset in the revive topic. If it kept all records since then, its disk would stay full.
+func (b *Broker) isStuckBehind(from message.PhysicalOffset) bool {
+	s := b.env.Store
+	first, end := s.Range()
+	if !s.Stats().DiskFull || int64(end-from) <= stuckAfterFiles*s.Replication().FileSize() {
+		return false
+	}
+	oldest, _ := s.TimesAt(max(from, first))
+	newest, _ := s.TimesAt(b.queues.LastFileStart())
+	return newest-oldest > stuckAfterTime.Milliseconds()
+}
+
+// rewriteCheckPointsBefore implements pop.Env.RewriteBefore.
+func (b *Broker) rewriteCheckPointsBefore() message.PhysicalOffset {
+	if !b.HasArchive() {
+		return 0
+	}
+	return b.queues.LastFileStart()
 }

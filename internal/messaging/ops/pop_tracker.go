@@ -22,6 +22,7 @@ func newPopTracker(b *Broker) *pop.Tracker {
 		ReviveTopics:    func() []string { return env.Topics.ReviveTopics(settings.ClusterName.Of(cfg)) },
 		CreateRetry:     b.createPopRetry,
 		CheckSkip:       b.keeper.CheckSkip,
+		RewriteBefore:   b.rewriteCheckPointsBefore,
 		Begins:          b.logBeginning,
 		Popped:          b.notePopped,
 		Reads:           func(group, topic string) { b.retries.Popped(group, topic) },

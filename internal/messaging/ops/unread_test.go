@@ -28,6 +28,7 @@ func retentionAsks(r **rig) func(*options) {
 	return func(o *options) {
 		smallLog(o)
 		o.KeepFrom = func() message.PhysicalOffset { return (*r).KeepFrom() }
+		o.SpareFrom = func() message.PhysicalOffset { return (*r).SpareFrom() }
 	}
 }
 

@@ -3,6 +3,7 @@ package pop
 import (
 	"encoding/json"
 	"path/filepath"
+	"sort"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
@@ -24,6 +25,10 @@ const (
 // maxOverdueLag is how many revive records an overdue checkpoint may add to what recovery reads.
 const maxOverdueLag = 10_000
 
+// rewriteInterval is how many bytes the log grows, for each open checkpoint, before the overdue ones
+// are written again for Env.RewriteBefore. Otherwise very many would fill one file after the other.
+const rewriteInterval = 1 << 10
+
 // Compact compacts the revive log, which shortens what the next Start has to read. It rewrites open
 // checkpoints as timers, saves the ordered pops, and moves the revive group's offsets past the
 // records that are no longer needed. It deletes no record. It also drops the state of idle groups.
@@ -38,9 +43,9 @@ func (t *Tracker) Compact() error {
 	// its groupTopic, so the state visited below reflects every record before these ends.
 	began := t.env.Now()
 	ends, needed := make(map[reviveQueue]message.QueueOffset), make(map[reviveQueue]message.QueueOffset)
-	firsts, storedTo := make(map[reviveQueue]message.QueueOffset), make(map[reviveQueue]int64)
+	recent, storedTo := make(map[reviveQueue]message.QueueOffset), make(map[reviveQueue]int64)
 	for _, q := range t.reviveQueues {
-		firsts[q], ends[q] = t.queueRange(q.topic, q.id)
+		recent[q], ends[q] = t.recentRange(q)
 		needed[q], storedTo[q] = ends[q], t.lastStoreTime(q, ends[q])
 	}
 	// Rewriting an overdue checkpoint adds to the lag of the others, so the limit grows with their number.
@@ -54,7 +59,7 @@ func (t *Tracker) Compact() error {
 		t.wereOpen += len(g.open)
 		for _, k := range g.open {
 			k.noteClock(storedTo[k.revive])
-			g.advanceNeededFrom(k, firsts[k.revive], ends[k.revive], maxLag)
+			g.advanceNeededFrom(k, recent[k.revive], ends[k.revive], maxLag)
 			needed[k.revive] = min(needed[k.revive], k.neededFrom)
 		}
 		g.rewriteOrders()
@@ -68,6 +73,23 @@ func (t *Tracker) Compact() error {
 		t.env.Offsets.Commit(metadata.ReviveGroup, q.topic, q.id, int64(first)-1)
 	}
 	return nil
+}
+
+// recentRange returns the offsets of a revive queue whose records may stay where they are.
+func (t *Tracker) recentRange(q reviveQueue) (from, end message.QueueOffset) {
+	first, end := t.queueRange(q.topic, q.id)
+	if t.env.RewriteBefore == nil {
+		return first, end
+	}
+	before := t.env.RewriteBefore() - message.PhysicalOffset(t.wereOpen)*rewriteInterval
+	if before <= 0 {
+		return first, end
+	}
+	old := sort.Search(int(end-first), func(i int) bool {
+		at, err := t.env.Store.PhysicalOffsetOf(q.topic, q.id, first+message.QueueOffset(i))
+		return err == nil && at >= before
+	})
+	return first + message.QueueOffset(old), end
 }
 
 // A reviveMark is the end of the tracker's own revive queue at some time.
@@ -92,18 +114,18 @@ func (p *passedRecords) advance(needed message.QueueOffset, now reviveMark) {
 	}
 }
 
-// advanceNeededFrom lets recovery skip as much of k's revive queue as is safe. first and end are the
-// range of that queue. A direct checkpoint is rewritten as a timer, and a pending timer can only be
+// advanceNeededFrom lets recovery skip as much of k's revive queue as is safe. recent and end are its
+// recentRange. A direct checkpoint is rewritten as a timer, and a pending timer can only be
 // delivered at or after end. A checkpoint that is nearly due is left alone: its timer may already
 // lie in the queue before end, where recovery would no longer find it.
 //
-// An overdue checkpoint, whose messages are offered in place, may stay open for days. It is written
-// to the queue again when it lags by more than maxLag records. So is one whose record a full disk has
-// removed, because the archive may still have its messages.
-func (g *groupTopic) advanceNeededFrom(k *checkPoint, first, end, maxLag message.QueueOffset) {
-	isRemoved := k.neededFrom < first && (!k.isTimer || k.visibleAt() <= g.tracker.env.Now())
+// An overdue checkpoint may stay open for days, while its messages are offered in place or their
+// archive is away. It is written to the queue again when its record is old, or lags by more than
+// maxLag records.
+func (g *groupTopic) advanceNeededFrom(k *checkPoint, recent, end, maxLag message.QueueOffset) {
+	mayBeOverdue := k.wasNearlyDue || k.visibleAt() <= g.tracker.env.Now()
 	switch {
-	case isRemoved || end-k.neededFrom > maxLag && k.queue.offered[k.unacked()[0]]:
+	case mayBeOverdue && k.neededFrom < recent, end-k.neededFrom > maxLag && k.queue.offered[k.unacked()[0]]:
 		_ = g.rewrite(k, 0) // after a failure neededFrom stays, which is safe
 	case k.wasNearlyDue || k.visibleAt()-g.tracker.env.Now() <= nearlyDue:
 	case k.isTimer:

@@ -1,8 +1,12 @@
 package pop
 
 import (
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/messaging/lifetime"
+	"github.com/gantrymq/gantry/message"
 )
 
 func TestCompactLeavesOnlyWhatIsOpen(t *testing.T) {
@@ -47,5 +51,28 @@ func TestClockThatIsSetBackLosesNoDeliveredCheckPoint(t *testing.T) {
 		r.kill()
 		r.pass(6 * time.Second)
 		r.pop(Request{}, "a'")
+	})
+}
+
+func TestOverdueCheckPointMovesToTheEndOfTheLog(t *testing.T) {
+	withRig(t, func(r *rig) {
+		light := Request{Group: message.LightPrefix + "G"} // its messages are offered in place
+		r.send("a")
+		r.pop(light, "a")
+		r.pass(time.Minute)
+		r.put("Other", 0, strings.Repeat("x", 2*rewriteInterval))
+		_, end := r.store.Range()
+		if r.save(); lifetime.Oldest(r.RecordHolds()) >= end {
+			r.t.Fatal("the checkpoint was written again without need")
+		}
+		r.env.RewriteBefore = func() message.PhysicalOffset { return end }
+		r.save()
+		r.pass(0)
+		if from := lifetime.Oldest(r.RecordHolds()); from != end {
+			r.t.Fatalf("recovery needs the log from %d, want %d", from, end)
+		}
+		r.kill()
+		r.pass(time.Second)
+		r.pop(light, "a'")
 	})
 }

@@ -129,14 +129,8 @@ func (t *Tracker) replayFrom(q reviveQueue) message.QueueOffset {
 
 func (s *recoveredState) readQueue(ctx context.Context, q reviveQueue) error {
 	s.reviveQueues[q] = true
-	first, end := s.tracker.queueRange(q.topic, q.id)
-	from := s.tracker.replayFrom(q)
-	if from < first {
-		// The consumer offsets are past the messages of those records, and nothing else names them.
-		s.tracker.env.Log.Warn("the log lacks revive records, as after syncFromLastFile; popped messages that were not acknowledged may come again only after an offset reset",
-			"topic", q.topic, "queueID", q.id, "queueOffset", from, "records", first-from)
-	}
-	for off := from; off < end && ctx.Err() == nil; {
+	_, end := s.tracker.queueRange(q.topic, q.id)
+	for off := s.tracker.replayFrom(q); off < end && ctx.Err() == nil; {
 		got, err := s.tracker.env.Store.Get(q.topic, q.id, off, store.GetOptions{Max: 1024})
 		if err != nil {
 			return err

@@ -2,16 +2,13 @@ package pop
 
 import (
 	"fmt"
-	"log/slog"
 	"maps"
-	"math"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
-	"github.com/gantrymq/gantry/store"
 )
 
 // TestKillAtEveryRecord ends the log after each record of a workload. Afterwards an
@@ -119,37 +116,4 @@ func TestReviveOffsetBeyondItsQueueHidesNothing(t *testing.T) {
 		r.pass(10 * time.Second)
 		r.pop(Request{}, "a'")
 	})
-}
-
-func TestCheckPointOutlastsTheRemovalOfItsRecord(t *testing.T) {
-	withRig(t, func(r *rig) {
-		r.send("a")
-		r.pop(Request{}, "a")
-		r.pass(8 * time.Second) // it is nearly due, so Compact would leave it alone
-		must(r.store.Purge(r.t.Context(), store.Purge{Topic: reviveTopic, Before: math.MaxInt64}))
-		r.save()
-		r.kill()
-		r.pass(10 * time.Second)
-		r.pop(Request{}, "a'")
-	})
-}
-
-func TestMissingReviveRecordsAreReported(t *testing.T) {
-	for _, needed := range []bool{false, true} {
-		withRig(t, func(r *rig) {
-			r.send("a")
-			r.want(r.ack(r.pop(Request{}, "a")...), nil)
-			if r.pass(0); !needed {
-				r.save()
-			}
-			r.Stop()
-			must(r.store.Purge(r.t.Context(), store.Purge{Topic: reviveTopic, Before: math.MaxInt64}))
-			var log strings.Builder
-			r.env.Log = slog.New(slog.NewTextHandler(&log, nil))
-			r.want(r.Start(r.t.Context(), false), nil)
-			if strings.Contains(log.String(), "lacks revive records") != needed {
-				r.t.Errorf("records needed: %v, but the log has %q", needed, log.String())
-			}
-		})
-	}
 }

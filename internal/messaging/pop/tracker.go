@@ -59,6 +59,9 @@ type Env struct {
 	// CheckSkip, unless nil, returns an error if a group must not skip from an offset to the first
 	// message of a queue. It is called under the lock of a groupTopic.
 	CheckSkip func(group, topic string, queueID int32, off message.QueueOffset) error
+	// RewriteBefore, unless nil, returns a position of the log. Compact writes overdue checkpoints
+	// again whose records are before it, so that they do not keep the files there.
+	RewriteBefore func() message.PhysicalOffset
 	// Begins, unless nil, is told the offset at which a group begins a queue, before that is stored.
 	// It is called under the lock of a groupTopic.
 	Begins func(group, topic string, queueID int32, offset int64)
@@ -314,12 +317,14 @@ func (g *groupTopic) inFlightFrom(q *queue) message.PhysicalOffset {
 	return at
 }
 
-// RecordHolds returns the hold of the revive records that Start would read.
-func (t *Tracker) RecordHolds() []lifetime.Hold {
-	q := t.journal.own
-	first, end := t.queueRange(q.topic, q.id)
-	records := store.QueueInfo{Topic: q.topic, QueueID: q.id, MinOffset: first, MaxOffset: end}
-	return lifetime.QueueHolds(lifetime.InFlight, t.env.Store, records, t.replayFrom(q))
+// RecordHolds returns the holds of the revive records that Start would read.
+func (t *Tracker) RecordHolds() (holds []lifetime.Hold) {
+	for _, topic := range t.env.ReviveTopics() {
+		for _, q := range t.env.Store.TopicQueues(topic) {
+			holds = append(holds, lifetime.QueueHolds(lifetime.InFlight, t.env.Store, q, t.replayFrom(reviveQueue{topic, q.QueueID}))...)
+		}
+	}
+	return holds
 }
 
 // checkPointsFrom is inFlightFrom for a queue whose oldest message in flight has left the log for the

@@ -35,6 +35,7 @@ type Env struct {
 
 	Dispatched  func() message.PhysicalOffset          // later records always stay
 	UnreadFrom  func() message.PhysicalOffset          // later records go only for a full disk
+	SpareFrom   func() message.PhysicalOffset          // later records stay even then
 	TimersFrom  func() (message.PhysicalOffset, error) // later records stay until CopyForward has copied their timers
 	CopyForward func(timer.Range)
 	// CopiesAreSafe reports whether no fail-over undoes the copies of the timers that the log still has twice.

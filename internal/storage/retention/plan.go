@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
@@ -32,6 +33,7 @@ func (c *Cleaner) plan(use float64, opts Options) ([]Removal, error) {
 	files := c.env.Log.Files()
 	dispatched := c.env.Dispatched() // read first: UnreadFrom knows only records that have been dispatched
 	pending := c.env.UnreadFrom()
+	spared := sync.OnceValue(c.env.SpareFrom)
 	var plan []Removal
 	for i := 0; i+1 < len(files) && len(plan) < t.DeleteBatch; i++ {
 		f, next := files[i], files[i+1]
@@ -47,7 +49,7 @@ func (c *Cleaner) plan(use float64, opts Options) ([]Removal, error) {
 		switch {
 		case byAge && last > 0 && age >= t.Reserved && !r.Unread:
 			r.Reason = fmt.Sprintf("its records are %v old, kept are %v", age.Truncate(time.Second), t.Reserved.Truncate(time.Millisecond))
-		case forced && int64(c.env.Log.End()-next.Start) >= t.KeepBytes:
+		case forced && int64(c.env.Log.End()-next.Start) >= t.KeepBytes && next.Start <= spared():
 			r.Reason = fmt.Sprintf("the disk is %.2f %% used, the limit is %g %%", use, t.DiskCleanForciblyPercent)
 		default:
 			return c.spareTimers(plan, files, isFull, opts.DryRun)

@@ -24,8 +24,6 @@ type reports struct {
 	beginnings map[reader]int // how often a group is logged as beginning a queue after its start
 	unarchived []unarchived
 	lostHalves int // half messages that a check has not found
-	// lostPops is the number of revive records that a starting master has lacked.
-	lostPops int
 	// hasCleanedSlave says that a slave's disk was filled. Until then only a master's reports count.
 	hasCleanedSlave bool
 	// foreignBackup is the last location that a master has refused, because it has another log.
@@ -43,7 +41,6 @@ type unarchived struct {
 
 const (
 	endedInFlight = "unacknowledged message is expired or damaged and cannot be redelivered"
-	lacksRevive   = "the log lacks revive records, as after syncFromLastFile; popped messages that were not acknowledged may come again only after an offset reset"
 	endedAtCrash  = "after a crash, a group is behind the start of its queues; the loss may have been reported before"
 	endedAtSlave  = "this slave has removed messages that a group has not read; they are lost if it becomes the master"
 )
@@ -67,8 +64,6 @@ func (g *group) reported(text string, attrs attributes) {
 		g.reports.unread[r] += max(int(number("messages")), 1)
 	case "removed a file with messages that still waited for delivery":
 		g.ledger.WarnedOfFile(attrs.fileStart() + LogFileSize)
-	case lacksRevive:
-		g.reports.lostPops += int(number("records"))
 	case "cannot check a transaction": // a closed connection has this text too
 		if strings.Contains(attrs["err"].String(), "the half message is lost") {
 			g.reports.lostHalves++
@@ -126,10 +121,6 @@ func (g *group) checkForcedLossesReported() error {
 		counted := g.reports.unread[r]
 		if r == transacted || r == relayedTransacted || r == polledTransacted {
 			counted += g.reports.lostHalves
-		}
-		// An archived message outlasts the record that it is in flight, and is then not counted for its group.
-		if g.plan.archives() && slices.Contains([]reader{popped, hidden, rejected, filteredPops, jobs, purgedPops, deployedPops, pausing, pushed, polled, polledTransacted}, r) {
-			counted += g.reports.lostPops
 		}
 		if counted < n && g.wasKnownAtCleanings(r) {
 			return fmt.Errorf("forced cleaning has taken %d messages of %s from %s, and has reported %d", n, r.Topic, r.Group, counted)
