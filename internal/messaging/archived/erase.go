@@ -10,7 +10,6 @@ import (
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
-	"github.com/gantrymq/gantry/message"
 )
 
 // This file deletes the segments of messages that have ended. They stay for archiveUndoTime, so that
@@ -88,14 +87,13 @@ func (s *Store) noteIfFull(err error) bool {
 	return full
 }
 
-// makingRoom calls write, which records that the messages before an offset have ended. If the place
-// is too full even for that, their segments go first. A crash in between leaves a hole, and no
-// reader skips it until the purge is repeated.
-func (q *queue) makingRoom(ctx context.Context, to message.QueueOffset, write func() error) error {
-	err := write()
-	if q.s.noteIfFull(err) && q.s.mayErase() {
-		if err = q.archive.DeleteSegments(ctx, to); err == nil {
-			err = write()
+// setMark sets the mark for messages that have ended. If the place is too full even for that, their
+// segments go first. Readers meet no hole, because a note or the ledger says that they have ended.
+func (q *queue) setMark(ctx context.Context, mark archive.Mark) error {
+	err := q.archive.SetMark(ctx, mark)
+	if q.s.noteIfFull(err) && q.othersKnowPurge(ctx) {
+		if err = q.archive.DeleteSegments(ctx, mark.First); err == nil {
+			err = q.archive.SetMark(ctx, mark)
 		}
 	}
 	return err
@@ -134,7 +132,7 @@ func (q *queue) erase(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	mark := archive.Mark{First: due.To, Began: state.Began, Last: due.Seal, Claim: q.s.standing().claim}
-	if err := q.makingRoom(ctx, due.To, func() error { return q.archive.SetMark(ctx, mark) }); err != nil {
+	if err := q.setMark(ctx, mark); err != nil {
 		return err
 	}
 	state.Mark = mark

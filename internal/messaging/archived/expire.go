@@ -105,14 +105,24 @@ func (q *queue) endOfOlder(ctx context.Context, h archive.History, before int64,
 // q.work, and has checked the queue.
 func (q *queue) end(ctx context.Context, n archive.Note) error {
 	v := q.view.Load()
-	n.From, n.Seal = min(v.state.End, n.To), q.sealAt(n.To-1)
-	if err := q.addNote(ctx, n); err != nil {
+	if err := q.addNote(ctx, q.ending(v, n)); err != nil {
 		return err
 	}
-	if e := q.onlyArchived(v, n.To); e.From < e.To {
+	q.reportEnded(v, n.To)
+	return nil
+}
+
+// ending completes a note that ends messages.
+func (q *queue) ending(v *view, n archive.Note) archive.Note {
+	n.From, n.Seal = min(v.state.End, n.To), q.sealAt(n.To-1)
+	return n
+}
+
+// reportEnded reports the messages of a view before an offset, unless the log reports them.
+func (q *queue) reportEnded(v *view, to message.QueueOffset) {
+	if e := q.onlyArchived(v, to); e.From < e.To {
 		q.s.env.Expired([]store.Expiry{e})
 	}
-	return nil
 }
 
 // onlyArchived returns the offsets before to that a view has and the log has not.

@@ -73,8 +73,11 @@ func (q *queue) purge(ctx context.Context, p Purge, rescueUntil time.Time) (mess
 	}
 	// A message that has only expired may come back by itself, so it needs this note too.
 	isDone := slices.ContainsFunc(v.state.Notes.Of(archive.Purged), func(old archive.Note) bool { return old.To >= to && old.Ran <= n.Ran })
-	if p.DryRun || to <= v.state.Kept || isDone {
+	if p.DryRun || to <= v.state.Kept {
 		return messages, nil
+	}
+	if isDone {
+		return messages, q.finishPurge(ctx, n)
 	}
 	// The note must not pass what a crash can take from the log.
 	if err := q.s.Replication().Flush(ctx); err != nil {
@@ -85,17 +88,33 @@ func (q *queue) purge(ctx context.Context, p Purge, rescueUntil time.Time) (mess
 			return 0, err
 		}
 	}
-	if err := q.makingRoom(ctx, to, func() error { return q.end(ctx, n) }); err != nil {
+	if err = q.end(ctx, n); q.s.noteIfFull(err) {
+		n.Ran = archive.Erased
+		q.endInLedger(n)
+	} else if err != nil {
 		return 0, err
 	}
 	if inOld.From < inOld.To {
 		q.s.env.Expired([]store.Expiry{inOld})
 	}
 	q.rememberPurge(q.view.Load().state)
-	if err := q.erase(ctx); err != nil || n.Ran != archive.Erased {
-		return messages, err
+	return messages, q.finishPurge(ctx, n)
+}
+
+// finishPurge erases what is due, and makes sure that the purge lasts. A full place is no failure:
+// the messages have ended, and a later pass sets the mark.
+func (q *queue) finishPurge(ctx context.Context, n archive.Note) error {
+	err := q.erase(ctx)
+	if err == nil && n.Ran == archive.Erased {
+		err = q.archive.Sweep(ctx, q.view.Load().state.Kept) // the purge of the log may need the room
 	}
-	return messages, q.archive.Sweep(ctx, q.view.Load().state.Kept) // the purge of the log may need the room
+	if err != nil && !q.s.noteIfFull(err) {
+		return err
+	}
+	if v := q.view.Load(); v.lacksPurge && v.state.Kept < n.To {
+		return q.s.publishLedger(ctx, func(*ledgerContent) {})
+	}
+	return nil
 }
 
 // purgedTo returns the offset of the first message that a purge keeps. uncopied is the result of uncopiedCommon.

@@ -2,15 +2,18 @@ package archived
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 )
 
 // A note that is absent would bring purged messages back, and so would a mark that is written again.
 // So the ledger repeats the last purge of each queue for as long as the topic has its generation.
+// While the archive's place has no room for the note, the ledger alone has the purge.
 
 // rememberedPurge returns that of the queue in its own generation.
 func (q *queue) rememberedPurge() (n archive.Note, ok bool) {
@@ -32,6 +35,29 @@ func (q *queue) rememberPurge(state archive.State) {
 	}
 	q.s.ledger.use(func(c *ledgerContent) { c.Purges.put(q.own.ID, q.id, last, last.To > 0) })
 	q.s.ledgerChanged.Store(true)
+}
+
+// endInLedger is end for a purge whose note has found no room. The caller has the ledger published.
+func (q *queue) endInLedger(n archive.Note) {
+	v := q.view.Load()
+	n.Claim = q.s.standing().claim
+	q.rememberPurge(q.setState(v.state.With(q.ending(v, n))).state)
+	q.changeView(func(v *view) { v.lacksPurge = true })
+	q.s.ledger.use(func(c *ledgerContent) { c.Calls++ }) // the slaves read their views again
+	q.checked = false                                    // each check tries to write the note
+	q.reportEnded(v, n.To)
+}
+
+// othersKnowPurge reports whether the next master will know that the purged messages have ended.
+// Otherwise their segments must stay, or its readers would meet a hole.
+func (q *queue) othersKnowPurge(ctx context.Context) bool {
+	if !q.view.Load().lacksPurge {
+		return true
+	}
+	err := q.s.publishLedger(ctx, func(*ledgerContent) {})
+	// A lone broker's ledger may be on the same full disk, and only the segments can make room for it.
+	isOnlyWayOut := errors.Is(err, base.ErrDiskFull) && !q.s.env.HasReplicas()
+	return isOnlyWayOut || err == nil && q.s.env.ChangesReplicated(ctx)
 }
 
 // rewritePurge creates the note of a remembered purge, in case it is absent.

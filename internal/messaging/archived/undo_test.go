@@ -251,6 +251,54 @@ func TestPurgeFreesADiskWithoutAByteLeft(t *testing.T) {
 	}
 }
 
+// withFullShare archives 30 messages, and then lets every write to the archive fail, whatever is deleted.
+func withFullShare(t *testing.T, f func(r *rig, full interface{ Remove() })) {
+	synctest.Test(t, func(t *testing.T) {
+		share := faultfs.New(memfs.New())
+		r := newRig(t, memfs.NewCrashable(1), objects.Dir(share, "/archive"))
+		r.open()
+		r.update("T", forADay)
+		r.archiveNumbers(0, 30)
+		f(r, share.Inject(faultfs.Rule{Ops: faultfs.OpCreate | faultfs.OpWrite, Err: faultfs.ErrNoSpace}))
+	})
+}
+
+func TestPurgeSucceedsOnAShareThatStaysFull(t *testing.T) {
+	withFullShare(t, func(r *rig, full interface{ Remove() }) {
+		r.check(r.purge(Purge{}))
+		if r.want(); len(r.objects(".seg")) > 0 {
+			t.Errorf("the archive has %q", r.objects(".seg"))
+		}
+		crashed := r.copyOfDirectory()
+		r.stop()
+		r = crashed
+		r.open()
+		r.want()
+		full.Remove()
+		r.archiveNumbers(30, 40)
+		r.want(numbers(30, 40))
+		state := must(r.generation("T", r.generationIDs()[0]).Queue(0).State(background))
+		if s := r.Status(); state.Kept != 30 || s.Dropped > 0 || len(s.Holes) > 0 {
+			t.Errorf("the mark is at %d, and the status is %+v", state.Kept, s)
+		}
+	})
+}
+
+func TestSegmentsStayUntilTheSlavesKnowOfAPurgeWithoutANote(t *testing.T) {
+	withFullShare(t, func(r *rig, _ interface{ Remove() }) {
+		r.slavesBehind.Store(true)
+		r.check(r.purge(Purge{}))
+		r.pass(time.Minute)
+		if r.want(); len(r.objects(".seg")) != 3 {
+			t.Errorf("the archive has %q", r.objects(".seg"))
+		}
+		r.slavesBehind.Store(false)
+		if r.pass(time.Minute); len(r.objects(".seg")) > 0 {
+			t.Errorf("the archive has %q", r.objects(".seg"))
+		}
+	})
+}
+
 // keeping.md, row 18
 func TestTenTimesTheTopicsWriteTenTimesTheBytes(t *testing.T) {
 	written := func(topics int) (bytes int64) {

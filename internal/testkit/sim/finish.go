@@ -30,7 +30,6 @@ func (n *nemesis) finish() {
 		stopCrews(g.crews.producers) // a late fail-over starts them again
 		g.ledger.AtRisk(time.Time{})
 		g.deleteUnknownTopics()
-		g.eventually(tools, func() error { return g.repeatFailedPurge(!n.archiveFullUntil.IsZero()) })
 		g.awaitDelivery()
 		g.eventually(model.Reports, g.checkForcedLossesReported)
 		g.checkQueues()

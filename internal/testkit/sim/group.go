@@ -32,8 +32,6 @@ type group struct {
 	positions sync.Map
 	// logKept is how many bytes at the end of the log stay under retention on request.
 	logKept atomic.Int64
-	// failedPurge is the time before which a purge has failed that no later one has made up for, or 0.
-	failedPurge atomic.Int64
 
 	// Only the nemesis uses these.
 	brokers    []*host // the present members

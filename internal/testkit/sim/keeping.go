@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -101,28 +100,8 @@ func startPurges(g *group, c *crews) {
 	c.producers.start(root, func(ctx context.Context, c *client) {
 		for g.rest(ctx, 60) {
 			before := time.Now().Add(-rand.N(40 * g.Pace)).UnixMilli()
-			if failed := g.failedPurge.Load(); c.purgeTopic(c.master(), purgedPulls.Topic, before) != nil {
-				g.failedPurge.Store(max(failed, before))
-			} else if before >= failed {
-				g.failedPurge.Store(0)
-			}
+			_ = c.purgeTopic(c.master(), purgedPulls.Topic, before) // the ledger knows that it may have happened
 		}
 	})
 	c.consumers.start(worker, g.consumeAll(purgedPulls, g.accept), g.pop(purgedPops, 8))
-}
-
-// repeatFailedPurge is the manual's remedy. On a full share, a purge may delete its segments and then fail.
-func (g *group) repeatFailedPurge(wasFull bool) error {
-	for _, s := range g.subjects {
-		hasFailed := slices.ContainsFunc(s.changes, func(c change) bool { return c.what == sendAndPurge && !c.done })
-		if hasFailed && !s.isUnknown && wasFull {
-			if err := g.operator.purgeTopic(g.operator.master(), s.name, model.All); err != nil {
-				return err
-			}
-		}
-	}
-	if before := g.failedPurge.Load(); before != 0 {
-		return g.operator.purgeTopic(g.operator.master(), purgedPulls.Topic, before)
-	}
-	return nil
 }
