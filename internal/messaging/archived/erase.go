@@ -131,7 +131,7 @@ func (q *queue) erase(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	mark := archive.Mark{First: due.To, Began: state.Began, Last: due.Seal, Claim: q.s.standing().claim}
+	mark := q.s.signed(archive.Mark{First: due.To, Began: state.Began, Last: due.Seal})
 	if err := q.setMark(ctx, mark); err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func (q *queue) sweepInherited(ctx context.Context, state archive.State) error {
 			first = found.End
 		}
 		if err == nil && first > found.Kept {
-			err = old.SetMark(ctx, archive.Mark{First: first, Began: found.Began, Claim: q.s.standing().claim})
+			err = old.SetMark(ctx, q.s.signed(archive.Mark{First: first, Began: found.Began}))
 		}
 		if err = cmp.Or(err, ctx.Err()); err == nil {
 			err = old.Sweep(ctx, max(first, found.Kept))

@@ -131,8 +131,7 @@ func (q *queue) markAgain(ctx context.Context, confirm bool, list *rangeList) (b
 		q.doubted.Store(true)
 		q.s.env.Log.Warn("an operator has replaced the missing mark of a queue", "topic", q.name, "queueID", q.id, "queueOffset", mark.First)
 		list.addRemark(q, fmt.Sprintf("its mark is written again, at offset %d", mark.First))
-		mark.Claim = q.s.standing().claim // it may be higher than the last one that this group has seen
-		return true, q.archive.Begin(ctx, mark)
+		return true, q.archive.Begin(ctx, q.s.signed(mark)) // it may be higher than the last one that this group has seen
 	}
 	inLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
 	holes, _, err := archive.History{{Queue: q.archive, From: max(mark.First, mark.Began), To: max(inLog, mark.First+1, mark.Began+1)}}.FindHoles(ctx, patrolSegments)

@@ -53,6 +53,8 @@ type groupLedger struct {
 	RestoredAt int64  `json:"restoredAt,omitempty"`
 	// Claims has the ids of the group's claims, the newest last.
 	Claims []string `json:"claims,omitempty"`
+	// Writer is Store.writer of the master that has made the last of them.
+	Writer string `json:"writer,omitempty"`
 	// Ran counts the ms in which a master has run while ended messages waited to be erased.
 	Ran int64 `json:"ran,omitempty"`
 	// Purges has the last purge of each queue, by generation and queue id.
@@ -69,6 +71,8 @@ type groupLedger struct {
 type memberLedger struct {
 	// Followed says that this broker has copied another member's ledger since it last made a claim.
 	Followed bool `json:"followed,omitempty"`
+	// Masters has the Writer of the last ledgers that this broker has copied, the newest last.
+	Masters []string `json:"masters,omitempty"`
 	// Obsolete has the register of each claim that is to be withdrawn. It is of a former master of this
 	// group, and the present one does not know it.
 	Obsolete map[string]string `json:"obsolete,omitempty"`
@@ -210,6 +214,7 @@ func (s *Store) TakeLedger(data []byte) error {
 				s.term.Add(1)
 			}
 			c.groupLedger = theirs
+			c.Member.noteMaster(theirs.Writer)
 		}
 		c.Member.Followed, c.Member.Unchecked = inUse || c.Group != "", nil
 	})

@@ -2,6 +2,8 @@ package archived
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"maps"
 	"slices"
 
@@ -13,6 +15,39 @@ import (
 // A copy of a directory owns the archive while its original is away, and may erase there. Unlike a note,
 // its mark cannot be ignored, because the segments are gone. So the original reports those messages as
 // lost, once, and copies again what its log still has. The ledger has the marks that are accounted for.
+
+// maxMasters bounds the former masters that a member remembers.
+const maxMasters = 16
+
+// writer stands for this broker's address and directory in its marks.
+func (s *Store) writer() string {
+	sum := sha256.Sum256([]byte(s.env.Address + "\n" + s.Dir()))
+	return hex.EncodeToString(sum[:8])
+}
+
+// signed returns a mark that names this master. An archive without claims has no other writer.
+func (s *Store) signed(m archive.Mark) archive.Mark {
+	if m.Claim = s.standing().claim; m.Claim != "" {
+		m.Writer = s.writer()
+	}
+	return m
+}
+
+func (m *memberLedger) noteMaster(writer string) {
+	if writer != "" {
+		others := slices.DeleteFunc(m.Masters, func(w string) bool { return w == writer })
+		m.Masters = append(others[max(len(others)+1-maxMasters, 0):], writer)
+	}
+}
+
+// isOfMissedRun reports whether a mark with an unknown claim is this group's own all the same.
+//
+// A snapshot does not know the later runs of its broker, and a slave that was away does not know
+// those of its master. They have erased by this group's rules, so no copy is to blame.
+func (s *Store) isOfMissedRun(m archive.Mark) (is bool) {
+	s.ledger.use(func(c *ledgerContent) { is = slices.Contains(c.Member.Masters, m.Writer) })
+	return is || m.Writer == s.writer()
+}
 
 // hasStrangeMark reports whether the mark of a generation is of a writer that this group does not know.
 // 0.1.0 names no writer, so such a mark is strange if it has risen since this group has seen it.
@@ -72,7 +107,7 @@ func (q *queue) reportStrangeMarks(ctx context.Context, states map[string]archiv
 			}
 			// reportWithdrawn tells of a restored broker's original.
 			if from := max(ended, q.accountForMark(g, to)); from < to && d.Created >= g.RestoredAt {
-				q.reportErased(from, to)
+				q.reportErased(state.Mark, from, to)
 			}
 		}
 		if state.Begun {
@@ -94,11 +129,16 @@ func (s *Store) mayBeSuccessor(ctx context.Context, claim string) bool {
 	return err == nil && !c.Uncontrolled
 }
 
-func (q *queue) reportErased(from, to message.QueueOffset) {
+// reportErased tells of messages that an unknown claim has erased, and counts those that groups have not read.
+func (q *queue) reportErased(m archive.Mark, from, to message.QueueOffset) {
 	s := q.s
-	s.env.Log.Error("a broker that this one does not know has erased archived messages; only a back-up may have them. If that is a copy of this directory, stop it",
-		"topic", q.name, "queueID", q.id, "queueOffset", from, "messages", to-from)
-	s.dropped.addErased(q.name, int64(to-from))
+	log := s.env.Log.With("topic", q.name, "queueID", q.id, "queueOffset", from, "messages", to-from)
+	if s.isOfMissedRun(m) {
+		log.Info("archived messages have expired or were purged in a run that this directory has missed")
+	} else {
+		log.Error("a broker that this one does not know has erased archived messages; only a back-up may have them. If that is a copy of this directory, stop it")
+		s.dropped.addErased(q.name, int64(to-from))
+	}
 	s.env.Expired([]store.Expiry{{Topic: q.name, QueueID: q.id, From: from, To: to, Purged: true}})
 	s.wantsHelp.Store(true) // this takes the ledger to the slaves, which would report them again after a fail-over
 }

@@ -157,6 +157,49 @@ func TestReplacedMasterDoesNotReportTheMarksOfItsSuccessor(t *testing.T) {
 	})
 }
 
+func TestSnapshotDoesNotBlameACopyForWhatItsBrokerHasErasedLater(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		r.archiveNumbers(0, 20)
+		snapshot := r.copyOfDirectory()
+		snapshot.address = r.address
+		r.restart()
+		r.eraseAll()
+		r.restart() // the claim of the mark is withdrawn
+		r.stop()
+		snapshot.open()
+		must(snapshot.Own(background))
+		snapshot.archiveNumbers(20, 25)
+		snapshot.want(numbers(20, 25))
+		snapshot.wantLost(0)
+	})
+}
+
+func TestPromotedSlaveKnowsTheMarksOfItsMasterFromThoseOfACopy(t *testing.T) {
+	for byCopy, lost := range map[bool]int64{false: 0, true: 20} {
+		withRig(t, forADay, func(r *rig) {
+			r.archiveNumbers(0, 20)
+			slave := r.copyOfDirectory()
+			slave.address, slave.isSlave = "slave", true
+			slave.open()
+			ledger, _ := r.Ledger()
+			r.check(slave.TakeLedger(ledger))
+			slave.stop()
+			if byCopy {
+				r.eraseAtCopy(0, 0)
+			} else {
+				r.restart()
+				r.eraseAll()
+				r.stop()
+			}
+			slave.isSlave = false
+			slave.open()
+			slave.pass(time.Minute)
+			slave.want()
+			slave.wantLost(lost)
+		})
+	}
+}
+
 func TestOwnMarksAreNoLoss(t *testing.T) {
 	for name, forget := range map[string]func(*ledgerContent){
 		"a crash has lost the mark":    func(c *ledgerContent) { c.Marks = nil },

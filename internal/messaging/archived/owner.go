@@ -291,6 +291,7 @@ func (s *Store) claim(ctx context.Context, register archive.Register, st *standi
 		defer cancel()
 		if err := s.publishLedger(publishing, func(c *ledgerContent) {
 			c.Claims = append(slices.Clone(c.Claims[max(len(c.Claims)+1-maxClaims, 0):]), id)
+			c.Writer = s.writer()
 		}); err != nil {
 			s.ledger.use(func(c *ledgerContent) {
 				c.Claims = slices.DeleteFunc(c.Claims, func(other string) bool { return other == id })

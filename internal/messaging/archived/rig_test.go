@@ -40,12 +40,13 @@ const (
 // A rig is a lone master whose log keeps messages for a minute, with a topic T of one queue.
 type rig struct {
 	*Store
-	t      *testing.T
-	disk   *memfs.FS
-	fs     vfs.FS        // disk, unless a test wraps it
-	bucket objects.Store // nil: the archive is in the store's directory
-	values atomic.Pointer[settings.Values]
-	ahead  atomic.Int64 // of its clock
+	t       *testing.T
+	disk    *memfs.FS
+	address string
+	fs      vfs.FS        // disk, unless a test wraps it
+	bucket  objects.Store // nil: the archive is in the store's directory
+	values  atomic.Pointer[settings.Values]
+	ahead   atomic.Int64 // of its clock
 	// hasReplicas makes it a member of a group whose slaves are all away.
 	hasReplicas bool
 	isSlave     bool
@@ -114,7 +115,7 @@ func (r *rig) open() {
 	}
 	env := Env{
 		Store: st, Topics: must(metadata.OpenTopics(r.fs, "/store/config", metadata.Defaults{}, log)), Offsets: must(metadata.OpenOffsets(r.fs, "/store/config", log)),
-		Objects: r.bucket, IsShared: r.bucket != nil, Limits: archive.DefaultLimits, Memory: 16 << 20, Settings: r.values.Load, Now: now, Log: log,
+		Address: r.address, Objects: r.bucket, IsShared: r.bucket != nil, Limits: archive.DefaultLimits, Memory: 16 << 20, Settings: r.values.Load, Now: now, Log: log,
 		HasReplicas: func() bool { return r.hasReplicas }, Slaves: func(context.Context) int { return 1 },
 		CheckShared: func() error {
 			if r.hasReplicas && r.bucket == nil {
@@ -159,7 +160,9 @@ func (r *rig) restart() {
 
 // copyOfDirectory returns a broker that is not started yet, on a snapshot of r's disk and on the same archive.
 func (r *rig) copyOfDirectory() *rig {
-	return newRig(r.t, r.disk.CrashClone(memfs.LoseUnsynced), r.bucket)
+	twin := newRig(r.t, r.disk.CrashClone(memfs.LoseUnsynced), r.bucket)
+	twin.address = "copy of " + r.address
+	return twin
 }
 
 func (r *rig) pass(d time.Duration) {

@@ -20,6 +20,8 @@ type Mark struct {
 	Last  Seal                `json:"last,omitzero"` // of the record before First, if the log had it
 	// Claim names the writer of a mark that erases, as in a note. The checksum leaves it out, so that every release reads the mark.
 	Claim string `json:"claim,omitempty"`
+	// Writer stands for the address and the directory of that broker, which outlast its claim. The checksum leaves it out too.
+	Writer string `json:"writer,omitempty"`
 }
 
 type storedMark struct {

@@ -47,8 +47,6 @@ type group struct {
 	isFragile              bool
 	hasLost                bool                       // the operator has accepted a loss
 	wasPutBack             bool                       // by a snapshot or a restore
-	hasRunSnapshot         bool                       // that no other member could bring up to date
-	hasPromotedAsyncSlave  bool                       // in a pair
 	hasRestoredTopic       bool                       // longTopic, whose restored messages only the archive serves
 	wasErasedByCopy        bool                       // the archive of longTopic
 	wasDrained             bool                       // and that drain has ended

@@ -92,7 +92,6 @@ func (n *nemesis) putSnapshotBack(h *host) {
 	if !n.plan.isLone() {
 		isOnlyCopy := n.mayLoseWithMaster(h)
 		if n.replaceDisk(h, func() { s.putInto(h.virtual()) }); isOnlyCopy {
-			n.hasRunSnapshot = true
 			n.nameOwner()
 		}
 		return
@@ -100,7 +99,7 @@ func (n *nemesis) putSnapshotBack(h *host) {
 	n.count(h)
 	h.kill()
 	s.putInto(h.virtual())
-	n.wasPutBack, n.hasRunSnapshot = true, true
+	n.wasPutBack = true
 	n.goBack(model.OlderDisk, s.at, h.start)
 	n.awaitHealth()
 	n.nameOwner()

@@ -239,9 +239,7 @@ func (g *group) explains(f doctor.Finding) bool {
 	case doctor.LostUnarchived:
 		return g.hasCleanedByForce() || g.hasGivenUp
 	case doctor.ArchiveErased:
-		// A snapshot does not know the later runs of its broker, nor why they have erased messages.
-		// Neither does a promoted slave that was away from its ASYNC_MASTER.
-		return g.hasRunSnapshot || g.hasPromotedAsyncSlave || g.wasErasedByCopy && f.Topic == longTopic.name
+		return g.wasErasedByCopy && f.Topic == longTopic.name
 	case doctor.ArchiveLacks:
 		// A fail-over that undoes a deletion brings back no message from before the new master's log.
 		return len(g.ledger.Joins()) > 0 && g.mayHaveLostDeletion(f.Topic)

@@ -109,7 +109,6 @@ func (n *nemesis) promote(slave *host) {
 	}
 	if n.plan.has(Async) {
 		since, keptTo := n.copiedAt, slave.logEnd()-largestRecord
-		n.hasPromotedAsyncSlave = true
 		// It has deleted a log that had expired at the master and got nothing since, or has begun to with its queues.
 		if v := slave.volume(); slave.logEnd() == 0 || len(filesBelow(v.fs, filepath.Join(v.dir, "consumequeue"))) == 0 {
 			since, keptTo = time.UnixMilli(0), 0
