@@ -7,6 +7,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/message"
 )
 
 const (
@@ -14,6 +15,9 @@ const (
 	memoryOfKey = 64
 	// maxDirtyAge is how long a large queue waits for enough new messages to be worth a run.
 	maxDirtyAge = 24 * time.Hour
+	// oldSegmentsPerInterval is how many full segments of old generations are read, on average, in each
+	// interval of compaction. A run reads all of them, however few messages are new.
+	oldSegmentsPerInterval = 4
 )
 
 // compactTopics compacts the queues that are due, one after the other.
@@ -41,7 +45,7 @@ func (q *queue) compact(ctx context.Context) error {
 	// would have neither. A slave that stays away holds compaction up only as long as the log lasts.
 	logStart, _ := s.Store.Range()
 	c.DirtyFrom = new(max(s.env.Replicated(ctx), logStart))
-	// An old generation is never compacted, so a record that deletes its key must stay while one is read.
+	// An old generation may keep or bring back a value, so a record that deletes its key must stay while one is read.
 	reserved := s.Tuning().Reserved
 	dropsEmpty := reserved >= 0 && v.state.Kept >= v.state.Began
 	if dropsEmpty {
@@ -49,17 +53,74 @@ func (q *queue) compact(ctx context.Context) error {
 	}
 	result, err := q.archive.Compact(ctx, v.state, c)
 	s.cache.Forget(q.archive)
+	oldIsLeft := false
+	if err == nil {
+		oldIsLeft, err = q.compactOld(ctx, v, c, max(result.To, v.state.Began))
+	}
 	if err != nil {
 		return err
 	}
 	q.compactAt = math.MaxInt64 // until the next copy
 	soonest := now + settings.CompactionInterval.Of(cfg).Milliseconds()
 	switch {
-	case result.Dirty:
+	case result.Dirty, oldIsLeft:
 		q.compactAt = soonest
 	case dropsEmpty && result.OldestEmpty > 0:
 		q.compactAt = max(result.OldestEmpty+reserved.Milliseconds()+1, soonest)
 	}
 	q.changeView(func(v *view) { v.findFirstKept(ctx) })
 	return nil
+}
+
+// compactOld drops the values in old generations that the messages before an offset replace. It
+// reports whether that is left for a later run. The caller holds q.work.
+func (q *queue) compactOld(ctx context.Context, v *view, c archive.Compaction, to message.QueueOffset) (isLeft bool, _ error) {
+	if v.state.Kept >= v.state.Began || to <= q.oldCompactedTo {
+		return false, nil
+	}
+	now := q.s.trustedNow()
+	// A promoted slave may have to copy from the old generations, and could not if newer values had thinned them.
+	if _, awaited := q.awaitedCommon(v.state); awaited || now < q.compactOldAt {
+		return true, nil
+	}
+	old, err := q.ownOldQueues(ctx, v)
+	if err != nil || len(old) == 0 {
+		return false, err
+	}
+	size, err := v.history.Within(0, to).CompactOld(ctx, old, c)
+	for _, o := range old {
+		q.s.cache.Forget(o.Queue)
+	}
+	if err != nil {
+		return true, ignoreDamage(err) // the patrol reports damage, and copies must go on
+	}
+	intervals := time.Duration(size / (oldSegmentsPerInterval * c.Limits.Size))
+	q.oldCompactedTo = to
+	q.compactOldAt = now + min(intervals*min(settings.CompactionInterval.Of(q.s.env.Settings()), maxDirtyAge), maxDirtyAge).Milliseconds()
+	return false, nil
+}
+
+// ownOldQueues returns the queue in those old generations that this group may change. A restored
+// broker leaves its original's alone.
+func (q *queue) ownOldQueues(ctx context.Context, v *view) (old []archive.OldQueue, _ error) {
+	for _, g := range q.inherited {
+		state, begun := v.old.States[g.ID]
+		if !begun {
+			continue
+		}
+		d, err := g.Describe(ctx)
+		if err == nil && d.Group == "" { // a restore or an earlier release has created it
+			d.Group = q.s.group()
+			if q.s.env.IsShared {
+				d.Group, err = g.Adopt(ctx, "")
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		if q.s.hasCreated(g, d) {
+			old = append(old, archive.OldQueue{Queue: g.Queue(q.id), State: state})
+		}
+	}
+	return old, nil
 }

@@ -43,6 +43,9 @@ type progress struct {
 	oldest  int64 // the store time of the first message, or 0
 	// compactAt is when compaction looks at the queue next, in ms; 0 is at once.
 	compactAt int64
+	// The messages before oldCompactedTo have replaced their values in old generations. Later ones wait until compactOldAt.
+	oldCompactedTo message.QueueOffset
+	compactOldAt   int64
 }
 
 // Run keeps the archive up to date until ctx ends. After that it cannot be read.

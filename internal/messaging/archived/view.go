@@ -164,7 +164,9 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 		v.findFirstKept(ctx)
 		// Nothing tells a slave that its master has compacted. A block that is read all the time
 		// would keep its old values, even after the message that deletes their key has ended.
-		q.s.cache.ForgetOlder(q.archive, dueViewInterval)
+		for _, p := range v.history {
+			q.s.cache.ForgetOlder(p.Queue, dueViewInterval)
+		}
 	}
 	if v.state.Begun { // before a reader can skip them
 		q.reportWithdrawn(v.old, v.old.Withdrawn.InheritedBy(v.state))

@@ -30,6 +30,8 @@ type Compacted struct {
 	Dropped     int64 // records
 	Dirty       bool  // segments are left for another run
 	OldestEmpty int64 // the store time of the first record without a body, or 0
+	// To is the end of the last segment that is clean, or 0.
+	To message.QueueOffset
 }
 
 // A run reads all of a queue. So in a queue of more than smallQueue segments, it waits until
@@ -54,28 +56,39 @@ func (q Queue) Compact(ctx context.Context, state State, c Compaction) (result C
 	if err := q.deleteReplaced(ctx, first, segments); err != nil {
 		return result, err
 	}
-	r := &run{Compaction: c, queue: q, next: first, newest: make(map[keyHash]message.QueueOffset)}
+	r := &run{Compaction: c, queue: q, next: first, end: highestOffset, newest: make(map[keyHash]message.QueueOffset)}
 	done := 0
 	if ready := c.ready(segments); c.isDue(ready) {
 		if done, err = r.noteKeys(ctx, ready); err == nil {
-			err = q.noteCompacted(ctx, segments[:done])
+			err = q.noteCompacted(ctx, compactedNote(segments[:done]))
 		}
 		if err == nil {
 			err = r.rewrite(ctx, segments[:done])
 		}
 	}
-	for _, s := range segments[done:] {
-		r.result.Dirty = r.result.Dirty || s.Level == 0
-		r.noteEmpty(s.OldestEmpty)
+	for i, s := range segments {
+		if i < done || s.Level > 0 {
+			r.result.To = s.End
+		} else {
+			r.result.Dirty = true
+		}
+		if i >= done {
+			r.noteEmpty(s.OldestEmpty)
+		}
 	}
 	return r.result, err
 }
 
 // segmentsInUse returns the segments that a reader of the queue meets, in their order.
-func (q Queue) segmentsInUse(ctx context.Context, state State) (segments []*Segment, err error) {
+func (q Queue) segmentsInUse(ctx context.Context, state State) ([]*Segment, error) {
 	state.Begun = true
-	reached := state.Began
-	for _, p := range (History{}).Extend(q, state).Within(reached, state.End) {
+	return q.segmentsOf(ctx, History{}.Extend(q, state).Within(state.Began, state.End))
+}
+
+// segmentsOf returns the segments of some parts of the queue, in their order.
+func (q Queue) segmentsOf(ctx context.Context, parts History) (segments []*Segment, err error) {
+	var reached message.QueueOffset
+	for _, p := range parts {
 		for s, err := range q.Segments(ctx, max(p.From, reached), p.To) {
 			if err != nil {
 				return nil, err
@@ -86,15 +99,20 @@ func (q Queue) segmentsInUse(ctx context.Context, state State) (segments []*Segm
 	return segments, nil
 }
 
-// noteCompacted records which records are about to replace older ones. A broker whose log lacks
-// them can then tell that keys may be missing, also after an interrupted run.
-func (q Queue) noteCompacted(ctx context.Context, segments []*Segment) error {
+// compactedNote returns the note for a run over some segments.
+func compactedNote(segments []*Segment) Note {
 	n := Note{Kind: CompactedTo}
 	for _, s := range segments {
 		if s.Seal != (Seal{}) {
 			n.To, n.Seal = s.End, s.Seal
 		}
 	}
+	return n
+}
+
+// noteCompacted records which records are about to replace older ones. A broker whose log lacks
+// them can then tell that keys may be missing, also after an interrupted run.
+func (q Queue) noteCompacted(ctx context.Context, n Note) error {
 	notes, err := q.notes(ctx)
 	if notes = notes.Of(CompactedTo); err != nil || n.To == 0 || notes.Cover(0, n.To) {
 		return err
@@ -185,6 +203,7 @@ type run struct {
 	result Compacted
 
 	next    message.QueueOffset // the records before it have been judged
+	end     message.QueueOffset // the records from here on all stay
 	start   message.QueueOffset // of the open segment
 	inputs  []*Segment
 	builder builder
@@ -255,7 +274,9 @@ func (r *run) filter(ctx context.Context, s *Segment) error {
 			return err
 		}
 		key, hasKey := hashKey(&v)
-		if hasKey && (r.newest[key] > rec.Offset || s.Level > 0 && v.BodyLen == 0 && v.StoreTimestamp < r.EmptyBefore && rec.Offset < r.KeepEmptyFrom) {
+		hasNewer := r.newest[key] > rec.Offset
+		isExpiredEmpty := s.Level > 0 && v.BodyLen == 0 && v.StoreTimestamp < r.EmptyBefore && rec.Offset < r.KeepEmptyFrom
+		if hasKey && rec.Offset < r.end && (hasNewer || isExpiredEmpty) {
 			r.result.Dropped++
 			r.changed = true
 		} else if err := r.builder.add(rec); err != nil {

@@ -97,10 +97,10 @@ func (g *group) checkQueue(b *host, topic string, queue int) error {
 	return nil
 }
 
-// checkCompacted waits until the master has only the newest value of each key. An old generation
-// of the archive is never compacted.
+// checkCompacted waits until every member has only the newest value of each key. A broker that was
+// restored with --share-archive does not change its original's generations.
 func (g *group) checkCompacted() {
-	if !g.works("compaction") || g.hasLost {
+	if !g.works("compaction") || g.sharesArchive {
 		return
 	}
 	for _, b := range g.brokers {

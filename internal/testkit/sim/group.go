@@ -54,6 +54,7 @@ type group struct {
 	archivedRetries        []string                   // see keepRetries
 	givenUp                []string                   // the topics that the operator has given up for a lost object
 	hasGivenUpTransactions bool                       // in the step of that name
+	sharesArchive          bool                       // it was restored with --share-archive
 	hasGivenUp             bool
 	expiredEarlyTo         int64    // the highest start of a log whose broker's clock has just been far ahead
 	hasForgottenLosses     bool     // see forgetForcedLosses
