@@ -1,11 +1,15 @@
 package archived
 
 import (
+	"cmp"
+	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -87,6 +91,56 @@ func (q *queue) forgetDepartures(v *view, open func(departure) bool) {
 	}
 }
 
+// shareDepartures has a master's open departures taken to its slaves. Without them, a member that
+// replaces this one and lacks those messages too could not tell their loss from absent segments.
+func (s *Store) shareDepartures() {
+	if !s.env.IsMaster() {
+		return
+	}
+	s.ledger.use(func(c *ledgerContent) {
+		var open byQueue[[]departure]
+		for name, queues := range c.Member.Departures {
+			for id, all := range queues {
+				all = slices.DeleteFunc(slices.Clone(all), func(d departure) bool { return d.Settled })
+				open.put(name, id, all, len(all) > 0)
+			}
+		}
+		if !reflect.DeepEqual(open, c.Departed) {
+			c.Departed = open
+			s.ledgerChanged.Store(true)
+			s.wantsHelp.Store(true)
+		}
+	})
+}
+
+// inheritDepartures takes over the former master's departures, as far as this log lacks their
+// offsets and no departure of its own has them.
+func (t *topic) inheritDepartures() {
+	var theirs map[int32][]departure
+	wasSlave := false
+	t.s.ledger.use(func(c *ledgerContent) { theirs, wasSlave = maps.Clone(c.Departed[t.name]), c.Member.Followed })
+	logStart, _ := t.s.Store.Range()
+	for _, id := range slices.Sorted(maps.Keys(theirs)) {
+		inLog, _, err := t.s.Store.QueueRange(t.name, id)
+		if err != nil {
+			continue
+		}
+		q := t.queue(id)
+		all := q.departures()
+		for _, d := range theirs[id] {
+			lacking := archive.History{{From: d.From, To: d.To}}.Within(0, inLog)
+			for _, own := range all {
+				lacking = lacking.Without(own.From, own.To)
+			}
+			for _, p := range lacking {
+				all = append(all, departure{From: p.From, To: p.To, AsSlave: d.AsSlave || wasSlave, LogStart: min(d.LogStart, logStart), Oldest: d.Oldest})
+			}
+		}
+		slices.SortStableFunc(all, func(a, b departure) int { return cmp.Compare(a.From, b.From) })
+		q.changeDepartures(func([]departure) []departure { return all })
+	}
+}
+
 // LeftLog is told which messages have left the log, and returns those of them that have ended.
 // If only the archive or a slave can tell, Env.Expired gets them later.
 func (s *Store) LeftLog(ranges []store.Expiry) (ended []store.Expiry) {
@@ -98,6 +152,7 @@ func (s *Store) LeftLog(ranges []store.Expiry) (ended []store.Expiry) {
 			ended = append(ended, e)
 		}
 	}
+	s.shareDepartures()
 	s.saveChangedLedger()
 	return ended
 }
@@ -114,7 +169,6 @@ func (q *queue) leftLog(e store.Expiry) message.QueueOffset {
 	// A copy publishes its view before it clears these flags, so they are read first.
 	mayHaveMore := q.copying.Load() || q.unconfirmed.Load()
 	v, from := q.view.Load(), e.From
-	isCompared := v != nil && !v.foreign && v.term == q.s.term.Load()
 	if v != nil && !v.foreign {
 		from = max(from, min(v.state.End, v.wanted))
 	}
@@ -128,7 +182,7 @@ func (q *queue) leftLog(e store.Expiry) message.QueueOffset {
 		if q.ids != "" {
 			q.addDeparture(from, e.To, false)
 		}
-	case !q.s.env.HasReplicas() && (q.ids == "" || isCompared && v.absent == nil && v.wanted >= e.To && q.own.ID != "" && !mayHaveMore):
+	case !q.s.env.HasReplicas() && (q.ids == "" || !mayHaveMore && q.isExactUpTo(v, e.To)):
 		q.addDeparture(from, e.To, true)
 		q.reportLoss(from, e.To)
 	default:
@@ -141,6 +195,13 @@ func (q *queue) leftLog(e store.Expiry) message.QueueOffset {
 		return e.From
 	}
 	return from
+}
+
+// isExactUpTo reports whether a view shows all that the archive has before an offset. What it lacks
+// there is then certain to have no copy. An older or a partial view would report a loss that is none.
+func (q *queue) isExactUpTo(v *view, to message.QueueOffset) bool {
+	isCompared := v != nil && !v.foreign && v.term == q.s.term.Load()
+	return isCompared && q.own.ID != "" && v.absent == nil && v.wanted >= to
 }
 
 func (q *queue) reportLoss(from, to message.QueueOffset) {

@@ -226,16 +226,17 @@ func (q *queue) closable(v *view, hole archive.Gap) (parts archive.History) {
 // closeDeparted gives up the offsets of holes that this broker has seen end.
 func (q *queue) closeDeparted(ctx context.Context, holes []archive.Gap, departed []departure) error {
 	for _, d := range departed {
-		if !overlaps(holes, d.From, d.To) || !d.Settled && !q.s.slavesLack(ctx, d) {
+		if !overlaps(holes, d.From, d.To) {
 			continue
 		}
+		to := q.lostTo(ctx, d)
 		report := q.reportLoss
 		if d.Settled {
 			report = nil
 			q.s.env.Log.Warn("readers skip messages that have ended in the log without a copy in the archive", "topic", q.name, "queueID", q.id, "queueOffset", d.From, "messages", d.To-d.From)
 		}
 		for _, h := range holes {
-			for _, p := range q.closable(q.view.Load(), h).Within(d.From, d.To) {
+			for _, p := range q.closable(q.view.Load(), h).Within(d.From, to) {
 				if err := q.lose(ctx, p.From, p.To, report); err != nil {
 					return err
 				}
@@ -294,6 +295,7 @@ func (q *queue) refill(ctx context.Context, holes []archive.Gap) error {
 func (q *queue) helpMaster(ctx context.Context, v *view) error {
 	notes := v.state.Notes.Of(archive.Wanted)
 	wanted := rangesOf(notes)
+	q.noteAsked(len(wanted) > 0)
 	q.forgetDepartures(v, func(d departure) bool { return overlaps(wanted, d.From, d.To) })
 	// A slave that does not know the writer of a note has not followed that master, and may have another log.
 	if v.wanted == noOffset || v.foreign || v.ahead || len(notes) < len(suspectNotes(v.state)) {

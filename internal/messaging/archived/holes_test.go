@@ -209,18 +209,84 @@ func TestMasterReportsNoLossThatASlaveMayMend(t *testing.T) {
 		r.cleanByForce()
 		away.Remove()
 		r.archiveNumbers(15, 20)
-		r.NoteSlaveLog("slave", 0)
+		r.NoteSlaveLog("slave", 0, nil)
 		r.pass(10 * time.Second)
 		r.wantError(numbers(0, 10), "offset 10")
 		if r.Status().Dropped != 0 || len(r.objects("wanted_10_15")) != 1 {
 			t.Errorf("the status is %+v, with the notes %q", r.Status(), r.objects("notes/"))
 		}
 		start, _ := r.Range()
-		r.NoteSlaveLog("slave", start)
+		r.NoteSlaveLog("slave", start, nil)
 		r.pass(10 * time.Second)
 		r.want(numbers(0, 10), numbers(15, 20))
 		if r.Status().Dropped != 5 || len(r.objects("wanted")) > 0 {
 			t.Errorf("the status is %+v, with the notes %q", r.Status(), r.objects("notes/"))
+		}
+	})
+}
+
+// startSlave starts a slave on a copy of r's disk. It follows only by follow.
+func (r *rig) startSlave() *rig {
+	slave := r.copyOfDirectory()
+	slave.isSlave, slave.hasReplicas = true, true
+	slave.open()
+	return slave
+}
+
+// follow exchanges what a slave and its master tell each other.
+func (r *rig) follow(master *rig) {
+	ledger, _ := master.Ledger()
+	r.check(r.TakeLedger(ledger))
+	r.pass(10 * time.Second)
+	start, _ := r.Range()
+	master.NoteSlaveLog("slave", start, r.FirstOffsets())
+	r.pass(10 * time.Second)
+}
+
+func TestLossIsClosedWhereASlaveHasOnlySomeOfTheMessages(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		r.hasReplicas = true
+		r.archiveNumbers(0, 10)
+		away := r.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{})
+		r.send(10, 15)
+		r.cleanByForce()
+		r.send(15, 20)
+		slave := r.startSlave()
+		r.cleanByForce()
+		away.Remove()
+		r.archiveNumbers(20, 25)
+		slave.follow(r)
+		r.want(numbers(0, 10), numbers(15, 25))
+		if s := r.Status(); s.Dropped != 5 || len(s.Holes) > 0 {
+			t.Errorf("the status is %+v", s)
+		}
+	})
+}
+
+func TestSuccessorClosesTheLossThatOnlyItsMasterHasSeen(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		r.hasReplicas = true
+		r.archiveNumbers(0, 10)
+		away := r.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{})
+		r.send(10, 15)
+		r.cleanByForce()
+		r.send(15, 20)
+		joined := r.startSlave()
+		r.check(joined.ledger.change(func(c *ledgerContent) { *c = ledgerContent{} }))
+		joined.follow(r)
+		r.stop() // and its disk is replaced
+		away.Remove()
+		joined.stop()
+		joined.isSlave = false
+		joined.open()
+		joined.pass(10 * time.Second)
+		joined.wantError(numbers(0, 10), "offset 10") // a third member may have them
+		start, _ := joined.Range()
+		joined.NoteSlaveLog("slave", start, nil)
+		joined.pass(10 * time.Second)
+		joined.want(numbers(0, 10), numbers(15, 20))
+		if s := joined.Status(); s.Dropped != 5 || len(joined.objects("wanted")) > 0 {
+			t.Errorf("the status is %+v, with the notes %q", s, joined.objects("notes/"))
 		}
 	})
 }
@@ -400,7 +466,7 @@ func TestHoleOfAnOldGenerationIsLostWhenNoSlaveHasIt(t *testing.T) {
 			t.Errorf("the verifier misses %d offsets", n)
 		}
 		start, _ := r.Range()
-		r.NoteSlaveLog("slave", start)
+		r.NoteSlaveLog("slave", start, nil)
 		r.pass(10 * time.Second)
 		r.want(numbers(0, 10), numbers(15, 17))
 		if lost, missed := r.Status().Dropped, r.unreadableOffsets(); lost != 5 || missed > 0 {
@@ -436,14 +502,14 @@ func TestMasterAsksItsSlavesAlsoBeforeATopicHasAnArchive(t *testing.T) {
 			t.Errorf("the queue begins at %d, so a pop would skip what a slave has", first)
 		}
 		away.Remove()
-		r.NoteSlaveLog("slave", 0)
+		r.NoteSlaveLog("slave", 0, nil)
 		r.pass(10 * time.Second)
 		r.wantError(nil, "offset 0")
 		if r.Status().Dropped != 0 || len(r.objects("wanted_0_5")) != 1 {
 			t.Errorf("the status is %+v, with the notes %q", r.Status(), r.objects("notes/"))
 		}
 		start, _ := r.Range()
-		r.NoteSlaveLog("slave", start)
+		r.NoteSlaveLog("slave", start, nil)
 		r.pass(10 * time.Second)
 		r.want(numbers(5, 10))
 		if r.Status().Dropped != 5 {

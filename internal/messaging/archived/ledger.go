@@ -63,6 +63,8 @@ type groupLedger struct {
 	Marks byQueue[message.QueueOffset] `json:"marks,omitempty"`
 	// Withdrawn has the offsets that the original's archive is known to skip, by topic and queue id.
 	Withdrawn byQueue[[]offsetRange] `json:"withdrawn,omitempty"`
+	// Departed has the master's departures that are not settled, by topic and queue id.
+	Departed byQueue[[]departure] `json:"departed,omitempty"`
 	// Calls counts the times at which a master has asked its slaves to look at the archive.
 	Calls int64 `json:"calls,omitempty"`
 }

@@ -211,6 +211,7 @@ func (p *pass) tidyLedger(topics []*topic) {
 		p.ledger.use(func(c *ledgerContent) { delete(c.Member.Departures, name) })
 		p.ledgerChanged.Store(true)
 	}
+	p.shareDepartures()
 	p.saveChangedLedger()
 }
 

@@ -3,6 +3,8 @@ package archived
 import (
 	"context"
 	"maps"
+	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -17,23 +19,59 @@ const slaveLogAge = 30 * time.Second
 type slaveLogs struct {
 	mu     sync.Mutex
 	starts map[string]slaveLog // by the slave's address
+	// asked has, on a slave, the queues in which its master wants offsets, by wantedKey.
+	asked map[string]*queue
 }
 
 type slaveLog struct {
-	start message.PhysicalOffset
-	at    time.Time
+	start  message.PhysicalOffset
+	firsts FirstOffsets
+	at     time.Time
+}
+
+// FirstOffsets says where a slave's log begins in the queues in which its master wants offsets.
+// Earlier releases tell none.
+type FirstOffsets map[string]message.QueueOffset
+
+// wantedKey names a queue in FirstOffsets. The generation tells its topic from a later one of that name.
+func (q *queue) wantedKey() string { return q.own.ID + "/" + strconv.Itoa(int(q.id)) }
+
+// noteAsked tells a slave whether its master wants offsets of a queue.
+func (q *queue) noteAsked(isAsked bool) {
+	l := &q.s.slaveLogs
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if isAsked {
+		l.asked[q.wantedKey()] = q
+	} else if len(l.asked) > 0 {
+		delete(l.asked, q.wantedKey())
+	}
+}
+
+// FirstOffsets returns what a slave tells its master.
+func (s *Store) FirstOffsets() FirstOffsets {
+	s.slaveLogs.mu.Lock()
+	asked := maps.Clone(s.slaveLogs.asked)
+	s.slaveLogs.mu.Unlock()
+	firsts := make(FirstOffsets)
+	for _, key := range slices.Sorted(maps.Keys(asked)) {
+		q := asked[key]
+		if first, _, err := s.Store.QueueRange(q.name, q.id); err == nil && q.isCurrent() {
+			firsts[key] = first
+		} else {
+			q.noteAsked(false)
+		}
+	}
+	return firsts
 }
 
 // NoteSlaveLog is told where the log of a slave begins, each time that the slave asks for changes.
-func (s *Store) NoteSlaveLog(address string, start message.PhysicalOffset) {
+func (s *Store) NoteSlaveLog(address string, start message.PhysicalOffset, firsts FirstOffsets) {
 	l := &s.slaveLogs
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.starts == nil {
-		l.starts = make(map[string]slaveLog)
-	}
 	maps.DeleteFunc(l.starts, func(_ string, old slaveLog) bool { return time.Since(old.at) > slaveLogAge })
-	l.starts[address] = slaveLog{start, time.Now()}
+	l.starts[address] = slaveLog{start, firsts, time.Now()}
 }
 
 // aSlaveLacks reports whether the log of a slave begins after a position. Such messages are copied at
@@ -50,13 +88,15 @@ func (s *Store) aSlaveLacks(at message.PhysicalOffset) bool {
 	return false
 }
 
-// slavesLack reports whether every slave has said that its log begins after a departure. One
-// that is away, or is a Java broker, may have the messages. So may the former master of a promoted slave.
-func (s *Store) slavesLack(ctx context.Context, d departure) bool {
-	if !s.env.HasReplicas() && !d.AsSlave {
-		return true
+// lostTo returns the offset before which the messages of a departure have ended for the whole group.
+// Every slave must have said that it lacks them. One that is away, or is a Java broker, may have
+// them. So may the former master of a promoted slave.
+func (q *queue) lostTo(ctx context.Context, d departure) message.QueueOffset {
+	s := q.s
+	if d.Settled || !s.env.HasReplicas() && !d.AsSlave {
+		return d.To
 	}
-	silent := s.env.Slaves(ctx)
+	silent, to := s.env.Slaves(ctx), d.To
 	if d.AsSlave {
 		silent = max(silent, 1)
 	}
@@ -68,9 +108,12 @@ func (s *Store) slavesLack(ctx context.Context, d departure) bool {
 			continue
 		}
 		if log.start < d.LogStart {
-			return false
+			to = min(to, log.firsts[q.wantedKey()])
 		}
 		silent--
 	}
-	return silent <= 0 && ctx.Err() == nil
+	if silent > 0 || ctx.Err() != nil {
+		return d.From
+	}
+	return to
 }

@@ -133,6 +133,7 @@ func New(env Env) *Store {
 		writers:  make(base.Semaphore, min(max(env.Memory/memoryOfWriter, 1), maxWriters)),
 		searches: make(base.Semaphore, archive.ReadsAtOnce(env.Memory/2, maxSearches)), dropped: losses{now: env.Now},
 	}
+	s.slaveLogs.starts, s.slaveLogs.asked = make(map[string]slaveLog), make(map[string]*queue)
 	var err error
 	if s.ledger, err = loadLedger(s.fs, s.Dir()); err != nil {
 		env.Log.Warn("the archives of deleted topics may stay, and this broker may have to be named as the owner of its archive", "err", err)
@@ -171,6 +172,9 @@ func (s *Store) Promoted() error {
 		}
 		c.Member.Unchecked = unchecked
 	})
+	for _, t := range topics {
+		t.inheritDepartures()
+	}
 	s.ledgerChanged.Store(true)
 	s.termBegan.Store(int64(end))
 	s.promotions.Add(1)

@@ -58,7 +58,8 @@ type ArchiveLedger interface {
 	RestoredMarkChanged()
 	ContinueUndone() error
 	NoteMaster(isJava bool)
-	NoteSlaveLog(address string, start message.PhysicalOffset)
+	NoteSlaveLog(address string, start message.PhysicalOffset, firsts archived.FirstOffsets)
+	FirstOffsets() archived.FirstOffsets
 }
 
 // ArchiveLedger returns the part of the archive that the replicas' tables need.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -44,6 +45,8 @@ type ChangesRequest struct {
 	// Slave names the slave that asks, and LogStart is where its log begins.
 	Slave    string                 `json:"slave,omitempty"`
 	LogStart message.PhysicalOffset `json:"logStart,omitempty"`
+	// FirstOffsets says where that log begins in the queues whose archives lack messages.
+	FirstOffsets archived.FirstOffsets `json:"firstOffsets,omitempty"`
 	// CopyTimers is a part of a slave's log that only pending timers keep. The master copies them
 	// forward, also if its own disk and fileReservedTime do not call for that yet.
 	CopyTimers *LogRange `json:"copyTimers,omitempty"`
@@ -149,7 +152,7 @@ func (r *Roles) Changes(ctx context.Context, caller access.Caller, req ChangesRe
 		}
 	}
 	if req.Slave != "" && req.OfMaster {
-		r.Ops.ArchiveLedger().NoteSlaveLog(req.Slave, req.LogStart)
+		r.Ops.ArchiveLedger().NoteSlaveLog(req.Slave, req.LogStart, req.FirstOffsets)
 	}
 	if req.Waiting {
 		c.WaitingFrom = new(r.Ops.Lifetime().WaitingFrom())

@@ -55,6 +55,7 @@ func (m *exactMirror) CopyChanges(ctx context.Context) error {
 func (m *exactMirror) copy(ctx context.Context, all bool) error {
 	req := ChangesRequest{OfMaster: m.ofMaster, Topics: m.theirs.Topics, Versions: new(m.theirs.VersionChanges), Removals: all, Slave: m.Ops.StoreHost().String()}
 	req.LogStart, _ = m.Store.Range()
+	req.FirstOffsets = m.Ops.ArchiveLedger().FirstOffsets()
 	if all {
 		req.Challenge, req.Formers = m.Access.Challenge(), new(m.theirs.FormerChanges)
 		_, req.Archive = m.Ops.ArchiveLedger().Ledger()

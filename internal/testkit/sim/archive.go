@@ -66,23 +66,6 @@ func (g *group) excuse(e model.Excuse, topic string, ranges []archivewire.Range)
 	}
 }
 
-// archivedTopics returns the topics that forced cleaning can leave with a hole in their archive.
-func (g *group) archivedTopics() (names []string) {
-	if !g.plan.archives() {
-		return nil
-	}
-	for _, t := range g.topics() {
-		names = append(names, t.name)
-	}
-	return append(names, g.archivedRetries...)
-}
-
-// forgetForcedLosses follows the loss of a store that was cleaned by force. Only that store knew what
-// was taken, if its archive was not told yet. Readers get an error there, which names the remedy.
-func (g *group) forgetForcedLosses() {
-	g.undone, g.hasForgottenLosses = append(g.undone, g.archivedTopics()...), true
-}
-
 // acceptLostKeys is for a group that has gone back to before a compaction.
 func (g *group) acceptLostKeys() {
 	if !g.hasLost || !g.works("compaction") || !g.plan.archives() {

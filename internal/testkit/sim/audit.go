@@ -56,9 +56,6 @@ func (g *group) checkQueues() {
 	g.eventually(reading, func() error { return g.operator.ask(g.master.Addr, remoting.ReqGetAllTopicConfig, nil, "", &table) })
 	topics := g.workloadQueues()
 	for _, s := range g.subjects {
-		if g.hasForgottenLosses && s.kind == topicKind && table.Topics[s.name].Attributes["archive.id"] != "" {
-			g.giveUp(s.name)
-		}
 		if s.kind == topicKind && !s.isUnknown && len(s.changes) > 1 {
 			topics[s.name] = min(int(table.Topics[s.name].ReadQueueNums), queues)
 		}

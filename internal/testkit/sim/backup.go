@@ -244,9 +244,6 @@ func (n *nemesis) restoreGroup(*host) {
 		})
 		n.awaitHealth()
 	})
-	if n.hasCleanedByForce() {
-		n.forgetForcedLosses()
-	}
 }
 
 // lacksAt returns what a restore to a time says that it lacks.

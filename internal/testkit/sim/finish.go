@@ -77,13 +77,6 @@ func (n *nemesis) finish() {
 
 // awaitDelivery waits until the readers have all messages. A late fail-over may block them again.
 func (g *group) awaitDelivery() {
-	// If forced cleaning has left a slave only some of what its master lacks, the rest is an error
-	// until that slave's log has expired too. By the clock, that takes longer than a run.
-	if g.plan.has(ByAge) && g.plan.archives() && g.reports.hasCleanedSlave && g.poll(time.Minute, g.ledger.CheckDelivered) != nil {
-		for _, name := range g.archivedTopics() {
-			g.giveUp(name)
-		}
-	}
 	g.eventually(model.Delivery, func() error { return cmp.Or(g.giveUpLeftOut(), g.ledger.CheckDelivered()) })
 }
 

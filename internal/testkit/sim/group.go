@@ -51,14 +51,12 @@ type group struct {
 	wasErasedByCopy        bool                       // the archive of longTopic
 	wasDrained             bool                       // and that drain has ended
 	offsetsAtCleanings     []remoting.ConsumerOffsets // at the start of each forced cleaning
-	archivedRetries        []string                   // see keepRetries
 	givenUp                []string                   // the topics that the operator has given up for a lost object
 	hasGivenUpTransactions bool                       // in the step of that name
 	sharesArchive          bool                       // it was restored with --share-archive
 	hasGivenUp             bool
 	expiredEarlyTo         int64    // the highest start of a log whose broker's clock has just been far ahead
-	hasForgottenLosses     bool     // see forgetForcedLosses
-	undone                 []string // the topics in which an accepted loss may have undone a purge, or the record of a loss
+	undone                 []string // the topics in which an accepted loss may have undone a purge
 	hasSkippedIndex        bool     // a member has run without an index, so the indexes may differ
 
 	hasNewLoss bool // see findSurvivors

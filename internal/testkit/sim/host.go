@@ -19,8 +19,6 @@ type host struct {
 	name, ip string
 
 	ended <-chan error // nil while it is down
-	// wasCleanedByForce says that its store may have the only record of a loss.
-	wasCleanedByForce bool
 	// mayEnd, unless nil, reports whether the server has a reason to end by itself with an error.
 	mayEnd    func(error) bool
 	isFull    bool // its disk

@@ -94,9 +94,6 @@ func (n *nemesis) loseDisk(h *host) { n.replaceDisk(h, h.emptyDisk) }
 // again, because the loss of a second copy would be the operator's fault.
 func (n *nemesis) replaceDisk(h *host, replace func()) {
 	defer n.awaitHealth()
-	if h.wasCleanedByForce {
-		n.forgetForcedLosses()
-	}
 	if n.mayLoseWithMaster(h) {
 		n.count(h)
 		h.kill()

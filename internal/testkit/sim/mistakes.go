@@ -109,7 +109,6 @@ func (n *nemesis) putSnapshotBack(h *host) {
 // consumers are away. Half of the time the archive is away too.
 func (n *nemesis) cleanByForce(h *host) {
 	n.count(h)
-	h.wasCleanedByForce = true
 	stopCrews(n.crews.consumers)
 	if n.chance(2) && n.plan.has(Archive) {
 		n.impair(h, share, func() func() { return h.virtual().ImpairShare(ShareAway) })
@@ -120,7 +119,7 @@ func (n *nemesis) cleanByForce(h *host) {
 	n.eventually(tools, func() error { return n.operator.ask(h.Addr, remoting.ReqGetAllConsumerOffset, nil, "", &offsets) })
 	n.offsetsAtCleanings = append(n.offsetsAtCleanings, offsets)
 	n.group.mu.Lock()
-	n.reports.hasCleanedSlave = n.reports.hasCleanedSlave || h != n.master
+	n.reports.countsSlaves = n.reports.countsSlaves || h != n.master
 	n.group.mu.Unlock()
 	cleaning := model.Cleaning{ArchivedTo: n.archivedTo(h), Taken: n.takenOffsets()}
 	n.setAtRunTime(h, "cleanFileForciblyEnable=true")

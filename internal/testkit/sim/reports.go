@@ -24,8 +24,8 @@ type reports struct {
 	beginnings map[reader]int // how often a group is logged as beginning a queue after its start
 	unarchived []unarchived
 	lostHalves int // half messages that a check has not found
-	// hasCleanedSlave says that a slave's disk was filled. Until then only a master's reports count.
-	hasCleanedSlave bool
+	// countsSlaves says that a slave's disk was filled. Until then only a master's reports count.
+	countsSlaves bool
 	// foreignBackup is the last location that a master has refused, because it has another log.
 	foreignBackup string
 	// forkedEarly has the directories in diverged/ whose log differs from the master's from its first file on.
@@ -52,7 +52,7 @@ func (g *group) reported(text string, attrs attributes) {
 	number := attrs.number
 	switch topic := attrs["topic"].String(); text {
 	case "messages have ended that a group has not read", endedInFlight, endedAtSlave, endedAtCrash:
-		if text == endedAtSlave && !g.reports.hasCleanedSlave {
+		if text == endedAtSlave && !g.reports.countsSlaves {
 			break
 		}
 		r := reader{Topic: topic, Group: attrs["group"].String()}

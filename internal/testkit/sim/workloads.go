@@ -90,9 +90,6 @@ func keepRetries(topic string) func(*group, string) error {
 		if !g.plan.archives() {
 			return nil
 		}
-		if !slices.Contains(g.archivedRetries, topic) {
-			g.archivedRetries = append(g.archivedRetries, topic)
-		}
 		return g.operator.updateTopic(master, topic, 1, forEver)
 	}
 }
