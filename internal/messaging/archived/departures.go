@@ -37,7 +37,12 @@ func (t *topic) oldestID() string {
 // departures returns those of the queue, in their order.
 func (q *queue) departures() (all []departure) {
 	q.s.ledger.use(func(c *ledgerContent) { all = slices.Clone(c.Member.Departures[q.name][q.id]) })
-	return slices.DeleteFunc(all, func(d departure) bool { return d.Oldest != "" && d.Oldest != q.oldestID() })
+	return q.withoutEarlierTopics(all)
+}
+
+// withoutEarlierTopics deletes the departures of a deleted topic of the same name.
+func (t *topic) withoutEarlierTopics(all []departure) []departure {
+	return slices.DeleteFunc(all, func(d departure) bool { return d.Oldest != "" && d.Oldest != t.oldestID() })
 }
 
 // leftOut returns the offsets that this member has never had, until the topic has a generation. In
@@ -75,7 +80,7 @@ func (q *queue) addDeparture(from, to message.QueueOffset, settled bool) {
 	logStart, _ := q.s.Store.Range()
 	d := departure{from, to, settled, !q.s.env.IsMaster(), logStart, q.oldestID()}
 	q.changeDepartures(func(all []departure) []departure {
-		all = slices.DeleteFunc(all, func(old departure) bool { return old.Oldest != "" && old.Oldest != d.Oldest })
+		all = q.withoutEarlierTopics(all)
 		if last := len(all) - 1; last >= 0 && all[last].To == from && all[last].Settled == settled && all[last].AsSlave == d.AsSlave {
 			d.From, all = all[last].From, all[:last]
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/internal/vfs"
 )
 
 // Holdings tells a back-up what is known of the archive. It makes no request.
@@ -12,7 +13,9 @@ func (s *Store) Holdings() (all []archive.Holding) {
 		h := archive.Holding{Topic: t.name, IDs: t.ids, Compacts: t.compacts, Grows: t.copies, Lineage: append(slices.Clone(t.inherited), t.own)}
 		for _, info := range s.Store.TopicQueues(t.name) {
 			held := archive.HeldQueue{ID: info.QueueID, InLog: info.MinOffset, LogEnd: info.MaxOffset}
-			switch v := t.queue(info.QueueID).currentView(); {
+			q := t.queue(info.QueueID)
+			held.Departed = departedOf(q.departures())
+			switch v := q.currentView(); {
 			case v != nil && v.state.Begun:
 				held.Known, held.First, held.End, held.Restored = true, v.state.First, v.state.End, v.old.RestoredTo(v.state)
 			case t.ids == "", v != nil && len(t.inherited) == 0 && v.absent == nil: // nothing is archived yet
@@ -23,4 +26,42 @@ func (s *Store) Holdings() (all []archive.Holding) {
 		all = append(all, h)
 	}
 	return all
+}
+
+func departedOf(departures []departure) (all []archive.Departed) {
+	for _, d := range departures {
+		all = append(all, archive.Departed{From: d.From, To: d.To, Settled: d.Settled})
+	}
+	return all
+}
+
+// AddDeparted completes the holdings of the store in dir, for a back-up that no broker makes.
+func AddDeparted(fsys vfs.FS, dir string, holdings []archive.Holding) {
+	l, _ := loadLedger(fsys, dir) // without them, a restored broker leaves those holes to an operator
+	for _, h := range holdings {
+		t := topic{policy: policy{ids: h.IDs}}
+		for i, held := range h.Queues {
+			h.Queues[i].Departed = departedOf(t.withoutEarlierTopics(slices.Clone(l.content.Member.Departures[h.Topic][held.ID])))
+		}
+	}
+}
+
+// NoteDeparted gives a restored directory what had left its original's log, by topic and queue id.
+// The archive may not have been told yet, and the broker could not tell that loss from absent segments.
+func NoteDeparted(fsys vfs.FS, dir string, departed map[string]map[int32][]archive.Departed) error {
+	l, err := loadLedger(fsys, dir)
+	if err != nil {
+		return err
+	}
+	return l.change(func(c *ledgerContent) {
+		for topic, queues := range departed {
+			for id, ranges := range queues {
+				var all []departure
+				for _, d := range ranges {
+					all = append(all, departure{From: d.From, To: d.To, Settled: d.Settled})
+				}
+				c.Member.Departures.put(topic, id, all, len(all) > 0)
+			}
+		}
+	})
 }

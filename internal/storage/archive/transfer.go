@@ -32,6 +32,16 @@ type HeldQueue struct {
 	First, End message.QueueOffset
 	// Restored is the offset before which no purge of the log hides archived messages, or 0.
 	Restored message.QueueOffset
+	// Departed are the offsets that the broker has seen leave its log, and that the archive may lack.
+	Departed []Departed
+}
+
+// Departed is a range of offsets that has left a log without a known copy.
+type Departed struct {
+	From message.QueueOffset `json:"from"`
+	To   message.QueueOffset `json:"to"`
+	// Settled says that a rule has ended the messages, or that their loss has been reported.
+	Settled bool `json:"settled,omitempty"`
 }
 
 // Listing returns the segments of a queue. While it stays the same, the queue is not compacted.

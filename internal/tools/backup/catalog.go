@@ -37,8 +37,9 @@ type catalogQueue struct {
 	First   message.QueueOffset `json:"first"` // earlier messages have ended
 	Extents []extent            `json:"stretches,omitempty"`
 	Lacks   []offsets           `json:"lacks,omitempty"`
-	// Restored is that of archive.HeldQueue.
+	// Restored and Departed are those of archive.HeldQueue.
 	Restored message.QueueOffset `json:"restored,omitempty"`
+	Departed []archive.Departed  `json:"departed,omitempty"`
 }
 
 // offsets are those of a queue from one to before another.

@@ -187,7 +187,7 @@ func (d *catalogUpdate) queue(h archive.Holding, held archive.HeldQueue) catalog
 	if held.Known { // First falls when a purge or an expiry is undone, and the gap that this opens is uploaded
 		q.First, q.Restored = held.First, held.Restored
 	}
-	q.Extents = within(q.Extents, q.First, held.LogEnd)
+	q.Extents, q.Departed = within(q.Extents, q.First, held.LogEnd), held.Departed
 
 	// Where the archive ends before the log, the broker lacks those messages too, unless Java has left them.
 	had, willHave := inPoint, held.LogEnd

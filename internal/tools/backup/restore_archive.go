@@ -35,6 +35,7 @@ func (r *restore) writeArchive(ctx context.Context) error {
 	location, broker := r.archiveOf(r.fs, r.dir), cmp.Or(r.brokerName, cat.Broker)
 	progress := r.meter("restoring archived messages", 0, "bytes")
 	ids, lostTopics := make(map[string]string), r.lostTables[topicsFile]
+	departed := make(map[string]map[int32][]archive.Departed)
 	for _, h := range topics {
 		t, listed := cat.Topics[h.Topic]
 		if h.IDs == "" && t.hasExtents() { // an id is saved before any message is archived, so they are an earlier topic's
@@ -60,6 +61,7 @@ func (r *restore) writeArchive(ctx context.Context) error {
 			id = r.share(h)
 		}
 		r.Lacks = append(r.Lacks, lacks...)
+		departed[h.Topic] = t.departed(slices.Contains(r.Shared, h.Topic))
 		if id != h.IDs {
 			ids[h.Topic] = id
 		}
@@ -70,7 +72,20 @@ func (r *restore) writeArchive(ctx context.Context) error {
 			r.noteHole(fmt.Sprintf("topic %s: its archived messages are not restored, because its entry in %s is lost", name, topicsFile))
 		}
 	}
-	return cmp.Or(r.removeStaleGenerations(filepath.Join(r.dir, archive.DefaultDir), slices.Collect(maps.Values(ids)), 2), r.setArchiveIDs(ids), r.noteShared(cat))
+	return cmp.Or(r.removeStaleGenerations(filepath.Join(r.dir, archive.DefaultDir), slices.Collect(maps.Values(ids)), 2), r.setArchiveIDs(ids), r.noteShared(cat),
+		archived.NoteDeparted(r.fs, r.dir, departed))
+}
+
+// departed returns what had left the original's log, in the queues for which the restored broker has
+// an archive. Any other queue begins with the log, and has no hole.
+func (t catalogTopic) departed(isShared bool) map[int32][]archive.Departed {
+	queues := make(map[int32][]archive.Departed)
+	for id, q := range t.Queues {
+		if isShared || len(q.archivedExtents()) > 0 {
+			queues[id] = q.Departed
+		}
+	}
+	return queues
 }
 
 // noteShared lets the broker tell what has ended in the original's archive since the moment.

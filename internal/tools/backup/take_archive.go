@@ -59,6 +59,7 @@ func (w *taker) readHoldings(ctx context.Context, s *store.Store) []archive.Hold
 			h.Queues = append(h.Queues, held)
 		}
 	}
+	archived.AddDeparted(s.Options().FS, s.Dir(), all)
 	return all
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
@@ -555,5 +556,20 @@ func TestPurgeOfACopyInAnOldGenerationDoesNotCount(t *testing.T) {
 	k.setAttributes("DELETE", next.ID+":"+k.generation.ID)
 	if held := k.holdings(nil)[0].Queues[0]; !held.Known || held.First != 0 || held.End != 2 {
 		t.Errorf("the archive has %+v, want the offsets 0 to 2", held)
+	}
+}
+
+func TestRestoredBrokerKnowsWhatHadLeftTheLogUnarchived(t *testing.T) {
+	t.Parallel()
+	k, b := keep(newSource(t), "DELETE"), newTarget(t)
+	k.send("a=1 b=2")
+	k.leaveLog()
+	want := []archive.Departed{{From: 2, To: 5, Settled: true}}
+	must(t, archived.NoteDeparted(k.disk, "/store", map[string]map[int32][]archive.Departed{"K": {0: want}}))
+	k.take(b)
+	restored := []archive.Holding{{Topic: "K", Queues: []archive.HeldQueue{{ID: 0}}}}
+	archived.AddDeparted(b.restore(RestoreOptions{}), "/store", restored)
+	if got := restored[0].Queues[0].Departed; !slices.Equal(got, want) {
+		t.Errorf("the restored store knows of %v, want %v", got, want)
 	}
 }
