@@ -45,6 +45,8 @@ type subject struct {
 	changes []change
 	// isUnknown says that an accepted loss may have undone some of its changes.
 	isUnknown bool
+	// kept is how many of the first changes are older than every such loss.
+	kept int
 }
 
 // lastDone returns the state after the last change that was reported as done.
@@ -59,7 +61,7 @@ func (s *subject) lastDone() entry {
 
 // check returns an error unless the changes can have led to a state.
 func (s *subject) check(got entry) error {
-	if s.isUnknown || len(s.changes) == 0 {
+	if len(s.changes) == 0 || s.isUnknown && s.mayHaveGoneBackTo(got) {
 		return nil
 	}
 	last := s.changes[len(s.changes)-1]
@@ -69,6 +71,30 @@ func (s *subject) check(got entry) error {
 		return nil
 	}
 	return fmt.Errorf("change lost: %s is %v after %s", s.name, got, describeAll(s.changes, change.String))
+}
+
+// acceptLoss notes that the changes from a time on may be undone. One that has failed may have taken effect at any time.
+func (s *subject) acceptLoss(since time.Time) {
+	first := slices.IndexFunc(s.changes, func(c change) bool { return c.answered.UnixMilli() >= since.UnixMilli() || !c.done })
+	if first >= 0 && (!s.isUnknown || first < s.kept) {
+		s.isUnknown, s.kept = true, first
+	}
+}
+
+// mayHaveGoneBackTo reports whether a state has what the last kept change or a later one has set. Its
+// parts are in different files, and may be of different moments. A creation or a deletion may be half undone.
+func (s *subject) mayHaveGoneBackTo(got entry) bool {
+	if s.kept == 0 {
+		return true
+	}
+	var hasNumber, hasKind, hasPolicy bool
+	for _, c := range s.changes[s.kept-1:] {
+		if c.after == (entry{}) {
+			return true
+		}
+		hasNumber, hasKind, hasPolicy = hasNumber || c.after.number == got.number, hasKind || c.after.kind == got.kind, hasPolicy || c.after.policy == got.policy
+	}
+	return hasNumber && hasKind && hasPolicy
 }
 
 // mayHaveLostDeletion reports whether a subject was deleted, and an accepted loss may have undone that.

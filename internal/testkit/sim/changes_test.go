@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestCheckFindsLostChanges(t *testing.T) {
@@ -24,6 +25,19 @@ func TestCheckFindsLostChanges(t *testing.T) {
 		s := subject{changes: []change{{after: a, done: true}, c.last}}
 		if err := s.check(c.got); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+}
+
+func TestLossUndoesOnlyLaterChanges(t *testing.T) {
+	s := &subject{name: "group"}
+	for i := range int32(3) {
+		s.changes = append(s.changes, change{after: entry{number: i + 1}, done: true, answered: time.Unix(int64(i), 0)})
+	}
+	s.acceptLoss(time.Unix(2, 0))
+	for number, isAllowed := range []bool{false, false, true, true, false} {
+		if err := s.check(entry{number: int32(number)}); (err == nil) != isAllowed {
+			t.Errorf("number %d: got %v", number, err)
 		}
 	}
 }

@@ -86,6 +86,7 @@ func (g *group) deleteUnknownTopics() {
 	for _, s := range g.subjects {
 		if s.isUnknown && s.kind == topicKind && g.wasPutBack {
 			g.eventually(tools, func() error { return g.operator.deleteTopic(g.operator.master(), s.name) })
+			s.kept = 0
 		}
 	}
 }

@@ -142,8 +142,7 @@ func (g *group) acceptLoss(e model.Excuse, since time.Time, keptTo int64) {
 	isLost := func(t time.Time) bool { return t.UnixMilli() >= since.UnixMilli() }
 	g.purged = slices.DeleteFunc(g.purged, func(m purgedMessage) bool { return isLost(m.answered) })
 	for _, s := range g.subjects {
-		// A change that has failed may have taken effect at any time.
-		s.isUnknown = s.isUnknown || slices.ContainsFunc(s.changes, func(c change) bool { return isLost(c.answered) || !c.done })
+		s.acceptLoss(since)
 	}
 }
 
