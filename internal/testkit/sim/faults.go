@@ -65,7 +65,7 @@ func faultNamed(name string) fault {
 // plannedActions are the steps that happen in a cluster without any fault. The figures count them apart.
 var plannedActions = []string{
 	"terminated", "restarted", "reconfigured", "repaired", "backed-up", "elected", "topic-made-again", "members-change", "joined-from-last-file",
-	"switched-by-election", "switched-by-signal", "subscribed-elsewhere", "drained",
+	"switched-by-election", "switched-by-signal", "subscribed-elsewhere", "drained", "topic-made-under-consumer",
 	"listeners-slow", "consumers-wait", "drained-under-consumers", "transactions-left-open", "static-topic-moved", "transactions-given-up", "groups-sought",
 }
 
