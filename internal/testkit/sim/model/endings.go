@@ -10,11 +10,12 @@ import (
 
 // endings are the reasons, besides a message's own fields, for which it may be absent.
 type endings struct {
-	joins        []join
-	purgedBefore map[string]int64 // the latest time of a purge, confirmed or not, in ms
-	purges       []purge          // those of a time, confirmed or not
-	atRiskSince  time.Time        // unless zero, later messages may be lost
-	aloneSince   time.Time        // unless zero, too few replicas have run since
+	joins             []join
+	purgedBefore      map[string]int64 // the latest time of a purge, confirmed or not, in ms
+	purges            []purge          // those of a time, confirmed or not
+	unreplicatedSince time.Time        // see AtRisk
+	atRiskSince       time.Time        // unless zero, later messages may be lost
+	aloneSince        time.Time        // unless zero, too few replicas have run since
 }
 
 // A purge ends the messages of a topic that were stored before a time in ms.
@@ -141,11 +142,19 @@ func (l *Ledger) ExcuseAwaited(e Excuse, match func(*Message) bool) {
 	}
 }
 
-// AtRisk says that a fail-over may lose what is acknowledged from a time on. The zero time ends that.
+// AtRisk says that a fail-over may lose what is acknowledged from a time on. That excuses nothing while
+// the master of that time is the only one. The zero time ends the risk.
 func (l *Ledger) AtRisk(since time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.atRiskSince = since
+	l.unreplicatedSince, l.atRiskSince = since, time.Time{}
+	l.updateRiskLocked()
+}
+
+func (l *Ledger) updateRiskLocked() {
+	if !l.hasOneMasterLocked(l.unreplicatedSince) {
+		l.atRiskSince = l.unreplicatedSince
+	}
 }
 
 // AcceptLoss says that the group may have gone back to a time. What was acknowledged since may

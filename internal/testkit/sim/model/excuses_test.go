@@ -238,6 +238,13 @@ func TestExcusedCountsEachMessageOnce(t *testing.T) {
 	})
 }
 
+// sendAtRisk sends c to a master that waits for no slave.
+func (h *history) sendAtRisk() {
+	h.SetMaster("master", true)
+	h.AtRisk(time.Now())
+	h.send("c", "", 2)
+}
+
 func TestExcuseNeedsItsCause(t *testing.T) {
 	only := func(id string) func(*Message) bool { return func(m *Message) bool { return m.ID == id } }
 	all := func(*Message) bool { return true }
@@ -268,6 +275,9 @@ func TestExcuseNeedsItsCause(t *testing.T) {
 		{"a member that was not cleaned", Keeping, nil, func(h *history) { h.CleanedByForce(Cleaning{LogStart: 200}); h.storedWithLog(100, "") }},
 		{"a member whose clock was right", Keeping, nil, func(h *history) { h.wrongClock(day, 200); h.storedWithLog(0, "") }},
 
+		{"a risk without a fail-over", Keeping, nil, func(h *history) { h.sendAtRisk(); h.stored("a,b") }},
+		{"a risk with a fail-over", "", nil, func(h *history) { h.sendAtRisk(); h.failOver(); h.stored("a,b") }},
+		{"a risk spares earlier messages", Keeping, nil, func(h *history) { h.sendAtRisk(); h.failOver(); h.stored("a") }},
 		{"a message has not survived a loss", "", nil, func(h *history) { h.AcceptLoss(PowerCut, time.Time{}, 0); h.Survived(only("a")); h.stored("a") }},
 		{"a survivor is kept", Keeping, nil, func(h *history) { h.AcceptLoss(PowerCut, time.Time{}, 0); h.Survived(all); h.stored("a") }},
 		{"a survivor is delivered", Delivery, []Reader{puller}, func(h *history) { h.AcceptLoss(PowerCut, time.Time{}, 0); h.Survived(all); h.receive(puller, "a") }},

@@ -49,6 +49,20 @@ func (l *Ledger) SetMaster(broker string, isMaster bool) {
 	if isMaster {
 		l.reigns = append(l.reigns, &reign{broker: broker, from: time.Now()})
 	}
+	l.updateRiskLocked()
+}
+
+// hasOneMasterLocked reports whether one process is known to have been the only master from a time until now.
+func (l *Ledger) hasOneMasterLocked(since time.Time) bool {
+	masters := 0
+	for _, r := range l.reigns {
+		if r.to.IsZero() {
+			masters++
+		} else if !r.to.Before(since) {
+			return false
+		}
+	}
+	return masters == 1
 }
 
 // ConnectionsReset notes that connections of clients may have broken.
@@ -60,14 +74,8 @@ func (l *Ledger) ConnectionsReset() {
 
 // excusesOverlapLocked reports whether two members may have one queue, the first of which asked at a time.
 func (l *Ledger) excusesOverlapLocked(since time.Time, isGRPC bool) bool {
-	masters := 0
-	for _, r := range l.reigns {
-		if r.to.IsZero() || !r.to.Before(since) {
-			masters++
-		}
-	}
 	switch {
-	case masters != 1:
+	case !l.hasOneMasterLocked(since):
 		l.used[OtherMaster] = true
 	case !l.clockSet.Before(since):
 		l.used[ClockJump] = true
