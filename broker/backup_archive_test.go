@@ -223,7 +223,9 @@ func testRestoredBrokerReportsWhatEnds(t *testing.T, undoTime string) {
 		stopBroker(t, back.b)
 		var counted int64
 		for _, c := range counts {
-			counted += c.Messages
+			if c.Group == "G" { // the group that looks has an offset too
+				counted += c.Messages
+			}
 		}
 		warned := strings.Join(regexp.MustCompile(`original's archive.*`).FindAllString(log.String(), -1), "\n")
 		if len(got) != int(5-first) || counted != unread || (warned == "") != (warning == "") || strings.Contains(warned, "\n") || !strings.HasSuffix(warned, warning) {

@@ -41,7 +41,14 @@ func (g *replicaGroup) lateMaster(prepare func(*groupMember)) (late *groupMember
 
 func (m *groupMember) pullAt(group string, offset message.QueueOffset) (ops.PullResult, error) {
 	req := ops.PullRequest{Group: group, Topic: "T", Offset: offset, MaxMessages: 1, OwnSubscription: true, Expression: "*"}
-	return m.b.ops.Pull(m.t.Context(), req, nil)
+	later := make(chan func() (ops.PullResult, error), 1)
+	res, err := m.b.ops.Pull(m.t.Context(), req, func(res ops.PullResult, err error) {
+		later <- func() (ops.PullResult, error) { return res, err }
+	})
+	if res.Status == ops.PullHeld { // it is the group's first
+		return (<-later)()
+	}
+	return res, err
 }
 
 func (m *groupMember) missingTopics() (topics []string) {

@@ -337,8 +337,8 @@ func TestSlaveShowsItsOldLogOnlyWhenTheMasterHasConfirmedIt(t *testing.T) {
 			a.Peer.Send("T", 0, "later", "WAIT", "false")
 			b.follow(2, a)
 			b.awaitLogOf(a)
-			if resp := b.Call(remoting.ReqPullMessage, PullHeader("T", 0, 0), nil); resp.Code == remoting.CodeSuccess {
-				t.Errorf("the slave shows %q, which its master hides", b.Bodies("T", 0, 0))
+			if shown := b.Bodies("T", 0, 0); len(shown) > 0 {
+				t.Errorf("the slave shows %q, which its master hides", shown)
 			}
 			a.agree(1, 2)
 			b.until("a readable slave", b.b.replica.Readable)

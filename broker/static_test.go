@@ -238,3 +238,24 @@ func TestStaticTopicRefusals(t *testing.T) {
 		}
 	})
 }
+
+func TestWhereAGroupBeginsALogicalQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newStaticCluster(t)
+		c.a.Send("T", 0, "one")
+		c.must(c.moveTo("b"))
+		c.b.Send("T", 0, "two")
+		for group, from := range map[string]int64{"Early": 0, "Late": 10001} {
+			c.a.newPeer("c").Heartbeat(group, "T")
+			for _, offset := range []int64{from, 10001} { // the later pull must not hide the first one
+				h := PullHeader("T", 0, offset)
+				h.ConsumerGroup = group
+				c.b.Call(remoting.ReqPullMessage, h, nil)
+			}
+			c.b = c.crash(c.b, memfs.KeepAll)
+			if got, err := c.b.Offset(group, "T", 0); got != from || err != nil {
+				t.Errorf("%s goes on at %d, %v, want %d", group, got, err, from)
+			}
+		}
+	})
+}

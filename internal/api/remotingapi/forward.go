@@ -49,10 +49,10 @@ var forMaster = map[int32]forward.Kind{
 func (a *API) atMaster(code int32, own remoting.Handler) remoting.Handler {
 	kind, ok := forMaster[code]
 	switch {
-	case a.Agent == nil:
-		return own
 	case code == remoting.ReqPullMessage || code == remoting.ReqLitePullMessage:
 		return a.forwardPull(own)
+	case a.Agent == nil:
+		return own
 	case code == remoting.ReqUnregisterClient:
 		return a.afterForwarded(own)
 	case !ok:
@@ -91,10 +91,16 @@ func unless(stays func(*remoting.Command) bool, own, forwarded remoting.Handler)
 var slaveRefusals = []int32{remoting.CodeServiceNotAvailable, remoting.CodeSubscriptionNotExist, remoting.CodeSubscriptionNotLatest}
 
 // forwardPull lets a slave serve a pull if it can. A pull that commits an offset is from a client
-// that takes this broker for the master.
+// that takes this broker for the master. Without a controller only first pulls are forwarded.
 func (a *API) forwardPull(own remoting.Handler) remoting.Handler {
 	forwarded := a.Forwarder.Wrap(forward.Read, own, a.Inline)
 	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+		if a.beginsAtMaster(cmd) {
+			return forwarded(ctx, c, cmd)
+		}
+		if a.Agent == nil {
+			return own(ctx, c, cmd)
+		}
 		flags, _ := jsonscan.FieldInt(cmd.Ext.Value("sysFlag"), 32) // the handler reports an error
 		if int32(flags)&remoting.PullCommitOffset != 0 || !a.Replica.Role().Slave || a.Replica.Ready() != nil {
 			return forwarded(ctx, c, cmd)
@@ -105,6 +111,22 @@ func (a *API) forwardPull(own remoting.Handler) remoting.Handler {
 		}
 		return resp, err
 	}
+}
+
+// beginsAtMaster reports whether a slave has got a group's first pull of a queue, and has a master to
+// store where the group begins. An offset that the slave stored would not outlast its next copy of the table.
+func (a *API) beginsAtMaster(cmd *remoting.Command) bool {
+	if a.Ops.IsMaster() {
+		return false
+	}
+	group, topic := cmd.Ext.Value("consumerGroup"), cmd.Ext.Value("topic")
+	id, _ := jsonscan.FieldInt(cmd.Ext.Value("queueId"), 32) // the handler reports an error
+	if lite := cmd.Ext.Value("liteTopic"); lite != "" {
+		topic, _ = a.Ops.LiteQueue(topic, lite)
+		id = 0
+	}
+	isFirst := a.mappingFor(cmd) != nil || !a.Ops.HasOffset(group, topic, int32(id)) // a logical queue has offsets at several brokers
+	return isFirst && a.Ops.PullsBegin(group) && !forward.AsksDirectly(cmd) && !a.Replica.Status().Stopped
 }
 
 // endsWithSwitch reports whether a held request was ended by a change of master, and its client

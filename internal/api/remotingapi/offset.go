@@ -79,7 +79,21 @@ func (a *API) updateConsumerOffset(ctx context.Context, c *remoting.Conn, cmd *r
 	if resetPending {
 		return remoting.NewResponse(remoting.CodeSuccess, "Offset has been previously reset"), nil
 	}
-	return handler.Success(), err
+	if err != nil {
+		return nil, err
+	}
+	return a.confirmCommit(ctx, c, cmd, &h), nil
+}
+
+// confirmCommit returns the response to a commit that is stored. That to a first commit waits until
+// the offset is durable, which must not block the connection's goroutine.
+func (a *API) confirmCommit(ctx context.Context, c *remoting.Conn, cmd *remoting.Command, h *remoting.UpdateOffsetRequest) *remoting.Command {
+	if !cmd.IsInline() {
+		a.Ops.AwaitBegun(ctx, h.ConsumerGroup, h.Topic, h.QueueID)
+	} else if a.Ops.WhenBegun(h.ConsumerGroup, h.Topic, h.QueueID, func() { _ = c.Reply(cmd, handler.Success()) }) { // it fails when the connection has closed
+		return remoting.Later
+	}
+	return handler.Success()
 }
 
 // maxOffset answers 30 GET_MAX_OFFSET; that of a queue without messages is 0.

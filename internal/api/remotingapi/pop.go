@@ -45,7 +45,11 @@ func (a *API) pollTimeLeft(bornTime, pollTime int64) time.Duration {
 // answerOrPoll returns what try finds at once. If that is nothing, another goroutine
 // calls try with the time to wait, so the request counts as held and not as running.
 func (a *API) answerOrPoll(c *remoting.Conn, cmd *remoting.Command, left time.Duration, try func(wait time.Duration) (resp *remoting.Command, found bool)) *remoting.Command {
+	began := time.Now()
 	first, found := try(0)
+	if !found {
+		left -= time.Since(began) // it may have waited for its group's first offsets
+	}
 	if found || left <= answerEarly || cmd.IsOneway() {
 		return first
 	}
@@ -85,11 +89,23 @@ func (a *API) popMessage(_ context.Context, c *remoting.Conn, cmd *remoting.Comm
 		fetching = res.Fetching && !found
 		return popResponse(&h, &res, err), found
 	}
-	resp := a.answerOrPoll(c, cmd, left, try)
-	if h.PollTime <= 0 && fetching {
-		resp = a.answerOrPoll(c, cmd, fetchWait, try)
+	serve := func() *remoting.Command {
+		resp := a.answerOrPoll(c, cmd, left, try)
+		if h.PollTime <= 0 && fetching {
+			resp = a.answerOrPoll(c, cmd, fetchWait, try)
+		}
+		return resp
 	}
-	return resp, nil
+	if !a.Ops.PopMayWait(h.ConsumerGroup, h.Topic, h.QueueID) {
+		return serve(), nil
+	}
+	// The first pops of many queues must not take the places of other requests while they wait.
+	a.polls.Go(func() {
+		if resp := serve(); resp != remoting.Later {
+			_ = c.Reply(cmd, resp) // it fails when the connection has closed
+		}
+	})
+	return remoting.Later, nil
 }
 
 // beginPop frees the lost pops that a pop names, and returns its client. The client's id is kept with each

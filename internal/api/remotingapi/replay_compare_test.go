@@ -264,6 +264,17 @@ var differences = []difference{
 			return !p.old && q.ask.Code == remoting.ReqQueryConsumerOffset && want.code == remoting.CodeQueryNotFound &&
 				q.ask.ext.Value("setZeroIfNotFound") != "false" && got.fields.Value("offset") == "0" && want.become(got)
 		}},
+	{"first pull", "a group that has committed nothing goes on where its first pull has begun",
+		func(p *player, q *question, want, got *outcome) bool {
+			if q.ask.Code != remoting.ReqQueryConsumerOffset || want.fields.Value("offset") != "0" || got.fields.Value("offset") == "0" {
+				return false
+			}
+			same := func(line *frameRecord, field string) bool { return line.ext.Value(field) == q.ask.ext.Value(field) }
+			first := slices.IndexFunc(p.lines, func(line *frameRecord) bool {
+				return line.Code == remoting.ReqPullMessage && same(line, "consumerGroup") && same(line, "topic") && same(line, "queueId")
+			})
+			return first >= 0 && p.lines[first].ext.Value("queueOffset") == got.fields.Value("offset") && want.become(got)
+		}},
 	{"fields of 5.x", "4.9.4 has fewer fields and members in its answers",
 		func(p *player, q *question, want, got *outcome) bool {
 			if !p.old {

@@ -64,9 +64,13 @@ func (a *API) orLogical(physical remoting.Handler) remoting.Handler {
 
 // pullLogical answers a pull of a logical queue.
 func (a *API) pullLogical(ctx context.Context, c *remoting.Conn, cmd *remoting.Command, h *remoting.PullMessageRequest, m *statictopic.Mapping) (*remoting.Command, error) {
+	logical := *h
 	p, err := m.Pull(h)
 	if err != nil {
 		return nil, err
+	}
+	if p.Broker != m.Broker || !a.Ops.HasOffset(h.ConsumerGroup, h.Topic, h.QueueID) {
+		a.beginLogical(ctx, c, &logical, m)
 	}
 	if p.Broker == m.Broker {
 		return a.pullPhysical(c, cmd, h, p), nil
@@ -83,6 +87,18 @@ func (a *API) pullLogical(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 		return nil, err
 	}
 	return p.Answer(resp), nil
+}
+
+// beginLogical stores where a group begins a logical queue, if h is its first pull there.
+func (a *API) beginLogical(ctx context.Context, c *remoting.Conn, h *remoting.PullMessageRequest, m *statictopic.Mapping) {
+	if !a.Ops.PullsBegin(h.ConsumerGroup) || !a.Ops.MayPull(h.ConsumerGroup, h.Topic) {
+		return
+	}
+	offset := h.QueueOffset
+	if h.SysFlag&remoting.PullCommitOffset != 0 && h.CommitOffset >= 0 {
+		offset = h.CommitOffset
+	}
+	_ = m.Begin(ctx, a.askSegmentFor(c), h.ConsumerGroup, h.QueueID, offset) // a broker that is away must not stop the pull; the next one tries again
 }
 
 // askSegmentFor returns the statictopic.Ask for the requests of a client.

@@ -257,8 +257,14 @@ func (n *Node) BeginChange() (*Change, error) {
 
 // Publish gives the tables a new version, which makes the slaves copy them. Call it when
 // the change is saved.
-func (c *Change) Publish() (err error) {
-	c.version, err = c.node.version.advance(c.node.epochs.get().last().Number, true)
+func (c *Change) Publish() error { return c.publish(true) }
+
+// PublishOffsets is Publish for the first offsets of consumers. They are no step of the Lineage: a
+// master that was cut off while a group began must not seem to have a change that its successor lacks.
+func (c *Change) PublishOffsets() error { return c.publish(false) }
+
+func (c *Change) publish(isStep bool) (err error) {
+	c.version, err = c.node.version.advance(c.node.epochs.get().last().Number, isStep)
 	c.quorum.publish(c.version)
 	return err
 }
@@ -272,6 +278,12 @@ func (q *Quorum) publish(version int64) {
 // Its errors are an ErrNoSlave or an ErrSlaveTimeout.
 func (c *Change) Await(ctx context.Context) error {
 	return c.quorum.awaitTables(ctx, c.version, c.node.version.isShared())
+}
+
+// IsAwaited reports whether Await would still wait for a slave.
+func (c *Change) IsAwaited() bool {
+	final, _ := c.quorum.reportDone(c.version, c.node.version.isShared(), false)
+	return !final
 }
 
 // StopHolding ends the requests that wait for a version or for its acks, at shutdown.

@@ -50,9 +50,6 @@ type Groups struct {
 type groupEntry struct {
 	config  remoting.GroupConfig
 	unknown unknown
-	// isNew says that Find has created the group.
-	isNew     bool
-	firstSave sync.Once
 }
 
 // OpenGroups reads subscriptionGroup.json in dir, the directory config of a
@@ -145,9 +142,9 @@ func (g *Groups) FindAs(name string, autoCreate, ordered bool) (_ *remoting.Grou
 		g.file.logger.Warn("group is not created, there are too many", "group", name, "groups", MaxGroups)
 		return nil, false
 	}
-	e := &groupEntry{config: newGroup(name), isNew: true}
+	e := &groupEntry{config: newGroup(name)}
 	e.config.ConsumeMessageOrderly = ordered
-	g.changedLocked() // first, or SaveIfNew could find the group and nothing to save
+	g.changedLocked() // first, or a caller could find the group and nothing to save
 	g.table.set(name, e)
 	return &e.config, true
 }
@@ -356,12 +353,3 @@ func (g *Groups) snapshot() (map[string]*groupEntry, map[string]map[string]int32
 
 // Save writes subscriptionGroup.json if there were changes since the last Save.
 func (g *Groups) Save() error { return g.file.save(g.encode) }
-
-// SaveIfNew is Save on the first call for a group that Find has created, and costs a lookup otherwise.
-// After an error, the group is left to the next Save.
-func (g *Groups) SaveIfNew(name string) (err error) {
-	if e, ok := g.table.get(name); ok && e.isNew {
-		e.firstSave.Do(func() { err = g.Save() })
-	}
-	return err
-}

@@ -18,3 +18,21 @@ func (o *Offsets) Begin(group, topic string, queueID int32, offset int64) bool {
 	}
 	return o.storeLocked(s, p, g, queueID, offset)
 }
+
+// Covers reports whether a group has an offset in each of the first n queues of a topic.
+func (o *Offsets) Covers(group, topic string, n int32) bool {
+	if n <= 0 {
+		return true
+	}
+	p := pair{topic, group}
+	s := o.shard(p)
+	s.RLock()
+	defer s.RUnlock()
+	g := s.pairs[p]
+	if g == nil {
+		return false
+	}
+	first, hasFirst := g.find(0)
+	last, hasLast := g.find(n - 1)
+	return hasFirst && hasLast && last-first == int(n-1)
+}

@@ -138,7 +138,12 @@ func (b *Broker) checkPoppingGroup(group, topic string) error {
 
 // awaitPopWrites waits until the tracker's writes so far are as durable as a sent message: synced
 // if the flush mode asks for that, and acknowledged by the required slaves.
-func (b *Broker) awaitPopWrites(ctx context.Context) error {
+func (b *Broker) awaitPopWrites(ctx context.Context) (err error) {
+	defer func() {
+		if err == nil && b.popWritesAreLate.Load() {
+			b.popWritesAreLate.Store(false)
+		}
+	}()
 	quorum, err := b.admitWrite()
 	if err == nil && b.env.Store.Tuning().Flush == store.FlushSync {
 		err = b.flushPopWrites(ctx)

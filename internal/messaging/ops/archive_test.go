@@ -117,6 +117,21 @@ func (r *archiveRig) found(key string, opts store.QueryOptions) string {
 	return strings.Join(bodiesOf(must(r.Query(r.t.Context(), "T", key, opts))), " ")
 }
 
+// beginPull only looks at a queue: its group does not become a reader whose losses count.
+func (r *archiveRig) beginPull(req PullRequest) (await func() (PullResult, error)) {
+	if !req.Commit && !r.HasOffset(req.Group, req.Topic, req.QueueID) {
+		defer r.env.Offsets.Forget(req.Group, req.Topic, req.QueueID)
+	}
+	return r.rig.beginPull(req)
+}
+
+func (r *archiveRig) pull(req PullRequest) PullResult {
+	r.t.Helper()
+	res, err := r.beginPull(req)()
+	r.want(err, nil)
+	return res
+}
+
 // addIdleGroup makes a group that has an offset in T, and reads nothing.
 func (r *archiveRig) addIdleGroup() {
 	r.groupWith("Idle", "")

@@ -163,6 +163,7 @@ func (b *Broker) followGroupInPop(req *PopRequest, r *pop.Request, group *remoti
 
 // AfterHeartbeat is called for each consumer group of a heartbeat. AwaitInquiries follows once.
 func (b *Broker) AfterHeartbeat(group string) {
+	b.reviewGuesses(group)
 	if b.subscriptionWait(group) > 0 && b.IsMaster() {
 		b.versions.saveGroup(group)
 		b.beginAddedTopics(group)
@@ -187,8 +188,11 @@ func (b *Broker) beginAddedTopics(group string) {
 			offset, err := b.ConsumerOffset(group, topic, id, true)
 			if errors.Is(err, ErrNoOffset) {
 				offset = int64(end)
+			} else if err != nil {
+				continue // the next heartbeat tries again
 			}
 			b.begin(group, topic, id, offset) // a full table refuses the consumer's commits too, which reports it
 		}
 	}
+	b.beginnings.start()
 }

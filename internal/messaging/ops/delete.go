@@ -158,7 +158,6 @@ func (b *Broker) forgetLight(names []string) error {
 	b.dropReaders(func(_, topic string) bool { return removed[topic] })
 	b.env.Offsets.DeleteTopics(names)
 	b.forks.DropTopics(names)
-	b.firstReads.DropTopics(names)
 	for _, name := range names {
 		b.holds.wakeTopic(name)
 	}

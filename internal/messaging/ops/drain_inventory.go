@@ -200,7 +200,7 @@ func (v *inventory) addQueues(r *Report, elsewhere drainwire.Readers) {
 			readers[topic] = append(readers[topic], group)
 		}
 	}
-	// A crash may lose all offsets of a group that has just begun to pop. Its retry topic still names it.
+	// The retry topic of a group that pops names it, also if its offsets were lost with their file.
 	topics := env.Topics.Table().Topics
 	for name := range topics {
 		if group, ok := v.ownerOfRetries(name); ok {
@@ -236,7 +236,7 @@ func (v *inventory) addQueues(r *Report, elsewhere drainwire.Readers) {
 }
 
 // addMissingGroups adds the lag of groups that have only their offsets here. Such a group was deleted
-// without them, or a consumer had just created it when a fail-over lost it. Only the operator knows which.
+// without them, and only the operator knows whether it will return.
 func (v *inventory) addMissingGroups(stored map[string][]storedRange, elsewhere drainwire.Readers) {
 	env := &v.b.env
 	missing := env.Offsets.Readers(func(group, topic string) bool {

@@ -19,11 +19,6 @@ func newReadHistory(b *Broker) *reads.History {
 	})
 }
 
-func (b *Broker) restartReads() {
-	b.reads.Restart()
-	b.firstReads.Restart()
-}
-
 // isRemembered reports whether reads of a queue go into the history. LMQs are too many for it.
 func isRemembered(q reads.Queue) bool {
 	return !message.IsLight(q.Topic) && !message.IsLight(q.Group) && !metadata.IsBuiltInGroup(q.Group)
@@ -31,7 +26,6 @@ func isRemembered(q reads.Queue) bool {
 
 // noteRead records that a group has read a range of a queue through a filter, which may be nil.
 func (b *Broker) noteRead(q reads.Queue, s reads.Span, filter store.Filter) {
-	b.noteFirstRead(q, s)
 	if !isRemembered(q) {
 		return
 	}

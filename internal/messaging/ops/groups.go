@@ -29,7 +29,10 @@ func (b *Broker) findGroup(name string) (*remoting.GroupConfig, error) {
 	if g, ok := b.env.Groups.Get(name); ok {
 		return g, nil
 	}
-	if g, _ := b.env.Groups.Find(name, settings.AutoCreateSubscriptionGroup.Of(b.env.Settings())); g != nil {
+	if g, created := b.env.Groups.Find(name, settings.AutoCreateSubscriptionGroup.Of(b.env.Settings())); g != nil {
+		if created {
+			b.beginnings.addGroup(g.GroupName)
+		}
 		return g, nil
 	}
 	return nil, errorf(ErrNoGroup, "subscription group [%s] does not exist, %s", name, faq)

@@ -38,6 +38,7 @@ func (b *Broker) AdoptOrderedGroup(name string) (created bool) {
 	}
 	_, created = b.env.Groups.FindAs(strings.Clone(name), settings.AutoCreateSubscriptionGroup.Of(b.env.Settings()), true)
 	if created {
+		b.beginnings.addGroup(strings.Clone(name))
 		b.env.Log.Info("ordered group created for a consumer", "group", name)
 	}
 	return created

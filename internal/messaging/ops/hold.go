@@ -219,6 +219,7 @@ func (b *Broker) StopHolding() {
 		h.timer.Stop()
 	}
 	h.mu.Unlock()
+	b.beginnings.stop()
 	b.AfterArrivals()
 	h.fresh.wg.Wait()
 	h.wakers.wait()

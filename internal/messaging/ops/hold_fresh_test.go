@@ -10,6 +10,7 @@ import (
 
 // pullWithoutWaiting starts a long poll as a connection's goroutine does, and sends its result to results.
 func (r *rig) pullWithoutWaiting(offset message.QueueOffset, wait time.Duration, results chan<- PullResult) PullResult {
+	r.skipBeginning()
 	req := pullOf("T")
 	req.Offset, req.Wait, req.NoWait = offset, wait, true
 	return must(r.Pull(r.t.Context(), req, func(res PullResult, err error) { results <- must(res, err) }))

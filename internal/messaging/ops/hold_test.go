@@ -16,6 +16,7 @@ import (
 // hold starts a pull of T for a tag, which has to be held.
 func (r *rig) hold(ctx context.Context, tag string) <-chan PullResult {
 	r.t.Helper()
+	r.skipBeginning()
 	req, results := pullOf("T"), make(chan PullResult, 1)
 	req.Expression, req.Wait = tag, time.Minute
 	if res := must(r.Pull(ctx, req, func(res PullResult, err error) { results <- must(res, err) })); res.Status != PullHeld {
@@ -210,6 +211,7 @@ func TestHoldCrowd(t *testing.T) {
 func TestPullWithoutWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
+		r.skipBeginning()
 		r.send("m")
 		synctest.Wait()
 		for range MaxPulls {

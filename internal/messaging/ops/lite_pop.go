@@ -42,6 +42,9 @@ func (b *Broker) PopLite(ctx context.Context, req LitePopRequest) (popwire.Resul
 			p := litePop{b: b, client: c, req: r}
 			p.run()
 			if len(p.res.Messages) > 0 {
+				if p.hasBegun {
+					b.awaitLiteBeginning(ctx)
+				}
 				return p.res, nil
 			}
 			p.res.Release()
@@ -119,6 +122,8 @@ type litePop struct {
 	err     error // of one lite topic; it must not hold up the others
 	batches []lite.Batch
 	unread  []string // candidates to put back
+	// hasBegun says that the group had no offset in one of the lite topics.
+	hasBegun bool
 }
 
 func (p *litePop) run() {
@@ -158,6 +163,7 @@ func (p *litePop) take(queue string) {
 		return
 	}
 	before := len(p.res.Messages)
+	p.hasBegun = p.hasBegun || !p.b.HasOffset(p.client.Group, queue, 0)
 	unread, err := p.b.pops.PopLite(&p.res, p.req, queue)
 	p.err = cmp.Or(p.err, err)
 	if unread {

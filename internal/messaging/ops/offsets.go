@@ -8,7 +8,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/messaging/reads"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -28,6 +27,10 @@ func errOwnOffsets(group string) error {
 func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bool) (int64, error) {
 	if off, ok := b.env.Offsets.Query(group, topic, queueID); ok {
 		return off, nil
+	}
+	// The offset may be among what this member has yet to fetch. Its consumer must not choose a new start.
+	if _, err := b.confirmedEnd(topic, queueID); err != nil {
+		return 0, err
 	}
 	if missing, ok := b.keeper.FirstMissing(group, topic, queueID); ok && zeroIfNew {
 		return int64(missing), nil
@@ -51,7 +54,6 @@ func (b *Broker) ConsumerOffset(group, topic string, queueID int32, zeroIfNew bo
 	if zeroIfNew && b.isOwed(group, topic, queueID, first) {
 		return int64(first), nil
 	}
-	b.noteNoOffset(reads.Queue{Group: group, Topic: topic, ID: queueID}, first, end)
 	return 0, errorf(ErrNoOffset, "Not found, V3_0_6_SNAPSHOT maybe this group consumer boot first")
 }
 
@@ -80,7 +82,7 @@ func (b *Broker) tooOld(topic string, queueID int32, first message.QueueOffset) 
 }
 
 // CommitOffset stores the offset at which a group continues in a queue. After a reset, commits are
-// ignored until a pull has learned of it; they would undo the reset.
+// ignored until a pull has learned of it; they would undo the reset. See WhenBegun for a first commit.
 func (b *Broker) CommitOffset(group, topic string, queueID int32, offset int64) (resetPending bool, err error) {
 	queues, err := b.committable(group, topic)
 	if err != nil {
@@ -98,7 +100,7 @@ func (b *Broker) CommitOffset(group, topic string, queueID int32, offset int64) 
 
 // saveBeforeOffsets makes durable what saved offsets depend on.
 //
-// A group that a consumer has created is saved only at intervals. If a crash left its offsets without
+// A group that a consumer has created is not saved at once. If a crash left its offsets without
 // it, it would look deleted, and the metrics would lack its losses.
 //
 // A pop advances the consumer offset. If that offset were saved and a crash then lost the POP

@@ -9,7 +9,7 @@ import (
 )
 
 // BeginOffsets makes a group begin at the start of each queue of a topic in which it has no offset.
-// Unlike a commit, this is saved and replicated when it returns: a consumer that finds no offset
+// Unlike a first commit, it fails unless that is saved and replicated: a consumer that finds no offset
 // after a crash or a fail-over may choose the end of the queue. elsewhere has the group's
 // subscriptions to the topic at other brokers, for a group with subscription.conflict=wait.
 func (b *Broker) BeginOffsets(ctx context.Context, group, topic string, elsewhere []metadata.Version) error {
@@ -27,7 +27,7 @@ func (b *Broker) BeginOffsets(ctx context.Context, group, topic string, elsewher
 		b.referee.Spread(group, topic)
 		for id := range queues {
 			first, _ := b.QueueRange(topic, id)
-			if !b.begin(group, topic, id, int64(max(first, 0))) {
+			if !b.env.Offsets.Begin(group, topic, id, int64(max(first, 0))) {
 				return errNoRoomForOffsets
 			}
 		}

@@ -1,79 +1,197 @@
 package ops
 
 import (
-	"net/netip"
+	"context"
+	"sync"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/messaging/reads"
-	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/message"
 )
 
-// logBeginning is called when a group begins a queue in which it has no offset. It logs every
-// beginning but that at offset 0.
-//
-// Commits wait for no disk or slave. The broker cannot tell a new group from one whose first offsets
-// a crash or fail-over has lost, and that one would skip messages unnoticed. So no rate limits these
-// lines. They do not repeat, because the group has an offset afterwards, or soon commits one.
-func (b *Broker) logBeginning(group, topic string, queueID int32, offset int64) {
-	began := int64(b.continuedFrom(topic, queueID))
-	if id, s, ok := b.env.Static.Get(topic).SegmentIn(queueID); ok {
-		// Another broker may have the earlier segments, so a group that has read them is logged too.
-		queueID, offset, began = id, s.Logical(offset), 0
-	}
-	if offset > began {
-		b.env.Log.Info("a group begins a queue after its start, and may skip earlier messages; a seek brings back those that have not expired",
-			"group", group, "topic", topic, "queueID", queueID, "offset", offset)
-	}
-}
+// A group begins a queue with its first pull, pop or commit there; see beginnings.
 
-// begin gives a group an offset in a queue unless it has one. It reports false if there is no room.
-func (b *Broker) begin(group, topic string, queueID int32, offset int64) bool {
-	_, hadOffset := b.env.Offsets.Query(group, topic, queueID)
-	ok := b.env.Offsets.Begin(group, topic, queueID, offset)
-	if !hadOffset && ok {
-		b.logBeginning(group, topic, queueID, offset)
+// begin gives a group an offset in a queue unless it has one, or there is no room. The
+// requests of the tools' groups do not wait for that.
+func (b *Broker) begin(group, topic string, queueID int32, offset int64) {
+	if metadata.IsBuiltInGroup(group) {
+		b.env.Offsets.Begin(group, topic, queueID, offset)
+	} else {
+		b.beginnings.add(reads.Queue{Group: group, Topic: topic, ID: queueID}, offset)
 	}
-	return ok
 }
 
 // commit stores an offset that a consumer has committed.
-//
-// A first commit usually follows some pulls, so firstReads tells where the group has begun.
-// If that has forgotten them, a group that has skipped nothing is logged.
 func (b *Broker) commit(group, topic string, queueID int32, offset int64) metadata.Committed {
-	_, hadOffset := b.env.Offsets.Query(group, topic, queueID)
-	outcome := b.env.Offsets.Commit(group, topic, queueID, offset)
-	if !hadOffset && outcome == metadata.Stored {
-		q := reads.Queue{Group: group, Topic: topic, ID: queueID}
-		b.logBeginning(group, topic, queueID, int64(b.firstReads.PulledFrom(q, message.QueueOffset(offset))))
-		b.firstReads.Drop(q)
+	if _, ok := b.env.Offsets.Query(group, topic, queueID); !ok {
+		b.begin(group, topic, queueID, offset) // Commit meets a refusal too
 	}
-	return outcome
+	return b.env.Offsets.Commit(group, topic, queueID, offset)
 }
 
-func newFirstReads(now func() int64) *reads.History {
-	return reads.New(now, func(reads.Queue, netip.AddrPort) (clientID, ownTags string) { return "", "" })
+// WhenBegun reports whether the response to a commit has to wait, because it has stored the group's
+// first offset in the queue. If so, it calls done when that is durable, or cannot become so in time.
+// That may be before it returns. done must not block.
+func (b *Broker) WhenBegun(group, topic string, queueID int32, done func()) (waits bool) {
+	return b.beginnings.notify(reads.Queue{Group: group, Topic: topic, ID: queueID}, done)
 }
 
-// noteFirstRead records a pull if commit will need it.
-func (b *Broker) noteFirstRead(q reads.Queue, s reads.Span) {
-	if s.Kind != waitwire.Pulled {
+// AwaitBegun is WhenBegun for a caller that may block.
+func (b *Broker) AwaitBegun(ctx context.Context, group, topic string, queueID int32) {
+	b.beginnings.await(ctx, reads.Queue{Group: group, Topic: topic, ID: queueID})
+}
+
+// PullsBegin reports whether the first pull of a group stores an offset. That of a tool does not, nor
+// that of a consumer that broadcasts, which has offsets of its own.
+func (b *Broker) PullsBegin(group string) bool {
+	g, isKnown := b.env.Clients.Members.Group(group)
+	return !(isKnown && g.Broadcasts()) && !metadata.IsBuiltInGroup(group)
+}
+
+// MayPull reports whether a group may read a topic. It creates a missing group as a pull does.
+func (b *Broker) MayPull(group, topic string) bool {
+	_, _, err := b.checkReadable(group, topic)
+	return err == nil
+}
+
+// HasOffset reports whether a group has an offset in a queue.
+func (b *Broker) HasOffset(group, topic string, queueID int32) bool {
+	_, ok := b.env.Offsets.Query(group, topic, queueID)
+	return ok
+}
+
+// begin stores the offset of a first pull as that of its group. It reports whether p waits for a
+// first offset to become durable, and is resumed then.
+func (p *pull) begin() (waits bool) {
+	b, q := p.b, p.queue()
+	if !b.HasOffset(q.Group, q.Topic, q.ID) && p.mayBegin() {
+		// An offset before the first message is not raised: the archive or another member may have those messages.
+		_, end := b.QueueRange(q.Topic, q.ID)
+		from := min(p.next, end)
+		if to, isAhead := p.isAhead(); isAhead {
+			from = to
+		}
+		offset := int64(max(from, 0))
+		if _, isKnown := b.env.Clients.Members.Group(q.Group); b.beginnings.add(q, offset) && !isKnown {
+			b.guesses.note(q, offset)
+		}
+	}
+	return b.beginnings.isPending(q) && b.beginnings.notify(q, func() {
+		p.queued = true
+		if !b.holds.queue(p) { // the broker is shutting down
+			p.resume(nil)
+		}
+	})
+}
+
+// mayBegin reports whether p tells where its group begins. One that is refused for now does not. Nor
+// does one of a static topic, whose group may have its offset in an earlier segment of the queue; see
+// statictopic.Mapping.Begin.
+func (p *pull) mayBegin() bool {
+	b, req := p.b, &p.req
+	if !b.PullsBegin(req.Group) || b.env.Static.Get(req.Topic) != nil {
+		return false
+	}
+	confirmed, err := b.confirmedEnd(req.Topic, req.QueueID)
+	return err == nil && p.next < confirmed
+}
+
+// maxGuesses bounds guessedOffsets, because some programs never send a heartbeat.
+const maxGuesses = 1 << 16
+
+// guessedOffsets are the first offsets that pulls have stored for groups without a known member.
+//
+// A pull does not say whether its consumer broadcasts, and after a restart or a fail-over it may come
+// before the heartbeat that does. The broker then takes the group for a clustering one, which could
+// lose messages. If the heartbeat proves that wrong, the offsets go, or they would show as lag for ever.
+type guessedOffsets struct {
+	mu      sync.Mutex
+	byGroup map[string][]guessedOffset
+	count   int
+}
+
+type guessedOffset struct {
+	reads.Queue
+	offset int64
+}
+
+func (g *guessedOffsets) note(q reads.Queue, offset int64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.byGroup == nil || g.count == maxGuesses {
+		g.byGroup, g.count = make(map[string][]guessedOffset), 0
+	}
+	g.byGroup[q.Group] = append(g.byGroup[q.Group], guessedOffset{q, offset})
+	g.count++
+}
+
+func (g *guessedOffsets) take(group string) []guessedOffset {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	taken := g.byGroup[group]
+	delete(g.byGroup, group)
+	g.count -= len(taken)
+	return taken
+}
+
+// reviewGuesses is called after a heartbeat of a group. An offset that has moved was committed, and stays.
+func (b *Broker) reviewGuesses(group string) {
+	guessed := b.guesses.take(group)
+	if len(guessed) == 0 || b.PullsBegin(group) {
 		return
 	}
-	if _, ok := b.env.Offsets.Query(q.Group, q.Topic, q.ID); !ok {
-		b.firstReads.Add(q, s)
+	for _, g := range guessed {
+		if offset, ok := b.env.Offsets.Query(group, g.Topic, g.ID); ok && offset == g.offset {
+			b.env.Offsets.Forget(group, g.Topic, g.ID)
+		}
 	}
 }
 
-// noteNoOffset is called when a consumer is told that its group has no offset in a queue, whose
-// messages are those from first to end. It then chooses where to begin.
-func (b *Broker) noteNoOffset(q reads.Queue, first, end message.QueueOffset) {
-	// An earlier member may have pulled messages, and died before it has processed them.
-	b.firstReads.Drop(q)
-	// A slave, or a master that waits for its slave, may lack an offset that the other has. The
-	// consumer's next commit would then move that offset, and would not be logged as a first one.
-	if !b.IsMaster() && end > first {
-		b.logBeginning(q.Group, q.Topic, q.ID, int64(end))
+// PopMayWait reports whether a pop may have to wait for its group's first offsets. A negative id
+// stands for all queues.
+func (b *Broker) PopMayWait(group, topic string, queueID int32) bool {
+	return b.lacksOffsets(group, topic, queueID) || b.beginnings.isPending(reads.Queue{Group: group, Topic: topic, ID: queueID})
+}
+
+func (b *Broker) lacksOffsets(group, topic string, queueID int32) bool {
+	if queueID >= 0 {
+		return !b.HasOffset(group, topic, queueID)
+	}
+	return !b.env.Offsets.Covers(group, topic, b.readQueues(topic))
+}
+
+// beginPop gives a group its first offsets in the queues that r reads, and waits until they are
+// durable. That comes before the pop, so that it takes nothing of the invisible time. Retry queues
+// need no offset, because a pop always reads them from their first message.
+func (b *Broker) beginPop(ctx context.Context, r *pop.Request) {
+	if b.lacksOffsets(r.Group, r.Topic, r.QueueID) && b.checkCaughtUp() == nil {
+		b.pops.Begin(r, func(id int32, offset int64) { b.begin(r.Group, r.Topic, id, offset) })
+	}
+	b.AwaitBegun(ctx, r.Group, r.Topic, r.QueueID)
+}
+
+// popStart implements pop.Request.Begin for PopRequest.FromEnd.
+func (b *Broker) popStart(group, topic string, queueID int32) message.QueueOffset {
+	if off, err := b.ConsumerOffset(group, topic, queueID, true); err == nil {
+		return message.QueueOffset(off)
+	}
+	first, end := b.QueueRange(topic, queueID)
+	return max(first, end-1) // as in RocketMQ, the last message is included
+}
+
+// awaitLiteBeginning waits as a send does, after a pop that has begun a lite topic.
+//
+// Lite topics come and go by the thousand, which is too often for a save of all offsets. But they
+// are always begun at their first message, and the record of the pop gives the group its offset
+// back after a crash or a fail-over. While such records are not confirmed, no further pop waits.
+func (b *Broker) awaitLiteBeginning(ctx context.Context) {
+	if b.popWritesAreLate.Load() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, b.env.Store.Tuning().SyncFlushTimeout)
+	defer cancel()
+	if err := b.awaitPopWrites(ctx); unreplicated(err) != nil || ctx.Err() == context.DeadlineExceeded {
+		b.popWritesAreLate.Store(true)
 	}
 }

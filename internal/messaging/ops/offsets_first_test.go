@@ -1,134 +1,176 @@
 package ops
 
 import (
-	"bytes"
-	"fmt"
-	"log/slog"
-	"regexp"
-	"slices"
+	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
-	"github.com/gantrymq/gantry/internal/messaging/statictopic"
-	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
-// wantBeginnings runs a test, and compares what is logged of the groups that begin a queue after its start.
-func wantBeginnings(t *testing.T, want []string, test func(*rig), change ...func(*options)) {
-	t.Helper()
-	var log bytes.Buffer
-	withClock(t, func(r *rig, _ func(time.Duration)) { test(r) },
-		append(change, func(o *options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })...)
-	var got []string
-	for _, m := range regexp.MustCompile(`begins a queue.* group=(\S+) topic=(\S+) queueID=(\d+) offset=(\d+)`).FindAllStringSubmatch(log.String(), -1) {
-		got = append(got, fmt.Sprintf("%s %s/%s %s", m[1], m[2], m[3], m[4]))
-	}
-	if !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-func TestEveryGroupThatSkipsMessagesIsLoggedOnce(t *testing.T) {
-	var want []string
-	for i := range 200 {
-		want = append(want, fmt.Sprint("G", i, " T/0 3"))
-	}
-	wantBeginnings(t, want, func(r *rig) {
-		r.fillFiles(3)
-		for i := range 400 {
-			group := fmt.Sprint("G", i%200)
-			r.env.Groups.Find(group, true)
-			r.commit(group, "T", 0, 3)
-		}
+// withSyncFlush runs a test on a rig that can crash, saves nothing by itself, and has two messages in T.
+func withSyncFlush(t *testing.T, test func(*rig)) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t, crashable, func(o *options) { o.Flush, o.saveInterval = store.FlushSync, time.Hour })
+		r.createTopic("T", 1)
+		r.send("a")
+		r.send("b")
+		test(r)
 	})
 }
 
-func TestLogSaysWhereAGroupHasBegun(t *testing.T) {
-	wantBeginnings(t, []string{"Late T/0 1", "Pops T/0 2"}, func(r *rig) {
-		r.fillFiles(3)
-		pull := func(group string, from message.QueueOffset) {
-			for req := pullAt("T", 0, from); ; req.Commit = true {
-				req.Group, req.CommitOffset = group, int64(req.Offset)
-				if req.Offset = r.pull(req).Next; req.CommitOffset == 3 {
-					return
-				}
+// wantBegun checks that the group G exists, and has an offset in queue 0 of a topic.
+func (r *rig) wantBegun(topic string, want int64) {
+	r.t.Helper()
+	r.want(errOf(r.Group("G")), nil)
+	if got, ok := r.env.Offsets.Query("G", topic, 0); got != want || !ok {
+		r.t.Errorf("G has the offset %d, %v in %s, want %d", got, ok, topic, want)
+	}
+}
+
+func TestWhereAGroupBeginsSurvivesAPowerCut(t *testing.T) {
+	pop := func(change func(*PopRequest)) func(*rig) {
+		return func(r *rig) {
+			req := popOf("G", "T")
+			req.Wait = 0
+			change(&req)
+			must(r.Pop(r.t.Context(), req))
+		}
+	}
+	for name, c := range map[string]struct {
+		topic string
+		begin func(*rig)
+		want  int64
+	}{
+		"a pull without a commit": {"T", func(r *rig) { r.pull(pullAt("T", 0, 1)) }, 1},
+		"a pull beyond the end":   {"T", func(r *rig) { r.pull(pullAt("T", 0, 9)) }, 2},
+		"a pull with a commit": {"T", func(r *rig) {
+			req := pullAt("T", 0, 2)
+			req.Commit, req.CommitOffset = true, 1
+			r.pull(req)
+		}, 1},
+		"a pull that commits -1": {"T", func(r *rig) {
+			req := pullAt("T", 0, 2)
+			req.Commit, req.CommitOffset = true, -1
+			r.pull(req)
+		}, 2},
+		"a pull that is held at the end": {"T", func(r *rig) {
+			req := pullAt("T", 0, 2)
+			req.Wait, req.NoWait = time.Minute, true
+			r.beginPull(req)
+			synctest.Wait()
+		}, 2},
+		"a pull of the retry topic": {"%RETRY%G", func(r *rig) {
+			r.join("G", "T")
+			r.pull(pullAt("%RETRY%G", 0, 0))
+		}, 0},
+		"a commit": {"T", func(r *rig) {
+			r.join("G", "T")
+			r.commit("G", "T", 0, 2)
+			r.AwaitBegun(r.t.Context(), "G", "T", 0)
+		}, 2},
+		"a pull after a commit that has not waited": {"T", func(r *rig) {
+			r.join("G", "T")
+			r.commit("G", "T", 0, 1)
+			r.pull(pullAt("T", 0, 2))
+		}, 1},
+		"a pull that creates a deleted group again": {"T", func(r *rig) {
+			r.env.Offsets.Commit("G", "T", 0, 1)
+			r.want(r.SaveOffsets(), nil)
+			r.pull(pullAt("T", 0, 2))
+		}, 1},
+		"a pop":          {"T", pop(func(*PopRequest) {}), 0},
+		"an ordered pop": {"T", pop(func(req *PopRequest) { req.Ordered = true }), 0},
+		"a pop of an empty queue": {"U", func(r *rig) {
+			r.createTopic("U", 1)
+			pop(func(req *PopRequest) { req.Topic, req.FromEnd = "U", true })(r)
+		}, 0},
+		"a notification that is held": {"U", func(r *rig) {
+			r.createTopic("U", 1)
+			ctx, cancel := context.WithCancel(r.t.Context())
+			go r.AwaitMessages(ctx, NotifyRequest{PopRequest: popOf("G", "U")})
+			synctest.Wait()
+			cancel()
+			synctest.Wait()
+		}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSyncFlush(t, func(r *rig) {
+				c.begin(r)
+				r.crash(memfs.LoseUnsynced)
+				r.wantBegun(c.topic, c.want)
+			})
+		})
+	}
+}
+
+func TestTheFirstLitePopSurvivesAPowerCut(t *testing.T) {
+	withLite(t, "", func(r *rig) {
+		r.sendLite("a1")
+		r.liteConsumer("c", "a").expect("a1")
+		r.crash(memfs.LoseUnsynced)
+		r.wantBegun(message.LightPrefix+"$T$a", 0)
+	}, crashable, neverFlushed, func(o *options) { o.Flush = store.FlushSync })
+}
+
+func TestToolsAndBroadcastersBeginNothing(t *testing.T) {
+	withSyncFlush(t, func(r *rig) {
+		broadcaster := consumerOf("G", "T")
+		broadcaster.Model = remoting.Broadcasting
+		r.joinAs(broadcaster)
+		for _, group := range []string{"G", "TOOLS_CONSUMER", metadata.ReceiveGroup} {
+			req := pullOf("T")
+			req.Group = group
+			if res := must(r.Pull(r.t.Context(), req, nil)); res.Status != PullFound {
+				t.Errorf("%s: status %v", group, res.Status)
 			}
 		}
-		pull("Early", 0)
-		pull("Late", 1)
-		r.want(errOf(r.ConsumerOffset("OfTool", "T", 0, false)), ErrNoOffset)
-		pop := popOf("PopsAll", "T")
-		pop.FromEnd = true
-		must(r.Pop(r.t.Context(), pop))
-
-		r.memory = 100
-		r.set("accessMessageInMemoryMaxRatio", "30")
-		pop.Group = "Pops"
-		must(r.Pop(r.t.Context(), pop))
-		must(r.Pop(r.t.Context(), pop))
+		must(r.Peek(r.t.Context(), popOf("Peeks", "T")))
+		must(r.AwaitMessages(r.t.Context(), NotifyRequest{PopRequest: PopRequest{Group: "Asks", Topic: "T", QueueID: -1}}))
+		if groups := r.env.Offsets.Groups("T"); len(groups) > 0 {
+			t.Errorf("%v have offsets", groups)
+		}
 	})
 }
 
-func TestPullsOfAMemberThatHasDiedDoNotHideASkip(t *testing.T) {
-	wantBeginnings(t, []string{"G T/0 1"}, func(r *rig) {
-		r.fillFiles(1)
-		next := r.pull(pullAt("T", 0, 0)).Next
-		r.want(errOf(r.ConsumerOffset("G", "T", 0, false)), ErrNoOffset)
-		r.commit("G", "T", 0, int64(next))
-	})
+func TestAHeartbeatTellsWhetherAFirstPullWasABroadcasters(t *testing.T) {
+	for model, stays := range map[remoting.MessageModel]bool{remoting.Broadcasting: false, remoting.Clustering: true} {
+		withSyncFlush(t, func(r *rig) {
+			r.pull(pullAt("T", 0, 1))
+			c := consumerOf("G", "T")
+			c.Model = model
+			r.joinAs(c)
+			if r.AfterHeartbeat("G"); r.HasOffset("G", "T", 0) != stays {
+				t.Errorf("%v: the offset stays: %v", model, !stays)
+			}
+		})
+	}
 }
 
-func TestAnLMQIsLoggedOnlyIfItsFirstMessagesWereNotPulled(t *testing.T) {
-	const lmq = "%LMQ%a"
-	wantBeginnings(t, []string{"Late " + lmq + "/0 1"}, func(r *rig) {
-		r.createTopic("T", 1)
-		r.sendTo("T", 0, "m", "INNER_MULTI_DISPATCH", lmq)
-		req := pullAt(lmq, 0, 0)
-		req.Group = "Early"
-		r.commit("Early", lmq, 0, int64(r.pull(req).Next))
-		r.env.Groups.Find("Late", true)
-		r.commit("Late", lmq, 0, 1)
-	}, withLMQs)
+func TestAMemberThatIsCatchingUpTakesNoGroupForANewOne(t *testing.T) {
+	role := new(catchingUp)
+	r := startRig(t, func(o *options) { o.replicas = role })
+	r.createTopic("T", 1)
+	role.isOn.Store(true)
+	for _, zeroIfNew := range []bool{false, true} {
+		r.want(errOf(r.ConsumerOffset("G", "T", 0, zeroIfNew)), ErrCatchingUp)
+	}
+	if r.want(errOf(r.Pull(t.Context(), pullOf("T"), nil)), ErrCatchingUp); r.HasOffset("G", "T", 0) {
+		t.Error("a pull that is refused has begun the queue")
+	}
 }
 
-func TestAGroupThatBeginsInALaterSegmentIsLogged(t *testing.T) {
-	wantBeginnings(t, []string{"G S/2 70"}, func(r *rig) {
-		name := settings.BrokerName.Of(r.env.Settings())
-		m := must(statictopic.ParseMapping(fmt.Appendf(nil, `{"topic":"S","bname":%q,"totalQueues":3,"epoch":1,"hostedQueues":{
-			"1":[{"bname":%[1]q,"queueId":1}],
-			"2":[{"bname":"other","queueId":1}, {"bname":%[1]q,"gen":1,"logicOffset":70}]}}`, name)))
-		r.want(r.UpdateStaticTopic(r.t.Context(), remoting.TopicConfig{TopicName: "S", ReadQueueNums: 2, WriteQueueNums: 2, Perm: 6, TopicFilterType: "SINGLE_TAG"}, m, false), nil)
-		r.env.Groups.Find("G", true)
-		r.commit("G", "S", 0, 0)
-		r.commit("G", "S", 1, 0)
-	})
-}
+// catchingUp is the role of a master that shows nothing of its log while isOn.
+type catchingUp struct{ isOn atomic.Bool }
 
-// The master that has the offset may be back before the consumer commits.
-func TestASlaveLogsThatItKnowsNoOffset(t *testing.T) {
-	role := new(changingRole)
-	wantBeginnings(t, []string{"AtSlave T/0 3"}, func(r *rig) {
-		r.fillFiles(3)
-		r.want(errOf(r.ConsumerOffset("AtMaster", "T", 0, false)), ErrNoOffset)
-		role.isSlave.Store(true)
-		r.want(errOf(r.ConsumerOffset("AtSlave", "T", 0, false)), ErrNoOffset)
-		r.want(errOf(r.ConsumerOffset("OfEmptyQueue", "T", 1, false)), ErrNoOffset)
-	}, func(o *options) { o.replicas = role })
-}
-
-// A changingRole is that of a master without slaves, until it is set to that of a slave.
-type changingRole struct {
-	fixedRole
-	isSlave atomic.Bool
-}
-
-func (*changingRole) Admit() (*replica.Quorum, error) { return nil, nil }
-
-func (c *changingRole) Role() replica.Role {
-	isSlave := c.isSlave.Load()
-	return replica.Role{Master: !isSlave, Slave: isSlave}
-}
+func (*catchingUp) Role() replica.Role                     { return replica.Role{Master: true} }
+func (*catchingUp) Admit() (*replica.Quorum, error)        { return nil, nil }
+func (c *catchingUp) Readable() bool                       { return !c.isOn.Load() }
+func (*catchingUp) ReadableBefore() message.PhysicalOffset { return 0 }

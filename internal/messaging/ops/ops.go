@@ -13,6 +13,7 @@
 // shortest; see [Broker.BeginSends]. These parts keep state of their own:
 //
 //   - holds has the pulls that wait for a message (long polling).
+//   - beginnings has the requests that wait until the first offset of their group is durable.
 //   - throttle.Limits has the rates of groups and topics, and the requests that wait for them.
 //   - A lite.Registry has the subscriptions to lite topics, which clients repeat.
 //   - A retries.Mover knows which retry topics each group reads.
@@ -191,7 +192,10 @@ type Broker struct {
 	deleted      deletedTopics
 	lastSend     lastSend
 	reads        *reads.History
-	firstReads   *reads.History // the pulls of groups that have no offset in the queue yet
+
+	beginnings       beginnings
+	guesses          guessedOffsets
+	popWritesAreLate atomic.Bool // see awaitLiteBeginning
 
 	referee       *conflict.Referee
 	versions      storedVersions
@@ -227,7 +231,8 @@ func New(env Env) *Broker {
 	b.keeper = newKeeper(b)
 	b.queues = newArchive(b)
 	b.transactions = newTransactions(b)
-	b.reads, b.firstReads = newReadHistory(b), newFirstReads(b.env.Now)
+	b.reads = newReadHistory(b)
+	b.beginnings.b, b.beginnings.pending = b, make(map[groupTopic]map[int32]*round)
 	b.pops = newPopTracker(b)
 	b.retries = newRetryMover(b)
 	b.lites = newLiteRegistry(b)
@@ -242,5 +247,6 @@ func (b *Broker) uptime() time.Duration { return time.Since(b.start) }
 // Save writes what has changed of topics, groups, offsets, filters and subscriptions.
 func (b *Broker) Save() error {
 	b.transactions.CommitOffsets()
+	b.beginnings.start() // for the first offsets that no request waits for
 	return errors.Join(b.compactReviveLog(), b.SaveOffsets(), b.env.Filters.Save(), b.versions.save())
 }

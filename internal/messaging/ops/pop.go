@@ -54,6 +54,12 @@ func (b *Broker) Pop(ctx context.Context, req PopRequest) (res popwire.Result, e
 	if err != nil {
 		return res, err
 	}
+	if req.FromEnd {
+		r.Begin = func(id int32) message.QueueOffset { return b.popStart(r.Group, r.Topic, id) }
+	}
+	if b.limits.Group(r.Group) != nil { // it may be held without a call of popNow
+		b.beginPop(ctx, r)
+	}
 	return b.poll(ctx, &req, r, func() (popwire.Result, error) { return b.popNow(ctx, &req, r) })
 }
 
@@ -173,15 +179,19 @@ func (b *Broker) popNow(ctx context.Context, req *PopRequest, r *pop.Request) (p
 			return popwire.Result{}, err
 		}
 		b.followGroupInPop(req, r, group, false)
-		if res, err := b.popOnce(ctx, r, req.FromEnd); err != nil || len(res.Messages) > 0 || res.Rest == 0 || !res.Skipped {
+		b.beginPop(ctx, r) // the topic may get queues while a pop waits
+		if res, err := b.popOnce(ctx, r); err != nil || len(res.Messages) > 0 || res.Rest == 0 || !res.Skipped {
 			return res, err
 		}
 	}
 	return popwire.Result{}, ctx.Err()
 }
 
-// popOnce calls the tracker once; see PopRequest.FromEnd for fromEnd.
-func (b *Broker) popOnce(ctx context.Context, r *pop.Request, fromEnd bool) (popwire.Result, error) {
+// popOnce calls the tracker once.
+func (b *Broker) popOnce(ctx context.Context, r *pop.Request) (popwire.Result, error) {
+	if ctx.Err() != nil {
+		return popwire.Result{}, ctx.Err()
+	}
 	if b.pops.Rest(r.Group, r.Topic) > backlogLag {
 		turn, ok := b.backlogs.enter(ctx.Done())
 		if !ok {
@@ -189,28 +199,7 @@ func (b *Broker) popOnce(ctx context.Context, r *pop.Request, fromEnd bool) (pop
 		}
 		defer b.backlogs.leave(turn)
 	}
-	// After a crash the log gives the group its offsets back, which must not look like a deleted group's.
-	if err := b.env.Groups.SaveIfNew(r.Group); err != nil {
-		b.env.Log.Error("cannot save the consumer groups", "err", err)
-	}
-	skipped := false
-	if fromEnd {
-		r.Begin = func(id int32) message.QueueOffset {
-			if off, err := b.ConsumerOffset(r.Group, r.Topic, id, true); err == nil {
-				return message.QueueOffset(off)
-			}
-			skipped = true
-			first, end := b.QueueRange(r.Topic, id)
-			return max(first, end-1) // as in RocketMQ, the last message is included
-		}
-	}
-	res, err := b.pops.Pop(r)
-	// Save the initial offsets. After a crash the group would otherwise start at the new end of the
-	// queue and skip the messages in between.
-	if skipped {
-		b.saveOffsets()
-	}
-	return res, err
+	return b.pops.Pop(r)
 }
 
 // Peek returns messages that Pop would deliver, without handles and without taking them. It waits up

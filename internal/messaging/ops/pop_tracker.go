@@ -23,7 +23,6 @@ func newPopTracker(b *Broker) *pop.Tracker {
 		CreateRetry:     b.createPopRetry,
 		CheckSkip:       b.keeper.CheckSkip,
 		RewriteBefore:   b.rewriteCheckPointsBefore,
-		Begins:          b.logBeginning,
 		Popped:          b.notePopped,
 		Reads:           func(group, topic string) { b.retries.Popped(group, topic) },
 		Unblocked:       func(group, queue string) { b.lites.Unblocked(group, queue) },
@@ -66,7 +65,7 @@ func (b *Broker) flushPopWrites(ctx context.Context) error {
 // StartPop recovers the messages in flight from the log and the consumer offsets. From then on the
 // broker serves pops and redelivers messages.
 func (b *Broker) StartPop(ctx context.Context) error {
-	b.restartReads() // it has just become the master
+	b.reads.Restart() // it has just become the master
 	b.resumeDeletedTopics()
 	b.resumeGrace()
 	b.versions.setMaster(true)
@@ -98,7 +97,7 @@ func (b *Broker) saveOffsets() {
 func (b *Broker) StopPop() {
 	b.pops.Stop()
 	b.versions.setMaster(false)
-	b.restartReads()
+	b.reads.Restart()
 	b.lites.Drop(func(lite.Client) bool { return true })
 }
 

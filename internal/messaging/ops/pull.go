@@ -100,7 +100,7 @@ type pull struct {
 	resets   uint64    // holds.resets before the last read
 	// ofBacklog says that the pull began far before the end of its queue.
 	ofBacklog bool
-	queued    bool      // by answerOrQueue, and not yet resumed
+	queued    bool      // by answerOrQueue or begin, and not yet resumed
 	fetching  bool      // the last read has to wait for the archive
 	turn      *pullTurn // nil unless the group has a limit
 	stopped   bool      // the last read has ended before a message for another member
@@ -111,8 +111,9 @@ type pull struct {
 }
 
 // Pull reads messages of a queue (upstream: PullMessageProcessor). If there are none and req.Wait
-// allows long polling, or if they have to wait for memory, the status is PullHeld. Another goroutine
-// then passes the result to the func later, once, unless ctx has ended by then. That func must not block.
+// allows long polling, if they have to wait for memory, or if the group begins the queue, the status is
+// PullHeld. Another goroutine then passes the result to the func later, once, unless ctx has ended by
+// then. That func must not block.
 func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResult, error)) (PullResult, error) {
 	p := &pull{b: b, req: req, ctx: ctx, done: ctx.Done(), later: later, next: req.Offset, memory: base.Allowance{Budget: b.env.Memory, Borrower: req.Borrower}}
 	if err := p.admit(); err != nil {
@@ -130,6 +131,9 @@ func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResul
 			wait = settings.ShortPolling.Of(cfg)
 		}
 		p.deadline = time.Now().Add(wait)
+	}
+	if p.begin() {
+		return PullResult{Status: PullHeld}, nil
 	}
 	_, end := b.QueueRange(req.Topic, req.QueueID)
 	if req.NoWait {

@@ -199,13 +199,9 @@ func TestPullCommits(t *testing.T) {
 	}
 	for _, c := range []struct {
 		commit, want int64
-	}{{-1, -1}, {1, 1}, {-1, 1}, {0, 0}, {math.MinInt64, 0}, {math.MaxInt64, math.MaxInt64}} {
+	}{{-1, 0}, {1, 1}, {-1, 1}, {0, 0}, {math.MinInt64, 0}, {math.MaxInt64, math.MaxInt64}} {
 		pull("G", c.commit)
-		got, ok := r.env.Offsets.Query("G", "T", 0)
-		if !ok {
-			got = -1
-		}
-		if got != c.want {
+		if got, ok := r.env.Offsets.Query("G", "T", 0); got != c.want || !ok {
 			t.Errorf("after a commit of %d: %d, want %d", c.commit, got, c.want)
 		}
 	}

@@ -332,6 +332,12 @@ func pullAt(topic string, queue int32, offset message.QueueOffset) PullRequest {
 	return req
 }
 
+// skipBeginning gives G an offset in T, so that its next pull is served as later ones are.
+func (r *rig) skipBeginning() {
+	r.env.Groups.Find("G", true)
+	r.env.Offsets.Begin("G", "T", 0, 0)
+}
+
 // pull is a pull that has to succeed. It waits for the result if the pull is held.
 func (r *rig) pull(req PullRequest) PullResult {
 	r.t.Helper()
@@ -359,7 +365,7 @@ func (r *rig) bodies(topic string, queue int32, offset message.QueueOffset) (lis
 	r.t.Helper()
 	r.dispatched()
 	for {
-		res, err := r.Pull(r.t.Context(), pullAt(topic, queue, offset), nil)
+		res, err := r.beginPull(pullAt(topic, queue, offset))()
 		if !errors.Is(err, ErrNoTopic) {
 			r.want(err, nil)
 		}

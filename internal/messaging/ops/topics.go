@@ -88,7 +88,6 @@ func (b *Broker) removeQueues(topics ...string) error {
 	}
 	b.reads.DropTopics(topics)
 	b.forks.DropTopics(topics)
-	b.firstReads.DropTopics(topics)
 	for _, topic := range topics {
 		b.holds.wakeTopic(topic)
 		b.env.Observer.QueuesRemoved(topic)

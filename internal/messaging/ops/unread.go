@@ -67,7 +67,7 @@ func (b *Broker) reportUnread(ranges []store.Expiry) {
 	}
 	b.logUnread(slog.LevelWarn, text, counts, cause)
 	// Most missing groups were deleted, so they stay out of the metrics, on which operators are called.
-	b.logUnread(slog.LevelWarn, "unread messages have ended for a group that has only its offsets here; if a fail-over has lost the group, start its consumer; if it was deleted, delete its offsets too", missing, cause)
+	b.logUnread(slog.LevelWarn, "unread messages have ended for a group that has only its offsets here; if the group is still needed, start its consumer; otherwise delete its offsets too", missing, cause)
 }
 
 // LogUnreadAtStart logs the groups that are behind the start of their queues.
@@ -116,7 +116,7 @@ func (b *Broker) logUnread(level slog.Level, text string, counts []UnreadCount, 
 }
 
 // unreadAmong counts the messages of ranges that each group has not read. A missing group is one
-// that was deleted without its offsets, or that a fail-over has lost.
+// that was deleted without its offsets.
 func (b *Broker) unreadAmong(ranges []store.Expiry) (lost, ofMissing map[groupTopic]int64) {
 	byTopic := make(map[string][]store.Expiry)
 	for _, e := range ranges {

@@ -10,6 +10,7 @@ import (
 func TestWakersGrowOnlyWhileTheyAreStalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
+		r.skipBeginning()
 		req, release := pullOf("T"), make(chan struct{})
 		req.Wait = time.Minute
 		var resumed atomic.Int32

@@ -176,37 +176,51 @@ func (g *groupTopic) commit(q *queue, off message.QueueOffset) error {
 	return nil
 }
 
+// Begin chooses the initial offset in each queue of the topic that req covers and in which the group
+// has none, and has store commit it. store is called under the lock of a groupTopic.
+// A failure is left to the pop, which meets it again.
+func (t *Tracker) Begin(req *Request, store func(queueID int32, offset int64)) {
+	_, _ = t.read(req, func(r *popCall, q *queue) error {
+		if _, ok := r.committed(q); ok || q.retry != popwire.NotRetried {
+			return nil
+		}
+		off, err := r.chooseStart(q)
+		if err == nil {
+			store(q.id, int64(off))
+		}
+		return err
+	})
+}
+
 // position returns the consumer offset from which a pop reads a queue. If the group has none yet,
 // position chooses the initial offset and commits it.
 func (r *popCall) position(q *queue) (message.QueueOffset, error) {
 	// A pending reset blocks commits until a pull has learned of it. A pop reads the new offset
 	// itself, so it ends the pending state.
 	r.tracker.env.Offsets.TakeReset(r.group, q.topic, q.id)
-	off, ok := r.committed(q)
-	if ok {
+	if off, ok := r.committed(q); ok {
 		return off, nil
 	}
-	off, _ = r.tracker.queueRange(q.topic, q.id)
-	chooses := r.req.Begin != nil && q.retry == popwire.NotRetried
-	if chooses {
-		off = r.req.Begin(q.id)
+	off, err := r.chooseStart(q)
+	if err != nil {
+		return 0, err
 	}
-	if begins := r.tracker.env.Begins; begins != nil && (q.begins == nil || *q.begins != off) {
-		q.begins = new(off)
-		begins(r.group, q.topic, q.id, int64(off))
+	return off, r.commit(q, off)
+}
+
+// chooseStart returns the initial offset of a queue.
+func (r *popCall) chooseStart(q *queue) (message.QueueOffset, error) {
+	if r.req.Begin == nil || q.retry != popwire.NotRetried {
+		first, _ := r.tracker.queueRange(q.topic, q.id)
+		return first, nil
 	}
-	// Log the initial offset. Otherwise, after a crash before the offsets are saved, the group
-	// would start at the new end of the queue and skip the messages in between.
-	if chooses && off > 0 {
-		if err := r.writeQueueRecord(q, reviveRecord{tag: tagProgress, Next: off}); err != nil {
-			return 0, err
-		}
+	off := r.req.Begin(q.id)
+	if off == 0 {
+		return 0, nil
 	}
-	err := r.commit(q, off)
-	if err == nil {
-		q.begins = nil
-	}
-	return off, err
+	// Log the initial offset, so that every copy of the log that has later messages has it too.
+	// Otherwise the group would start at the new end of the queue and skip the messages in between.
+	return off, r.writeQueueRecord(q, reviveRecord{tag: tagProgress, Next: off})
 }
 
 // countRest adds the number of messages at and after from to Result.Rest.

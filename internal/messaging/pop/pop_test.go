@@ -152,27 +152,26 @@ func TestSlowReadUsesUpNoInvisibleTime(t *testing.T) {
 	})
 }
 
-func TestABeginningIsToldOnceAndBeforeItIsStored(t *testing.T) {
+func TestBeginChoosesEachOffsetOnceAndTakesNothing(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.send("a b c")
 		var told []int64
-		r.env.Begins = func(_, topic string, id int32, offset int64) {
-			if topic == "T" && id == 0 {
+		begin := func() {
+			req := Request{Group: "G", Topic: "T", Begin: func(int32) message.QueueOffset { return 2 }}
+			r.Begin(&req, func(id int32, offset int64) {
 				told = append(told, offset)
-			}
+				r.env.Offsets.Begin("G", "T", id, offset)
+			})
 		}
-		begin := func(id int32) message.QueueOffset { return message.QueueOffset(2 - 2*id) }
 		r.store.left.Store(0)
-		for range 3 {
-			_, _ = r.Pop(&Request{Group: "G", Topic: "T", Max: 1, Invisible: time.Minute, Begin: begin})
-		}
-		if _, stored := r.env.Offsets.Query("G", "T", 0); stored || len(told) != 1 {
-			t.Errorf("on a full disk: told %v, stored %v", told, stored)
+		if begin(); len(told) > 0 {
+			t.Errorf("on a full disk: told %v", told)
 		}
 		r.store.left.Store(100)
-		r.pop(Request{Begin: begin}, "c")
-		if len(told) != 1 || told[0] != 2 {
+		begin()
+		if begin(); len(told) != 1 || told[0] != 2 {
 			t.Errorf("told %v", told)
 		}
+		r.pop(Request{}, "c")
 	})
 }

@@ -115,6 +115,9 @@ func (r restorer) restoreProgress(at groupQueue, p progress) {
 	}
 	if last := o.end() - 1; r.storedBefore(q, last, p.orderAt) || p.orderAt == 0 && r.storedBy(q, last, o.Written) {
 		g.setOrder(q, o)
+		if _, ok := g.committed(q); !ok && p.orderAt > 0 { // it was the group's first pop there
+			_ = g.commit(q, o.Offsets[0])
+		}
 	}
 }
 

@@ -62,9 +62,6 @@ type Env struct {
 	// RewriteBefore, unless nil, returns a position of the log. Compact writes overdue checkpoints
 	// again whose records are before it, so that they do not keep the files there.
 	RewriteBefore func() message.PhysicalOffset
-	// Begins, unless nil, is told the offset at which a group begins a queue, before that is stored.
-	// It is called under the lock of a groupTopic.
-	Begins func(group, topic string, queueID int32, offset int64)
 	// Popped, unless nil, is told each range of a queue that a pop has taken or skipped. It must not wait.
 	Popped func(group, topic string, queueID int32, from, to message.QueueOffset, filter store.Filter)
 	// Reads, unless nil, is told that a group pops or peeks a topic, at most once a second. It must not wait.
@@ -169,7 +166,6 @@ type queue struct {
 	topic    string
 	inFlight map[message.QueueOffset]*checkPoint // the checkpoint of each unacknowledged message
 	order    *orderedPop                         // the last ordered pop; nil once all of it is acknowledged
-	begins   *message.QueueOffset                // what Env.Begins was told, while that is not stored
 	full     bool                                // a pop hit Request.MaxInFlight, so the next ack wakes a waiting pop
 
 	offered   map[message.QueueOffset]bool // in flight, and to be redelivered in place

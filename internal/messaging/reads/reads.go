@@ -157,36 +157,6 @@ func (h *History) Of(key Queue, offset message.QueueOffset) waitwire.Reads {
 	return known
 }
 
-// PulledFrom follows the group's pulls back from the offset to, and returns where they have begun.
-// It stops at a gap. If no pull has reached that offset, it returns the offset.
-func (h *History) PulledFrom(key Queue, to message.QueueOffset) message.QueueOffset {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	q := h.queues[key]
-	if q == nil {
-		return to
-	}
-	q.Lock()
-	defer q.Unlock()
-	from := to
-	for _, s := range slices.Backward(q.spans) {
-		if s.Kind == waitwire.Pulled && s.From < from && from <= s.To {
-			from = s.From
-		}
-	}
-	return from
-}
-
-// Drop forgets what a group has read of a queue.
-func (h *History) Drop(key Queue) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if q := h.queues[key]; q != nil {
-		h.bytes -= q.bytes
-		delete(h.queues, key)
-	}
-}
-
 // DropTopics forgets topics whose queues were removed, because their offsets begin again.
 func (h *History) DropTopics(topics []string) {
 	sorted := slices.Sorted(slices.Values(topics))

@@ -64,19 +64,3 @@ func TestWhatIsForgottenIsNotClaimed(t *testing.T) {
 		t.Errorf("%d bytes, complete since %d", h.bytes, since)
 	}
 }
-
-func TestPulledFrom(t *testing.T) {
-	h, q := newHistory(), Queue{"G", "T", 0}
-	h.Add(q, pull(0, 5, 1, ""))
-	h.Add(q, Span{From: 5, To: 10, Read: waitwire.Read{Kind: waitwire.Unsure}})
-	h.Add(q, pull(10, 20, 1, ""))
-	h.Add(q, pull(20, 30, 2, ""))
-	for to, want := range map[message.QueueOffset]message.QueueOffset{0: 0, 5: 0, 7: 7, 10: 10, 15: 10, 30: 10, 31: 31} {
-		if got := h.PulledFrom(q, to); got != want {
-			t.Errorf("up to %d: got %d, want %d", to, got, want)
-		}
-	}
-	if got := h.PulledFrom(Queue{"Other", "T", 0}, 3); got != 3 {
-		t.Errorf("a group that has read nothing: got %d", got)
-	}
-}

@@ -126,20 +126,6 @@ type Mapping struct {
 	Queues map[int32]Queue `json:"hostedQueues"` // at least those that it leads
 }
 
-// SegmentIn returns the segment in a physical queue of this broker, and the id of its logical queue.
-// A nil Mapping has none.
-func (m *Mapping) SegmentIn(physical int32) (logical int32, _ Segment, ok bool) {
-	if m == nil {
-		return 0, Segment{}, false
-	}
-	for id, q := range m.Queues {
-		if i := slices.IndexFunc(q, func(s Segment) bool { return s.Broker == m.Broker && s.QueueID == physical }); i >= 0 {
-			return id, q[i], true
-		}
-	}
-	return 0, Segment{}, false
-}
-
 // ParseMapping reads and checks a mapping.
 func ParseMapping(data []byte) (*Mapping, error) {
 	m := &Mapping{Info: Info{Scope: globalScope}}

@@ -79,6 +79,29 @@ func (m *Mapping) Answer(ctx context.Context, ask Ask, cmd *remoting.Command) (*
 	return asker{ask, m.Topic, q.readable()}.handler(cmd.Code)(ctx, nil, cmd)
 }
 
+// Begin commits the offset of a pull for its group, unless that has an offset in the logical queue.
+// Only a look at all segments tells: an offset in a later one would hide that in an earlier one, whose
+// messages the consumer may have pulled and not processed yet.
+func (m *Mapping) Begin(ctx context.Context, ask Ask, group string, queueID int32, offset int64) error {
+	q, err := m.Led(queueID)
+	if err != nil {
+		return err
+	}
+	a := asker{ask, m.Topic, q.readable()}
+	if _, err := a.committed(ctx, &remoting.QueryOffsetRequest{ConsumerGroup: group}); call.Code(err) != remoting.CodeQueryNotFound {
+		return err
+	}
+	end, err := a.end(ctx, a.queue.Leader())
+	if err != nil {
+		return err
+	}
+	resp, err := a.commit(ctx, &remoting.UpdateOffsetRequest{ConsumerGroup: group, CommitOffset: max(min(offset, end), 0)})
+	if err != nil {
+		return err
+	}
+	return resp.Err()
+}
+
 // call sends a request for the physical queue of s, whatever queue h names.
 func (a asker) call(ctx context.Context, s Segment, code int32, h remoting.Header) (*remoting.Command, error) {
 	return a.ask(ctx, s.Broker, a.request(s, code, h))

@@ -1,0 +1,118 @@
+package ops
+
+import (
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
+)
+
+// withManyQueues runs a test with a topic T of 1000 queues, whose rig saves nothing by itself.
+// saves is the rule that hits each save of the consumer offsets once.
+func withManyQueues(t *testing.T, test func(r *rig, disk *faultfs.FS, saves faultfs.Rule)) {
+	synctest.Test(t, func(t *testing.T) {
+		var disk *faultfs.FS
+		r := startRig(t, func(o *options) {
+			disk = faultfs.New(o.FS)
+			o.FS, o.saveInterval = disk, time.Hour
+		})
+		defer disk.Clear()
+		r.createTopic("T", manyQueues)
+		test(r, disk, faultfs.Rule{Ops: faultfs.OpCreate, Name: "consumerOffset.json*"})
+	})
+}
+
+const manyQueues = 1000
+
+func TestFirstReadsShareTheirSaves(t *testing.T) {
+	pullAll := func(r *rig) {
+		var results []func() (PullResult, error)
+		for id := range int32(manyQueues) {
+			req := pullAt("T", id, 0)
+			req.NoWait = true
+			results = append(results, r.beginPull(req))
+		}
+		for _, result := range results {
+			must(result())
+		}
+	}
+	popAll := func(r *rig) {
+		must(r.Pop(r.t.Context(), PopRequest{Group: "G", Topic: "T", QueueID: -1, MaxMessages: 1}))
+	}
+	for name, c := range map[string]struct {
+		read func(*rig)
+		most int64
+	}{"pulls": {pullAll, 2}, "a pop": {popAll, 1}} {
+		t.Run(name, func(t *testing.T) {
+			withManyQueues(t, func(r *rig, disk *faultfs.FS, saves faultfs.Rule) {
+				saves.Hook = func(faultfs.Call) { time.Sleep(time.Millisecond) }
+				disk.Inject(saves)
+				before := r.env.Offsets.Version().Counter
+				c.read(r)
+				first := r.env.Offsets.Version().Counter - before
+				if first == 0 || first > c.most || !r.env.Offsets.Covers("G", "T", manyQueues) {
+					t.Errorf("%d saves, want at most %d that have all queues", first, c.most)
+				}
+				changes := disk.Changes()
+				if c.read(r); disk.Changes() != changes {
+					t.Error("later reads write to the disk")
+				}
+			})
+		})
+	}
+}
+
+func TestConsumingGoesOnWithoutTheDisk(t *testing.T) {
+	for _, fault := range []string{"full", "hung"} {
+		t.Run(fault, func(t *testing.T) {
+			withManyQueues(t, func(r *rig, disk *faultfs.FS, saves faultfs.Rule) {
+				hung, want := make(chan struct{}), time.Duration(0)
+				if fault == "full" {
+					saves.Err = faultfs.ErrNoSpace
+				} else {
+					saves.Hook, want = func(faultfs.Call) { <-hung }, r.env.Store.Tuning().SyncFlushTimeout
+				}
+				rule, began := disk.Inject(saves), time.Now()
+				for id := range int32(manyQueues - 1) {
+					r.pull(pullAt("T", id, 0))
+				}
+				if took := time.Since(began); took != want {
+					t.Errorf("the first pulls, one after the other, took %v, want %v", took, want)
+				}
+				rule.Remove()
+				close(hung)
+				r.pass(time.Second)
+				saves.Err, saves.Hook = nil, func(faultfs.Call) { time.Sleep(time.Second) }
+				disk.Inject(saves)
+				began = time.Now()
+				if r.pull(pullAt("T", manyQueues-1, 0)); time.Since(began) < time.Second {
+					t.Error("a first pull does not wait for a disk that works again")
+				}
+			})
+		})
+	}
+}
+
+func TestOnlyTheQueueThatIsBegunWaits(t *testing.T) {
+	withManyQueues(t, func(r *rig, disk *faultfs.FS, saves faultfs.Rule) {
+		r.pull(pullAt("T", 0, 0))
+		saves.Hook = func(faultfs.Call) { time.Sleep(time.Second) }
+		disk.Inject(saves)
+		began := time.Now()
+		var members sync.WaitGroup
+		for range 2 { // the second finds an offset, which is not saved yet
+			result := r.beginPull(pullAt("T", 1, 0))
+			members.Go(func() {
+				if must(result()); time.Since(began) < time.Second {
+					t.Error("a pull has not waited for the save")
+				}
+			})
+		}
+		if r.pull(pullAt("T", 0, 0)); time.Since(began) > 0 {
+			t.Errorf("a later pull of another queue has waited %v", time.Since(began))
+		}
+		members.Wait()
+	})
+}
