@@ -75,7 +75,7 @@ func (i *DrainItem) describe(master Broker) {
 		if i.Paused {
 			advise(phrase.Of("Group %s is paused, so it does not read %s. Resume it.", i.Group, i.Topic), "gantry group resume "+group)
 		} else if i.Missing {
-			advise(phrase.Of("Group %s has offsets in %s, but the broker does not have the group. If a fail-over has lost it, start its consumer. If it was deleted, delete its offsets too.", i.Group, i.Topic),
+			advise(phrase.Of("Group %s has offsets in %s, but the broker does not have the group. If it is still needed, start its consumer. Otherwise delete its offsets too.", i.Group, i.Topic),
 				"gantry admin deleteSubGroup -b "+ShellWord(master.Addr)+" -g "+group+" -r true")
 		} else if i.Stranded {
 			advise(phrase.Of("The members of group %s do not read its retries in %s. Resend them; those that no member can get become dead letters.", i.Group, i.Topic),

@@ -133,39 +133,6 @@ func (c growing) collect(o client.ConsumerOptions) func() string {
 	}
 }
 
-// A fail-over can lose a group's only offset, or a new group itself.
-func TestSpreadNamesOfflineGroupsThatGetNoOffsets(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := startGrowing(t)
-		c.Must(c.UpdateGroup(t.Context(), c.A.Addr(), remoting.NewGroupConfig("lostOffset")))
-		c.reader(remoting.NewGroupConfig("lostGroup"), "T")
-		c.Must(c.DeleteGroupAt(t.Context(), c.A.Addr(), "lostGroup", false))
-		p := wantSpread(t, c.Admin, toB, "create G, create lostOffset, create T?")
-		if !strings.Contains(fmt.Sprint(p.Notes), "new topics: lostGroup, lostOffset.") {
-			t.Errorf("notes: %v", p.Notes)
-		}
-		if p = wantSpread(t, c.Admin, toB, "exists G, exists lostOffset, exists T"); len(p.Notes) > 0 {
-			t.Errorf("notes without a new topic: %v", p.Notes)
-		}
-	})
-}
-
-// A fail-over can lose a new group together with its offsets.
-func TestSpreadWarnsOfGroupsThatNoBrokerKnows(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := startGrowing(t)
-		c.reader(remoting.NewGroupConfig("G"), "T")
-		c.reader(remoting.NewGroupConfig("lost"), "T")
-		c.Must(c.DeleteGroupAt(t.Context(), c.A.Addr(), "lost", true))
-		p := wantSpread(t, c.Admin, toB, "create G, create T?")
-		if len(p.Notes) != 1 || !strings.Contains(p.Notes[0].String(), "can leave a new group unknown") {
-			t.Errorf("notes: %v", p.Notes)
-		}
-	})
-}
-
 func TestSpreadLetsNoGroupMissAMessage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -74,49 +74,7 @@ func (a *Admin) planTopics(ctx context.Context, plan *SpreadPlan, target *holdin
 			p.Notes = append(p.Notes, phrase.Of("Topic %s stays closed for writing, because no other broker has it any more.", name))
 		}
 	}
-	p.noteGroupsWithoutOffsets()
 	return p.planGroupTopics(ctx, distinct(groups, strings.Compare))
-}
-
-// noteGroupsWithoutOffsets warns whenever a topic is opened. A crash or fail-over can lose a new group
-// with all its offsets, and then no broker knows that there is a group to name.
-func (p topicPlanner) noteGroupsWithoutOffsets() {
-	if !slices.ContainsFunc(p.topics, func(t topicSpread) bool { return t.closed }) {
-		return
-	}
-	p.Notes = append(p.Notes, phrase.Of("An offline group that is not listed with a topic may begin its new queues at their end. A crash or fail-over can leave a new group unknown. If such a group reads the topic and does not broadcast, run `gantry group seek GROUP --topic TOPIC --to earliest --broker %s` after the spread. Create the group first if it is missing.",
-		p.Target.Name))
-	if possible := p.possibleReaders(); len(possible) > 0 {
-		p.Notes = append(p.Notes, phrase.Of("These groups have no members, and get no offsets in some of the new topics: %s.", strings.Join(possible, ", ")))
-	}
-}
-
-// possibleReaders returns the offline groups that get no offsets in a topic which the spread opens.
-// A fail-over can lose a group's first offsets, or a new group itself, so they may read it all the same.
-func (p topicPlanner) possibleReaders() []string {
-	online := make(map[string]bool)
-	for _, h := range p.from {
-		for _, groups := range h.subscribers {
-			for group := range groups {
-				online[group] = true
-			}
-		}
-	}
-	known := namesIn(p.from, func(h *holdings) map[string]remoting.GroupConfig { return h.groups })
-	possible := make(map[string]bool)
-	for _, t := range p.topics {
-		if !t.closed {
-			continue
-		}
-		name := t.config.TopicName
-		sharing, _ := p.readers(name)
-		for _, group := range slices.Concat(known, namesIn(p.from, func(h *holdings) map[string]map[int32]int64 { return h.offsets[name] })) {
-			if _, begins := slices.BinarySearch(sharing, group); !begins && !online[group] && metadata.IsApplicationGroup(group) {
-				possible[group] = true
-			}
-		}
-	}
-	return slices.Sorted(maps.Keys(possible))
 }
 
 // checkChoice refuses a malformed pattern, and a name that no broker has. A misspelt exclusion would

@@ -66,7 +66,7 @@ func expiredUnread(e *exam) {
 				Summary:  textf("Messages of %s have expired unread for group %s, which was missing.", n.Topic, n.Group),
 				Evidence: []Text{e.describeLoss(s, n)},
 				Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
-				Remedy:   textf("The broker did not have the group, only its offsets. If a fail-over has lost the group, start its consumer. If it was deleted, nothing is wrong."),
+				Remedy:   textf("The broker did not have the group, only its offsets. If the group is still needed, start its consumer. Otherwise nothing is wrong."),
 				Commands: []string{e.line("topic describe", n.Topic)},
 			})
 		}

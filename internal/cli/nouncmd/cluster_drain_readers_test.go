@@ -71,7 +71,7 @@ func TestDrainWaitsForAGroupThatReadsASystemTopic(t *testing.T) {
 	}, "traceTopicEnable=true")
 }
 
-// A fail-over that loses a new group leaves the same as mqadmin's deleteSubGroup.
+// mqadmin's deleteSubGroup leaves the offsets of a group.
 func TestDrainWaitsForAGroupThatHasOnlyItsOffsets(t *testing.T) {
 	withRig(t, func(r *rig) {
 		const look = "cluster drain broker-b --wait 0 --force"

@@ -35,20 +35,3 @@ func TestSpread(t *testing.T) {
 		r.noted("waiting")
 	})
 }
-
-func TestSpreadTellsHowToBeginAGroupWithoutOffsets(t *testing.T) {
-	withRig(t, func(r *rig) {
-		// With these settings the broker does not send a group without offsets to the start by itself.
-		c := r.StartBroker("broker-c", "accessMessageInMemoryMaxRatio=0", "memoryLimit=67108864")
-		r.prints("cluster spread broker-c", "spread to broker-c")
-		r.noted("new topics: G.")
-		r.noted("reads the topic and does not broadcast, run `gantry group seek GROUP --topic TOPIC --to earliest --broker broker-c`")
-		r.Put(c, 0, "first")
-		r.prints("group seek G --topic T --to earliest --broker broker-c", `T broker-c 0 \S+ 0`)
-		got := r.Consume(false)
-		time.Sleep(time.Minute)
-		if len(got) != 1 || <-got != "first" {
-			t.Error("the group has not got the first message of the new queue")
-		}
-	})
-}
