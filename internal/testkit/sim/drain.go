@@ -17,6 +17,7 @@ import (
 // stop before the producers, so that there is something for the master to name.
 func (n *nemesis) drain(master *host) {
 	n.count(master)
+	n.awaitFirstReads()
 	began := time.Now()
 	n.setDrain(drainwire.Forced)
 	if err := n.sendToDraining(); call.Code(err) == remoting.CodeNoPermission && time.Since(began) < drainwire.Grace/2 {
@@ -107,16 +108,8 @@ func (g *group) checkInventory(all *drainwire.Inventory) error {
 		g.note(g.name, "has no settled inventory")
 		return nil
 	}
-	var offsets remoting.ConsumerOffsets
-	g.eventually(tools, func() error {
-		return g.operator.ask(g.operator.master(), remoting.ReqGetAllConsumerOffset, nil, "", &offsets)
-	})
 	missed := g.unnamedFarTimers(all)
 	for r, count := range g.ledger.Unread() {
-		// No broker can know of a group that is offline, and has lost its first offsets in the crash.
-		if r.Topic != lite.Topic && offsets.OffsetTable[r.Topic+"@"+r.Group] == nil {
-			continue
-		}
 		if !slices.ContainsFunc(all.Items, func(i drainwire.Item) bool { return mayHold(i, r) }) {
 			missed = append(missed, fmt.Sprintf("%v lacks %d messages", r, count))
 		}

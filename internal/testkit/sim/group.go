@@ -45,15 +45,15 @@ type group struct {
 	copiedAt   time.Time  // all members have had what was acknowledged before
 	// isFragile says that a member may have lost data since the group was last healthy.
 	isFragile              bool
-	hasLost                bool                       // the operator has accepted a loss
-	wasPutBack             bool                       // by a snapshot or a restore
-	hasRestoredTopic       bool                       // longTopic, whose restored messages only the archive serves
-	wasErasedByCopy        bool                       // the archive of longTopic
-	wasDrained             bool                       // and that drain has ended
-	offsetsAtCleanings     []remoting.ConsumerOffsets // at the start of each forced cleaning
-	givenUp                []string                   // the topics that the operator has given up for a lost object
-	hasGivenUpTransactions bool                       // in the step of that name
-	sharesArchive          bool                       // it was restored with --share-archive
+	hasLost                bool // the operator has accepted a loss
+	wasPutBack             bool // by a snapshot or a restore
+	hasRestoredTopic       bool // longTopic, whose restored messages only the archive serves
+	wasErasedByCopy        bool // the archive of longTopic
+	wasDrained             bool // and that drain has ended
+	forcedCleanings        int
+	givenUp                []string // the topics that the operator has given up for a lost object
+	hasGivenUpTransactions bool     // in the step of that name
+	sharesArchive          bool     // it was restored with --share-archive
 	hasGivenUp             bool
 	expiredEarlyTo         int64    // the highest start of a log whose broker's clock has just been far ahead
 	undone                 []string // the topics in which an accepted loss may have undone a purge
@@ -62,13 +62,14 @@ type group struct {
 	hasNewLoss bool // see findSurvivors
 
 	// cluster.mu guards these.
-	subjects []*subject
-	purged   []purgedMessage
-	reports  reports
+	subjects  []*subject
+	purged    []purgedMessage
+	reports   reports
+	newcomers []newcomer
 }
 
 func (c *cluster) newGroup(name string, size size) *group {
-	g := &group{cluster: c, name: name, ledger: model.New(), reports: reports{unread: map[reader]int{}, beginnings: map[reader]int{}}}
+	g := &group{cluster: c, name: name, ledger: model.New(), reports: reports{unread: map[reader]int{}, unsafeBeginnings: map[string]bool{}}}
 	g.machines = c.newHosts(size.brokers+min(size.controllers, 1), Broker, name, 10911)
 	g.brokers, g.operator = slices.Clone(g.machines[:size.brokers]), g.newClient(root, nil)
 	g.logKept.Store(keptBytes)
@@ -122,7 +123,7 @@ func (g *group) countMembers() {
 	g.ledger.SetAlone(g.plan.Shape == Pair && g.plan.isRedundant() && len(up) < 2)
 }
 
-func (g *group) hasCleanedByForce() bool { return len(g.offsetsAtCleanings) > 0 }
+func (g *group) hasCleanedByForce() bool { return g.forcedCleanings > 0 }
 
 func (g *group) newID(topic string) string { return fmt.Sprint(topic, "#", g.lastID.Add(1)) }
 
@@ -141,6 +142,9 @@ func (g *group) acceptLoss(e model.Excuse, since time.Time, keptTo int64) {
 	g.reports.unarchived = nil // their offsets may be given again
 	isLost := func(t time.Time) bool { return t.UnixMilli() >= since.UnixMilli() }
 	g.purged = slices.DeleteFunc(g.purged, func(m purgedMessage) bool { return isLost(m.answered) })
+	if e != model.PowerCut { // a first offset is synced also under ASYNC_FLUSH
+		g.newcomers = slices.DeleteFunc(g.newcomers, func(n newcomer) bool { return isLost(n.answered) })
+	}
 	for _, s := range g.subjects {
 		s.acceptLoss(since)
 	}

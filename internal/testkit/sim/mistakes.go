@@ -109,15 +109,14 @@ func (n *nemesis) putSnapshotBack(h *host) {
 // consumers are away. Half of the time the archive is away too.
 func (n *nemesis) cleanByForce(h *host) {
 	n.count(h)
+	n.awaitFirstReads()
 	stopCrews(n.crews.consumers)
 	if n.chance(2) && n.plan.has(Archive) {
 		n.impair(h, share, func() func() { return h.virtual().ImpairShare(ShareAway) })
 	}
 	n.pause(time.Second)
 	_, _ = n.sendBallast(2) // without it there is less to clean
-	var offsets remoting.ConsumerOffsets
-	n.eventually(tools, func() error { return n.operator.ask(h.Addr, remoting.ReqGetAllConsumerOffset, nil, "", &offsets) })
-	n.offsetsAtCleanings = append(n.offsetsAtCleanings, offsets)
+	n.forcedCleanings++
 	n.group.mu.Lock()
 	n.reports.countsSlaves = n.reports.countsSlaves || h != n.master
 	n.group.mu.Unlock()

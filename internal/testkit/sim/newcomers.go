@@ -3,68 +3,130 @@ package sim
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strconv"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-const (
-	// newcomersTopic has one message, in queue 0, and gets no more. So its groups never lag.
-	newcomersTopic = "Newcomers"
-	beganLate      = "a group begins a queue after its start, and may skip earlier messages; a seek brings back those that have not expired"
-)
+// beginning promises that a group keeps the offset of its first pull or commit in a queue.
+const beginning model.Promise = "beginning"
+
+// newcomersTopic has one message, in queue 0, and gets no more. So its groups never lag.
+const newcomersTopic = "Newcomers"
+
+// A newcomer is a group that has begun at the end of newcomersTopic, and has not come back.
+type newcomer struct {
+	group    string
+	offset   int64
+	answered time.Time
+}
 
 func prepareNewcomers(g *group, master string) error {
 	return g.send(g.operator, master, &model.Message{ID: g.newID(newcomersTopic), Topic: newcomersTopic}, "", 0)
 }
 
-// startNewcomers starts one new group after the other. For some seconds, each begins at the end
-// whenever it finds no offset.
+// startNewcomers starts one new group after the other, each of which pulls once.
 func startNewcomers(g *group, c *crews) {
-	const rounds = 4
 	c.producers.start(worker, func(ctx context.Context, c *client) {
-		for ctx.Err() == nil {
+		for g.rest(ctx, 60) {
 			name := fmt.Sprint("Newcomer-", g.name, "-", g.lastID.Add(1))
-			var err error
-			for round := 0; round < rounds && err == nil && g.rest(ctx, 30); round++ { // a failed commit may still arrive
-				// In a later round a fault has lost the offset. A slave may give that back at any moment.
-				err = g.beginAtEnd(c, reader{Topic: newcomersTopic, Group: name}, round == 0 || g.plan.isLone())
+			if end, err := c.pullAtEnd(reader{Topic: newcomersTopic, Group: name}); err == nil {
+				g.mu.Lock()
+				g.newcomers = append(g.newcomers, newcomer{name, end, time.Now()})
+				g.mu.Unlock()
 			}
 		}
 	})
 }
 
-// beginAtEnd is a consumer that chooses the end if its group has no offset. With mustBeLogged, a
-// broker must have logged that when it confirms the commit.
-func (g *group) beginAtEnd(c *client, r reader, mustBeLogged bool) error {
-	addr, queue := c.master(), int32(r.Queue)
-	query := &remoting.QueryOffsetRequest{ConsumerGroup: r.Group, Topic: r.Topic, QueueID: queue, SetZeroIfNotFound: false}
-	if err := c.ask(addr, remoting.ReqQueryConsumerOffset, query, "", nil); call.Code(err) != remoting.CodeQueryNotFound {
-		return err
-	}
+// pullAtEnd makes the first pull of a consumer that chooses the end, and returns that offset. The
+// pull creates the group, and commits nothing.
+func (c *client) pullAtEnd(r reader) (int64, error) {
+	addr := c.master()
 	var end remoting.OffsetResponse
-	if err := c.ask(addr, remoting.ReqGetMaxOffset, &remoting.QueueRequest{Topic: r.Topic, QueueID: queue}, "", &end); err != nil {
-		return err
+	if err := c.ask(addr, remoting.ReqGetMaxOffset, &remoting.QueueRequest{Topic: r.Topic}, "", &end); err != nil {
+		return 0, err
 	}
-	if end.Offset == 0 {
-		return fmt.Errorf("%s has no message that %s could skip", r.Topic, r.Group)
-	}
-	before := g.beginningsOf(r)
-	pull := pullRequest(r, end.Offset, true) // it creates the group, and commits
-	pull.Ext.Set("suspendTimeoutMillis", "0")
+	pull := pullRequest(r, end.Offset, true)
+	pull.Ext.Set("sysFlag", strconv.Itoa(int(remoting.PullSubscription)))
 	if err := c.exchange(addr, pull, nil); call.Code(err) != remoting.CodePullNotFound {
-		return fmt.Errorf("%s pulls at the end: %w", r.Group, err)
+		return 0, fmt.Errorf("%s pulls at the end: %w", r.Group, err)
 	}
-	err := c.ask(addr, remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: r.Group, Topic: r.Topic, QueueID: queue, CommitOffset: end.Offset}, "", nil)
-	if err == nil && mustBeLogged && g.beginningsOf(r) == before {
-		g.fail(model.Reports, fmt.Errorf("%s has begun %s/%d at offset %d, and no broker has logged that", r.Group, r.Topic, r.Queue, end.Offset))
-	}
-	return err
+	return end.Offset, nil
 }
 
-func (g *group) beginningsOf(r reader) int {
+// hasBegunUnsafely reports whether a broker has warned that its disk or its slaves were missing when a
+// consumer group began. Consuming goes on without them, as the manual says.
+func (g *group) hasBegunUnsafely(consumers string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.reports.beginnings[r]
+	return g.reports.unsafeBeginnings[consumers]
+}
+
+// checkNewcomers returns an error if the master lacks a newcomer or its offset. A lower offset only
+// repeats messages.
+func (g *group) checkNewcomers() error {
+	g.mu.Lock()
+	newcomers := slices.Clone(g.newcomers)
+	g.mu.Unlock()
+	if len(newcomers) == 0 {
+		return nil
+	}
+	var groups remoting.GroupConfigTable
+	if err := g.operator.ask(g.operator.master(), remoting.ReqGetAllSubscriptionGroupConfig, nil, "", &groups); err != nil {
+		return err
+	}
+	offsets, err := g.offsetsAtMaster()
+	if err != nil {
+		return err
+	}
+	for _, n := range newcomers {
+		_, exists := groups.Groups[n.group]
+		offset, hasOffset := offsets[newcomersTopic+"@"+n.group][0]
+		switch {
+		case exists && hasOffset && offset <= n.offset:
+		case g.hasBegunUnsafely(n.group):
+			g.ledger.Use(model.UnsafeBegin)
+		default:
+			return fmt.Errorf("the first pull of %s at offset %d was answered at %s, but %s has the group: %t, and its offset: %t (%d)",
+				n.group, n.offset, n.answered.Format(model.Clock), g.name, exists, hasOffset, offset)
+		}
+	}
+	return nil
+}
+
+func (g *group) offsetsAtMaster() (map[string]map[int32]int64, error) {
+	var all remoting.ConsumerOffsets
+	err := g.operator.ask(g.operator.master(), remoting.ReqGetAllConsumerOffset, nil, "", &all)
+	return all.OffsetTable, err
+}
+
+// awaitFirstReads gives the readers that lack messages time for their first pull or pop. Before that, no
+// broker can know of them. It is for an episode that will stop them, and may be the first step of its run.
+func (g *group) awaitFirstReads() {
+	_ = g.poll(10*time.Second, func() error { // a reader of dead letters has no topic before the first one
+		offsets, err := g.offsetsAtMaster()
+		for r := range g.ledger.Unread() {
+			if slices.ContainsFunc(topicsWithOffsets(r), func(topic string) bool { return offsets[topic+"@"+r.Group] == nil }) {
+				return fmt.Errorf("%s has not read %s", r.Group, r.Topic)
+			}
+		}
+		return err
+	})
+}
+
+// topicsWithOffsets returns the names under which a broker keeps the offsets of a reader.
+func topicsWithOffsets(r reader) (topics []string) {
+	if r.Topic != lite.Topic {
+		return []string{r.Topic}
+	}
+	for i := range streams {
+		topics = append(topics, message.LightPrefix+"$"+r.Topic+"$"+streamName(i))
+	}
+	return topics
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/doctor"
 	gantry "github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -21,9 +22,10 @@ import (
 // reports are the losses that the brokers of a group have logged.
 type reports struct {
 	unread     map[reader]int // by topic and group, with queue 0
-	beginnings map[reader]int // how often a group is logged as beginning a queue after its start
 	unarchived []unarchived
 	lostHalves int // half messages that a check has not found
+	// unsafeBeginnings has the consumer groups that have begun a queue while the disk or the slaves were missing.
+	unsafeBeginnings map[string]bool
 	// countsSlaves says that a slave's disk was filled. Until then only a master's reports count.
 	countsSlaves bool
 	// foreignBackup is the last location that a master has refused, because it has another log.
@@ -76,8 +78,8 @@ func (g *group) reported(text string, attrs attributes) {
 		if strings.Contains(attrs["err"].String(), "holds another commit log") {
 			g.reports.foreignBackup = attrs["backup"].String()
 		}
-	case beganLate:
-		g.reports.beginnings[reader{Topic: topic, Group: attrs["group"].String(), Queue: int(number("queueID"))}]++
+	case ops.UnsafeBeginning:
+		g.reports.unsafeBeginnings[attrs["group"].String()] = true
 	case "topic deleted": // its offsets begin again
 		g.reports.unarchived = slices.DeleteFunc(g.reports.unarchived, func(u unarchived) bool { return u.topic == topic })
 	case "messages have left the log before they were known to be in the archive":
@@ -122,26 +124,11 @@ func (g *group) checkForcedLossesReported() error {
 		if r == transacted || r == relayedTransacted || r == polledTransacted {
 			counted += g.reports.lostHalves
 		}
-		if counted < n && g.wasKnownAtCleanings(r) {
+		if counted < n {
 			return fmt.Errorf("forced cleaning has taken %d messages of %s from %s, and has reported %d", n, r.Topic, r.Group, counted)
 		}
 	}
 	return nil
-}
-
-// wasKnownAtCleanings reports whether a group has had offsets in all that it reads. A broker knows its
-// readers by those.
-func (g *group) wasKnownAtCleanings(r reader) bool {
-	topics := []string{r.Topic}
-	if r == lite {
-		topics = nil
-		for i := range streams {
-			topics = append(topics, message.LightPrefix+"$"+r.Topic+"$"+streamName(i))
-		}
-	}
-	return !slices.ContainsFunc(g.offsetsAtCleanings, func(o remoting.ConsumerOffsets) bool {
-		return slices.ContainsFunc(topics, func(topic string) bool { return o.OffsetTable[topic+"@"+r.Group] == nil })
-	})
 }
 
 // admin returns the operator's tools, and the func that closes them.

@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/remoting"
@@ -32,8 +29,13 @@ func (n *nemesis) spreadTopic(master *host) {
 	r := reader{Topic: name, Group: name}
 	n.eventually(tools, func() error {
 		c, addr := source.operator, source.operator.master()
-		return errors.Join(c.updateTopic(addr, r.Topic, queues, ""), c.updateGroup(addr, remoting.NewGroupConfig(r.Group)),
+		config := remoting.NewGroupConfig(r.Group)
+		err := errors.Join(c.updateTopic(addr, r.Topic, queues, ""), c.updateGroup(addr, config),
 			c.ask(addr, remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: r.Group, Topic: r.Topic}, "", nil))
+		if err == nil && source.hasBegunUnsafely(r.Group) {
+			return c.updateGroup(addr, config) // it fails unless the slaves have all tables
+		}
+		return err
 	})
 
 	const requests = 4 // create, give offsets, read, open
@@ -46,15 +48,10 @@ func (n *nemesis) spreadTopic(master *host) {
 		return nil
 	})
 	defer closeAdmin()
-	isWarned := false // a fail-over of the source may lose the offset, and the plan must then warn of the group
 	spread := func() error {
 		p, err := a.PlanSpread(context.Background(), admin.Spread{Broker: n.name, Topics: []string{r.Topic}})
 		if err != nil {
 			return err
-		}
-		if isNamed := namesGroup(p, r.Group); !isWarned && (isNamed || warnsOfUnknownGroup(p, r)) {
-			isWarned = true
-			n.fail(spreading, source.checkLost(r, isNamed))
 		}
 		return a.CarryOutSpread(context.Background(), p)
 	}
@@ -70,44 +67,10 @@ func (n *nemesis) spreadTopic(master *host) {
 	n.note(n.name, "gets", r.Topic, "by a spread, which ends with:", first)
 	n.pause(6 * time.Second) // in some runs the slave is elected, and in others the master returns
 	n.recover()
-	n.checkSpread(r, first == nil, isWarned)
+	n.checkSpread(r, first == nil)
 	n.eventually(tools, spread)
-	n.checkSpread(r, true, isWarned)
+	n.checkSpread(r, true)
 	n.deleteEverywhere(r)
-}
-
-func namesGroup(p admin.SpreadPlan, group string) bool {
-	return slices.ContainsFunc(p.Notes, func(note phrase.Phrase) bool {
-		return slices.Contains(strings.FieldsFunc(note.String(), func(c rune) bool { return strings.ContainsRune(" ,.", c) }), group)
-	})
-}
-
-// warnsOfUnknownGroup reports whether a plan opens the topic of a reader without its group, and says that
-// there may be such groups.
-func warnsOfUnknownGroup(p admin.SpreadPlan, r reader) bool {
-	return slices.ContainsFunc(p.Items, func(i admin.SpreadItem) bool {
-		return i.Kind == admin.SpreadTopic && i.Name == r.Topic && !slices.Contains(i.Groups, r.Group)
-	}) && slices.ContainsFunc(p.Notes, func(note phrase.Phrase) bool { return strings.Contains(note.String(), "group unknown") })
-}
-
-// checkLost returns an error if the master has both the group of a reader and its offset, or one of them
-// while the plan does not name the group. A master that does not respond shows nothing.
-func (g *group) checkLost(r reader, isNamed bool) error {
-	var groups remoting.GroupConfigTable
-	var offsets remoting.ConsumerOffsets
-	addr := g.operator.route()[0]
-	if g.operator.ask(addr, remoting.ReqGetAllSubscriptionGroupConfig, nil, "", &groups) != nil ||
-		g.operator.ask(addr, remoting.ReqGetAllConsumerOffset, nil, "", &offsets) != nil {
-		return nil
-	}
-	_, exists := groups.Groups[r.Group]
-	switch hasOffset := len(offsets.OffsetTable[r.Topic+"@"+r.Group]) > 0; {
-	case exists && hasOffset:
-		return fmt.Errorf("a spread gives %s no offsets, although %s knows that it reads %s", r.Group, g.name, r.Topic)
-	case (exists || hasOffset) && !isNamed:
-		return fmt.Errorf("a spread does not name %s, although %s has the group or its offset", r.Group, g.name)
-	}
-	return nil
 }
 
 // deleteEverywhere deletes the topic and the group of a reader.
@@ -122,8 +85,8 @@ func (n *nemesis) deleteEverywhere(r reader) {
 }
 
 // checkSpread checks that a reader has the first offset of each queue if its topic takes messages.
-// Without an offset, a consumer may begin at the end, unless the operator is told of it.
-func (n *nemesis) checkSpread(r reader, mustBeOpen, isWarned bool) {
+// Without an offset, a consumer may begin at the end.
+func (n *nemesis) checkSpread(r reader, mustBeOpen bool) {
 	var topic remoting.TopicConfig
 	var all remoting.ConsumerOffsets
 	n.eventually(tools, func() error {
@@ -141,7 +104,7 @@ func (n *nemesis) checkSpread(r reader, mustBeOpen, isWarned bool) {
 		return
 	}
 	for q := range int32(queues) {
-		if offset, ok := all.OffsetTable[r.Topic+"@"+r.Group][q]; !ok && !isWarned || offset != 0 {
+		if offset, ok := all.OffsetTable[r.Topic+"@"+r.Group][q]; !ok || offset != 0 {
 			n.must(spreading, fmt.Errorf("%s takes messages for %s, but its group would not begin queue %d at the start", n.name, r.Topic, q))
 		}
 	}

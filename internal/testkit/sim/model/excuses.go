@@ -36,6 +36,7 @@ const (
 	FullAtStart   Excuse = "full-at-start"
 	BackupBreak   Excuse = "backup-break"
 	UnknownFork   Excuse = "unknown-fork"
+	UnsafeBegin   Excuse = "unsafe-begin"
 )
 
 // Excuses has the place in the manual, below docs/, whose rule allows each excuse.
@@ -58,6 +59,7 @@ var Excuses = map[Excuse]string{
 	FullAtStart:    "internals/crash-safety.md",
 	BackupBreak:    "operating/backup.md#breaks",
 	UnknownFork:    "reference/replication.md#a-slave-has-set-messages-aside",
+	UnsafeBegin:    "reference/losses.md#consuming",
 	OtherMaster:    "reference/pop.md#after-a-fail-over",
 	ClockJump:      "reference/pop.md#after-a-fail-over",
 	LostPing:       "reference/pop.md#a-response-that-is-lost",
