@@ -83,6 +83,18 @@ func TestDrawnPlansAreValid(t *testing.T) {
 	}
 }
 
+func TestKernelPlansNeedNoVirtualWorld(t *testing.T) {
+	for seed := range uint64(24) {
+		p := DrawForKernel(seed)
+		if i := slices.IndexFunc(p.Steps, func(s Step) bool { return faultNamed(s.Fault).virtual }); i >= 0 {
+			t.Errorf("seed %d has the step %v", seed, p.Steps[i])
+		}
+		if i := slices.IndexFunc(workloads, func(w workload) bool { return w.virtual && p.works(w.name) }); i >= 0 {
+			t.Errorf("seed %d has the workload %s", seed, workloads[i].name)
+		}
+	}
+}
+
 func TestWrongPlans(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                 "no line such as",
