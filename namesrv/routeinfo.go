@@ -32,7 +32,7 @@ func (s *Server) getRouteInfoByTopic(ctx context.Context, c *remoting.Conn, req 
 	}
 	var data *remoting.TopicRouteData
 	zone := wantedZone(req)
-	if zone != "" {
+	if zone != "" || !handler.WantsStandardJSON(req) { // only the usual form is cached
 		data = s.routes.routeData(h.Topic, opts.SupportActingMaster, orderConf)
 	} else if body := s.routes.route(h.Topic, opts.SupportActingMaster, orderConf); body != nil {
 		resp := handler.Success()
@@ -49,7 +49,9 @@ func (s *Server) getRouteInfoByTopic(ctx context.Context, c *remoting.Conn, req 
 	if zone != "" {
 		keepZone(data, zone)
 	}
-	return handler.BodyResponse(data), nil
+	resp := handler.Success()
+	resp.Body = handler.EncodeRoute(req, data)
+	return resp, nil
 }
 
 // noteNoRoute logs why a client gets no route. Its own error names no cause. Every

@@ -15,9 +15,9 @@ import (
 // A Body is the JSON body of one kind of command as a struct. As with Header,
 // one method names the members for both directions.
 //
-// What is written is compact, members in the order of their names, keys of
-// maps that are integers in quotes, keys that are message queues as bare
-// objects: the one form that the clients of every version read.
+// What is written is compact, members in the order of their names, and keys that are
+// message queues as bare objects. Keys that are integers stand in quotes, except in
+// the result of EncodeBodyWithBareIDs.
 //
 // What is read may be as loose as Java's fastjson allows: names in any case and with
 // '_' or '-', integer keys without quotes, one type of scalar for another, enums in any
@@ -37,6 +37,14 @@ func AppendBody(dst []byte, b Body) []byte {
 
 // EncodeBody returns b as JSON.
 func EncodeBody(b Body) []byte { return AppendBody(nil, b) }
+
+// EncodeBodyWithBareIDs is EncodeBody with integer keys that have no quotes, as in
+// {0:"10.0.0.1:10911"}. RocketMQ's servers respond so, and some clients read no other form.
+func EncodeBodyWithBareIDs(b Body) (data []byte) {
+	o := object{out: &data, bareIDs: true}
+	o.write(b)
+	return data
+}
 
 var errNoBody = errors.New("the body is empty")
 
@@ -103,8 +111,9 @@ type RawJSON []byte
 // An object reads or writes the members of one JSON object.
 type object struct {
 	// Writing.
-	out *[]byte // nil: reading
-	any bool    // a member has been written
+	out     *[]byte // nil: reading
+	any     bool    // a member has been written
+	bareIDs bool    // see EncodeBodyWithBareIDs
 
 	// Reading.
 	found  []member

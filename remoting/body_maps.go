@@ -144,7 +144,12 @@ func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps
 
 func (o *object) quoteText(s string) { *o.out = jsonscan.AppendQuoted(*o.out, s) }
 
-func (o *object) quoteInt(n int64) {
+// intKey writes a broker id or a queue id as the key of a map.
+func (o *object) intKey(n int64) {
+	if o.bareIDs {
+		o.int(n)
+		return
+	}
 	*o.out = append(*o.out, '"')
 	*o.out = strconv.AppendInt(*o.out, n, 10)
 	*o.out = append(*o.out, '"')
@@ -283,7 +288,7 @@ func (o *object) addrs(name string, p *map[int64]string) {
 		return
 	}
 	o.key(name)
-	writeMap(o, sortedKeys(*p), *p, o.quoteInt, o.quoteText)
+	writeMap(o, sortedKeys(*p), *p, o.intKey, o.quoteText)
 }
 
 // offsets is a map of offsets by queue id.
@@ -308,7 +313,7 @@ func readOffset(p *map[int32]int64, key, value []byte) error {
 }
 
 func (o *object) writeOffsets(m map[int32]int64) {
-	writeMap(o, sortedKeys(m), m, func(id int32) { o.quoteInt(int64(id)) }, o.int)
+	writeMap(o, sortedKeys(m), m, func(id int32) { o.intKey(int64(id)) }, o.int)
 }
 
 // offsetsByText is a map of such maps by text.

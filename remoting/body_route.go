@@ -1,5 +1,7 @@
 package remoting
 
+import "github.com/gantrymq/gantry/internal/base/jsonscan"
+
 // Bodies of the name server.
 
 // Bits of QueueData.Perm and TopicConfig.Perm.
@@ -24,7 +26,47 @@ func (b *TopicRouteData) members(o *object) {
 	o.strsByText("filterServerTable", &b.FilterServerTable)
 	o.optStr("orderTopicConf", &b.OrderTopicConf)
 	list(o, "queueDatas", &b.QueueDatas)
-	o.raw("topicQueueMappingByBroker", &b.TopicQueueMappingByBroker)
+	o.mappings("topicQueueMappingByBroker", &b.TopicQueueMappingByBroker)
+}
+
+// mappings is raw for the mappings of a static topic by broker name. They may have come in either
+// form, so the queue ids of each currIdMap are written anew.
+func (o *object) mappings(name string, p *RawJSON) {
+	if o.out == nil || *p == nil {
+		o.raw(name, p)
+		return
+	}
+	o.key(name)
+	o.copyObject(*p, func(_, mapping []byte) {
+		o.copyObject(mapping, func(member, value []byte) {
+			ids := make(map[int32]int64)
+			readID := func(logical, physical []byte) error { return readOffset(&ids, logical, physical) }
+			if string(plainName(member)) == "currIdMap" && jsonscan.Members(value, readID) == nil {
+				o.writeOffsets(ids)
+			} else {
+				*o.out = append(*o.out, value...)
+			}
+		})
+	})
+}
+
+// copyObject writes the object v, and leaves the value of each member to write. It copies
+// anything else unchanged.
+func (o *object) copyObject(v []byte, write func(name, value []byte)) {
+	start, n := len(*o.out), 0
+	*o.out = append(*o.out, '{')
+	err := jsonscan.Members(v, func(name, value []byte) error {
+		o.comma(n)
+		n++
+		*o.out = append(append(*o.out, name...), ':')
+		write(name, value)
+		return nil
+	})
+	if err != nil {
+		*o.out = append((*o.out)[:start], v...)
+		return
+	}
+	*o.out = append(*o.out, '}')
 }
 
 // QueueData says how many queues of a topic a broker has.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/internal/vnet"
@@ -191,7 +192,7 @@ func (r *Relay) route(ctx context.Context, client *remoting.Conn, req *remoting.
 	if outdated { // the client is about to use a master that the relay does not know yet
 		_, _ = r.cluster.masters.getFresh(ctx, "") // after an error its requests are refused, and it tries again
 	}
-	resp.Body = remoting.EncodeBody(&route)
+	resp.Body = handler.EncodeRoute(req, &route)
 	return resp, nil
 }
 

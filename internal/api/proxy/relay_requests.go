@@ -112,7 +112,7 @@ func (r *Relay) onlyBroker(ctx context.Context) (string, error) {
 	}
 	names := slices.Sorted(maps.Keys(r.masters()))
 	if len(names) != 1 || r.cluster.roster.hasOtherThan(names[0]) || slices.ContainsFunc(expected, func(name string) bool { return name != names[0] }) {
-		return "", malformed.In("bname", remoting.Errorf(remoting.CodeSystemError, "the request names no broker, and there are several: use a client of 4.9.5 or later, or give it the name server"))
+		return "", malformed.In("bname", remoting.Errorf(remoting.CodeSystemError, "the request names no broker, and there are several: use Java's client 4.9.5 to 4.9.8, or 5.1.0 or later, or give the client the name server"))
 	}
 	return names[0], nil
 }

@@ -46,9 +46,10 @@ func HeaderResponse(h remoting.Header) *remoting.Command {
 	return resp
 }
 
-// BodyResponse returns a success with a body.
+// BodyResponse returns a success with a body, in the form that RocketMQ's servers write. A route
+// has two forms; see EncodeRoute.
 func BodyResponse(body remoting.Body) *remoting.Command {
 	resp := Success()
-	resp.Body = remoting.EncodeBody(body)
+	resp.Body = remoting.EncodeBodyWithBareIDs(body)
 	return resp
 }
