@@ -33,6 +33,7 @@ type Conn struct {
 	// forwarded is set by SetForwarded.
 	forwarded atomic.Bool
 	hidden    atomic.Bool            // set by HideSource
+	relayed   atomic.Bool            // set by SetRelayed
 	clientID  atomic.Pointer[string] // set by SetClientID
 	// notePeer sets these.
 	needsReset, repeatsPulls, oldPeer atomic.Bool

@@ -12,10 +12,12 @@ import (
 // errPlain closes a connection without TLS at a server that requires it.
 var errPlain = frameErrorf("%v", certs.ErrPlain)
 
-// refusalLogs report the connections that a server closes before their first request.
+// refusalLogs report the connections that a server closes before their first request, and the
+// refusals that it withholds.
 type refusalLogs struct {
 	handshakes certs.FailureLog
 	others     base.RefusalLog
+	sendBacks  base.RefusalLog
 }
 
 // noteHandshake logs why a peer has not got through TLS.

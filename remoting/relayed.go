@@ -40,6 +40,9 @@ func (c *Conn) Source() netip.AddrPort {
 // That client must not get the rights of the peer's address.
 func (c *Conn) HideSource() { c.hidden.Store(true) }
 
+// SetRelayed says that the peer is a relay, which must get a response to every request.
+func (c *Conn) SetRelayed() { c.relayed.Store(true) }
+
 // TakesPreamble reports whether the server would have believed a PROXY preamble on this
 // connection, which has brought none.
 func (c *Conn) TakesPreamble() bool {

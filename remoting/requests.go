@@ -391,6 +391,10 @@ func (c *Conn) settle(in *inbound, resp *Command, write bool) (writer, others bo
 	if resp != nil {
 		code, unqueued, fault = resp.Code, resp.loan, resp.fault // resp may be released once it is queued
 	}
+	if c.withholds(req, resp) {
+		c.noteWithheld(req, resp)
+		resp = nil
+	}
 	c.mu.Lock()
 	switch in.state {
 	case answered:

@@ -27,6 +27,7 @@ func (a *API) beginRelaying(_ context.Context, c *remoting.Conn, cmd *remoting.C
 	if !isRelayAddr(h.RelayAddr) {
 		return nil, malformed.In("relayAddr", remoting.Errorf(remoting.CodeInvalidParameter, "relayAddr is %.60q: want HOST:PORT", h.RelayAddr))
 	}
+	c.SetRelayed()
 	if h.ClientAddr != c.RemoteAddr().String() {
 		c.HideSource()
 	}

@@ -71,11 +71,15 @@ func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
 	if errors.Is(err, store.ErrPurged) { // after a refusal the client would send its own copy
 		return nil
 	}
-	if errors.Is(err, ErrUnreadable) {
+	switch {
+	case errors.Is(err, ErrUnreadable), errors.Is(err, store.ErrClosed):
 		return err
-	}
-	if err != nil { // the client sends its own copy, so a message that has expired is still retried
+	case errors.Is(err, store.ErrNotFound), errors.Is(err, store.ErrCorrupt):
+		// The client sends its own copy, so a message that has expired is still retried.
+		// Package remoting knows by this text that the refusal will not pass.
 		return noMessage(err, "look message by offset failed, %d", req.At)
+	case err != nil:
+		return errorf(ErrNotSentBack, "read the message at %d: %v", req.At, err)
 	}
 	if old.SysFlag&message.NeedUnwrap != 0 && old.SysFlag&message.InnerBatch != 0 {
 		// The position does not say which item failed.

@@ -1,0 +1,61 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// dial returns a bare connection from a machine.
+func (s *site) dial(from, addr string) *remoting.Conn {
+	c := remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{Network: s.host(from)}})
+	s.t.Cleanup(func() { c.Close() })
+	conn, err := c.Conn(s.t.Context(), addr)
+	s.must(err)
+	return conn
+}
+
+func TestRefusalOfASendBackIsWithheldFromClientsThatIgnoreIt(t *testing.T) {
+	const master, slave = "10.0.0.3:10911", "10.0.0.4:10911"
+	const timeout = -1
+	for name, addr := range map[string]string{"master": master, "slave": slave, "relay": relayAddr} {
+		t.Run(name, func(t *testing.T) {
+			withSite(t, func(s *site) {
+				s.startProxy()
+				s.startGroup(func(o *Options) {
+					o.Access = s.accounts()
+					s.must(o.Broker.Set("autoCreateSubscriptionGroup", "false"))
+				}, "10.0.0.3", "10.0.0.4")
+				s.createTopic("10.0.0.3")
+				_, err := s.producer(s.client("10.0.0.99", ann)).Send(s.t.Context(), text("m"))
+				s.must(err)
+				time.Sleep(time.Second)
+				conn := s.dial("10.0.0.98", addr)
+				want := func(code int32, language remoting.Language, version int32, user access.Credentials, group string, at int64) {
+					t.Helper()
+					req := requestTo("a", remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: group, Offset: at, MaxReconsumeTimes: -1})
+					req.Language, req.Version = language, version
+					ctx, cancel := context.WithTimeout(s.t.Context(), 3*time.Second)
+					defer cancel()
+					resp, err := conn.Invoke(ctx, user.Sign(req))
+					if code == timeout && !errors.Is(err, context.DeadlineExceeded) || code != timeout && (err != nil || resp.Code != code) {
+						t.Errorf("%v %d, group %s, position %d: got %v, %v; want code %d", language, version, group, at, resp, err, code)
+					}
+				}
+				want(remoting.CodeSubscriptionGroupNotExist, remoting.LanguageJava, 317, ann, "Missing", 0)
+				want(remoting.CodeSubscriptionGroupNotExist, remoting.LanguageGo, remoting.CurrentVersion, ann, "Missing", 0)
+				want(timeout, remoting.LanguageGo, 317, ann, "Missing", 0)
+				want(timeout, remoting.LanguageDotNet, 401, ann, "Missing", 0)
+				want(timeout, remoting.LanguageGo, 317, access.Credentials{}, "TOOLS_CONSUMER", 0)
+				// A relay or a slave that had got no response would by now give up on the master.
+				time.Sleep(time.Minute)
+				want(remoting.CodeSuccess, remoting.LanguageGo, 317, ann, "TOOLS_CONSUMER", 0)
+				want(remoting.CodeSystemError, remoting.LanguageGo, 317, ann, "TOOLS_CONSUMER", 1<<40)
+			})
+		})
+	}
+}
