@@ -17,7 +17,7 @@ var requests = map[int32][]rule{
 	remoting.ReqEndTransaction:     {storedAt("commitLogOffset", Pub)},
 
 	// Consumers
-	remoting.ReqHeartBeat:              {body(heartbeat)},
+	remoting.ReqHeartBeat:              {heartbeat},
 	remoting.ReqUnregisterClient:       {optional(Group, "consumerGroup", Sub)},
 	remoting.ReqCheckClientConfig:      {body(clientConfig)},
 	remoting.ReqGetConsumerListByGroup: {group("consumerGroup", Sub|Get)},

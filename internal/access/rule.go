@@ -177,34 +177,23 @@ func body[T any, P interface {
 	remoting.Body
 }](needs func(P) []Need) rule {
 	return func(r request) error {
-		if len(r.cmd.Body) > largeBody && r.control.decoding.Acquire(nil) {
-			defer r.control.decoding.Release()
-		}
 		b := P(new(T))
-		if err := remoting.DecodeBody(r.cmd.Body, b); err != nil {
-			return err
-		}
-		return r.Check(needs(b)...)
+		return r.withBody(b, func() error { return r.Check(needs(b)...) })
 	}
+}
+
+// withBody decodes the request's body into b, and then calls check.
+func (r request) withBody(b remoting.Body, check func() error) error {
+	if len(r.cmd.Body) > largeBody && r.control.decoding.Acquire(nil) {
+		defer r.control.decoding.Release()
+	}
+	if err := remoting.DecodeBody(r.cmd.Body, b); err != nil {
+		return err
+	}
+	return check()
 }
 
 func consuming(topic, group string) []Need { return []Need{Topic(topic, Sub), Group(group, Sub)} }
-
-// heartbeat skips the entries without a name, which the handler leaves out.
-func heartbeat(b *remoting.Heartbeat) (needs []Need) {
-	for _, c := range b.Consumers {
-		if c.GroupName == "" {
-			continue
-		}
-		needs = append(needs, Group(c.GroupName, Sub))
-		for _, s := range c.Subscriptions {
-			if s.Topic != "" {
-				needs = append(needs, Topic(s.Topic, Sub))
-			}
-		}
-	}
-	return needs
-}
 
 func locks(b *remoting.LockBatch) []Need {
 	needs := []Need{Group(b.ConsumerGroup, Sub)}

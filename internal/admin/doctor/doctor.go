@@ -100,6 +100,7 @@ var diagnoses = []diagnosis{
 	{PullAndPop, pullAndPop},
 	{SubscriptionsDiffer, subscriptionsDiffer},
 	{SubscriptionSkips, subscriptionSkips},
+	{ConsumerDenied, consumerDenied},
 	{MissingGroup, missingGroup},
 	{GroupDisabled, groupDisabled},
 	{MissingTopic, missingTopic},

@@ -1,11 +1,13 @@
 package remotingapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -37,19 +39,26 @@ func (a *API) heartBeat(ctx context.Context, c *remoting.Conn, cmd *remoting.Com
 	return resp, err
 }
 
-// applyHeartbeat enters a client into its groups.
+// applyHeartbeat enters a client into its groups. An entry that fails is left out and reported. The
+// heartbeat fails with it only if it has no other.
 func (a *API) applyHeartbeat(c *remoting.Conn, cmd *remoting.Command, pending *ops.RetryTopics) (*remoting.Command, error) {
 	var hb remoting.Heartbeat
 	if err := remoting.DecodeBody(cmd.Body, &hb); err != nil {
 		return nil, err
 	}
-	fault := dropNameless(&hb)
+	nameless := dropNameless(&hb)
+	failure := membership.DropInvalid(&hb)
 	c.SetClientID(hb.ClientID)
+	asksAgain := a.noteLeftOut(c, cmd, hb.ClientID)
 	if err := a.Clients.Check(c, &hb); err != nil {
 		return nil, err
 	}
 	consumers := hb.Consumers[:0:0]
 	for _, cd := range hb.Consumers {
+		if hb.WithoutSub && !a.mayReadTopicsOf(c, cd.GroupName) {
+			asksAgain = true
+			continue
+		}
 		if cmd.Ext.Value(handler.FieldOrdered) == "true" {
 			a.Ops.AdoptOrderedGroup(cd.GroupName)
 		}
@@ -60,7 +69,9 @@ func (a *API) applyHeartbeat(c *remoting.Conn, cmd *remoting.Command, pending *o
 			continue
 		}
 		if err != nil {
-			return nil, err
+			a.heartbeats.Note(a.Log, slog.LevelWarn, cd.GroupName, "a consumer is left out of its heartbeat", "group", cd.GroupName, "client", hb.ClientID, "err", err)
+			failure = cmp.Or(failure, err)
+			continue
 		}
 		if !hb.WithoutSub {
 			if err := a.Filters.Register(cd.GroupName, cd.Subscriptions); err != nil {
@@ -71,6 +82,9 @@ func (a *API) applyHeartbeat(c *remoting.Conn, cmd *remoting.Command, pending *o
 		consumers = append(consumers, cd)
 	}
 	hb.Consumers = consumers
+	if failure != nil && len(hb.Consumers)+len(hb.Producers) == 0 {
+		return nil, failure
+	}
 	client := membership.Client{Language: cmd.Language, Version: cmd.Version, GRPC: cmd.Ext.Value(handler.FieldProtocol) == "grpc"}
 	if client.GRPC {
 		client.Describe(cmd.Ext.Value(handler.FieldClientKind), cmd.Ext.Value(handler.FieldClientVersion))
@@ -88,11 +102,27 @@ func (a *API) applyHeartbeat(c *remoting.Conn, cmd *remoting.Command, pending *o
 	if a.Agent != nil && len(consumers) > 0 && !c.Forwarded() {
 		a.Forwarder.NoteConsumer(c, hb.ClientID)
 	}
+	// Otherwise the client would go on to heartbeats without subscriptions, which do not show what is
+	// wrong with an entry.
+	if asksAgain || failure != nil {
+		to.SubChanged = "true"
+	}
 	resp := handler.HeaderResponse(&to)
-	if fault != nil {
+	if fault := cmp.Or(nameless, markFault(failure)); fault != nil {
 		resp.SetFault(fault)
 	}
 	return resp, nil
+}
+
+// mayReadTopicsOf reports whether a client may read the topics that a group subscribes to. Access
+// control cannot tell that from a heartbeat without subscriptions.
+func (a *API) mayReadTopicsOf(c *remoting.Conn, group string) bool {
+	if a.Access == nil {
+		return true
+	}
+	return !slices.ContainsFunc(a.Clients.Members.SubscribedTopics(group), func(topic string) bool {
+		return a.Access.CheckClient(c, access.Topic(topic, access.Sub)) != nil
+	})
 }
 
 // dropNameless removes the entries of a heartbeat that name no group or topic, so that they do not

@@ -43,12 +43,24 @@ func (a *API) noteSend(c *remoting.Conn, cmd *remoting.Command, kind refused.Kin
 	})
 }
 
+// maxNoted keeps one heartbeat from filling the record.
+const maxNoted = 16
+
 // noteUnknownGroup records the subscriptions of a consumer whose group the broker lacks.
 func (a *API) noteUnknownGroup(c *remoting.Conn, clientID string, cd *remoting.ConsumerData) {
-	const most = 16 // so that one heartbeat does not fill the record
-	for _, sub := range cd.Subscriptions[:min(len(cd.Subscriptions), most)] {
+	for _, sub := range cd.Subscriptions[:min(len(cd.Subscriptions), maxNoted)] {
 		if !ops.IsRetryTopic(sub.Topic) {
 			a.Counters.Refused.Note(refused.Refusal{Kind: refused.NoGroup, Topic: sub.Topic, Group: cd.GroupName, Client: clientID, Remote: c.RemoteAddr()})
 		}
 	}
+}
+
+// noteLeftOut records the consumers that access control has taken out of a heartbeat, here or at a
+// relay. It reports whether there are any.
+func (a *API) noteLeftOut(c *remoting.Conn, cmd *remoting.Command, clientID string) bool {
+	leftOut, _ := refused.Decode(cmd.Ext.Value(refused.Field)) // only a client's own field can be malformed
+	for _, s := range leftOut[:min(len(leftOut), maxNoted)] {
+		a.Counters.Refused.Note(refused.Refusal{Kind: refused.LeftOut, Topic: s.Topic, Group: s.Group, Client: clientID, Remote: c.RemoteAddr(), Reason: s.Reason})
+	}
+	return len(leftOut) > 0
 }

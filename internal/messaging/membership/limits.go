@@ -1,7 +1,9 @@
 package membership
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/gantrymq/gantry/remoting"
@@ -56,22 +58,44 @@ func checkHeartbeat(hb *remoting.Heartbeat) error {
 		return err
 	}
 	for i := range hb.Producers {
-		if err := checkName("producerDataSet.groupName", hb.Producers[i].GroupName, maxNameLen); err != nil {
+		if err := checkProducer(&hb.Producers[i]); err != nil {
 			return err
 		}
 	}
 	for i := range hb.Consumers {
-		c := &hb.Consumers[i]
-		if err := checkName("consumerDataSet.groupName", c.GroupName, maxNameLen); err != nil {
+		if err := checkConsumer(&hb.Consumers[i]); err != nil {
 			return err
 		}
-		if err := checkLen("subscriptionDataSet", len(c.Subscriptions), maxSubscriptions, "topics"); err != nil {
+	}
+	return nil
+}
+
+// DropInvalid removes the producers and consumers of a heartbeat that are beyond a bound, so that
+// they do not keep the others out. It returns the *FieldError of the first one.
+func DropInvalid(hb *remoting.Heartbeat) (first error) {
+	fails := func(err error) bool {
+		first = cmp.Or(first, err)
+		return err != nil
+	}
+	hb.Producers = slices.DeleteFunc(hb.Producers, func(p remoting.ProducerData) bool { return fails(checkProducer(&p)) })
+	hb.Consumers = slices.DeleteFunc(hb.Consumers, func(c remoting.ConsumerData) bool { return fails(checkConsumer(&c)) })
+	return first
+}
+
+func checkProducer(p *remoting.ProducerData) error {
+	return checkName("producerDataSet.groupName", p.GroupName, maxNameLen)
+}
+
+func checkConsumer(c *remoting.ConsumerData) error {
+	if err := checkName("consumerDataSet.groupName", c.GroupName, maxNameLen); err != nil {
+		return err
+	}
+	if err := checkLen("subscriptionDataSet", len(c.Subscriptions), maxSubscriptions, "topics"); err != nil {
+		return err
+	}
+	for i := range c.Subscriptions {
+		if err := checkSubscription(&c.Subscriptions[i]); err != nil {
 			return err
-		}
-		for j := range c.Subscriptions {
-			if err := checkSubscription(&c.Subscriptions[j]); err != nil {
-				return err
-			}
 		}
 	}
 	return nil

@@ -149,6 +149,16 @@ func (ms *Members) SharedTopics(groupName string) []string {
 	return slices.Collect(maps.Keys(g.info.subs))
 }
 
+// SubscribedTopics returns the topics that the members of a group subscribe to, sorted.
+func (ms *Members) SubscribedTopics(groupName string) []string {
+	ms.mu.RLock()
+	defer ms.mu.RUnlock()
+	if g := ms.mu.groups[groupName]; g != nil {
+		return slices.Sorted(maps.Keys(g.info.subs))
+	}
+	return nil
+}
+
 // Connections returns the body of 203, or nil if no member is online. A client id that is in use
 // on two connections is listed twice, as upstream lists it.
 func (ms *Members) Connections(groupName string) *remoting.ConsumerConnection {

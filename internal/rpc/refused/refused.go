@@ -32,10 +32,12 @@ const (
 	Unavailable Kind = "unavailable" // the broker takes no message at present
 	OverLimit   Kind = "over-limit"  // the topic gets more than its send.rate or send.bytes
 	NoGroup     Kind = "no-group"    // a consumer's heartbeat names a group that does not exist
+	LeftOut     Kind = "left-out"    // access control has taken a consumer out of its process's heartbeat
 )
 
 // Field has a server's series, as Encode writes them. It is an entry in the table of 28
-// GET_BROKER_RUNTIME_INFO, and a field of the response to 106 and of a proxy's report.
+// GET_BROKER_RUNTIME_INFO, and a field of the response to 106, of a proxy's report, and of a
+// heartbeat from which access control has taken consumers.
 const Field = "gantryRefused"
 
 const (
@@ -53,7 +55,7 @@ const (
 type Refusal struct {
 	Kind   Kind           `json:"kind"`
 	Topic  string         `json:"topic"`
-	Group  string         `json:"group,omitempty"` // of producers; for NoGroup, of consumers
+	Group  string         `json:"group,omitempty"` // of producers; for NoGroup and LeftOut, of consumers
 	Client string         `json:"client,omitempty"`
 	Remote netip.AddrPort `json:"remote,omitzero"`
 	// Producer is false if the client has only asked for a route, as consumers and tools do too.
@@ -95,6 +97,13 @@ func (n *Refusal) clean() {
 	reason, _, _ := strings.Cut(n.Reason, "\n") // a second line only refers to RocketMQ's FAQ
 	n.Reason = malformed.Inert(reason, maxReason)
 	n.Remote = netip.AddrPortFrom(n.Remote.Addr().WithZone("").Unmap(), n.Remote.Port())
+}
+
+// ConsumerLeftOut returns an element for the Field of a heartbeat. topic is "" if the group is refused.
+func ConsumerLeftOut(group, topic, reason string) Series {
+	n := Refusal{Kind: LeftOut, Group: group, Topic: topic, Reason: reason}
+	n.clean()
+	return Series{Refusal: n}
 }
 
 // A Record has the refusals of one server. The zero value is ready for concurrent use.
