@@ -40,7 +40,8 @@ var planted = map[doctor.Cause]string{
 func sharedCauses() []doctor.Cause {
 	own := []doctor.Cause{doctor.ArchiveDisputed, doctor.ArchiveErased, doctor.ArchiveLacks, doctor.ArchiveFails, doctor.BackupBehind, doctor.BackupDamaged, doctor.BackupHeld, doctor.LostUnarchived, doctor.ExpiredUnread, doctor.MalformedRequests,
 		doctor.VanishedBroker, doctor.NoRoute, doctor.SendsRefused, doctor.MissingGroup, doctor.PartialTopic, doctor.WrongClock, doctor.LogHeld,
-		doctor.GroupPaused, doctor.RateLimited, doctor.SendsLimited, doctor.SubscriptionSkips, doctor.PullAndPop, doctor.StrandedRetries, doctor.FIFOUnordered}
+		doctor.GroupPaused, doctor.RateLimited, doctor.SendsLimited, doctor.SubscriptionSkips, doctor.PullAndPop, doctor.StrandedRetries, doctor.FIFOUnordered,
+		doctor.ConsumerDenied, doctor.SharedNamespaces}
 	return slices.DeleteFunc(doctor.Causes(), func(c doctor.Cause) bool { return slices.Contains(own, c) })
 }
 

@@ -91,6 +91,7 @@ var diagnoses = []diagnosis{
 	{NoRoute, noRoute},
 	{SendsRefused, sendsRefused},
 	{SendsLimited, sendsLimited},
+	{SharedNamespaces, sharedNamespaces},
 	{PartialTopic, partialTopic},
 	{TopicDiffers, topicDiffers},
 	{UnreadableQueues, unreadableQueues},

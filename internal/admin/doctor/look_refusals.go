@@ -22,7 +22,7 @@ type refusal struct {
 func (e *exam) lookAtRefusals() {
 	take := func(text, broker string) {
 		all, err := refused.Decode(text)
-		e.failed(err, broker, NoRoute, SendsRefused, ConsumerDenied, MissingGroup)
+		e.failed(err, broker, NoRoute, SendsRefused, ConsumerDenied, MissingGroup, SharedNamespaces)
 		for _, series := range all {
 			e.refusals = append(e.refusals, refusal{series, broker})
 		}

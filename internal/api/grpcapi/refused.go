@@ -64,3 +64,10 @@ func (s *Server) noteNoQueue(ctx context.Context, c call, topic string) {
 		s.opts.Refused.Note(refused.Refusal{Kind: refused.NoQueue, Topic: topic, Client: header(ctx, "x-mq-client-id"), Remote: c.from, Producer: publishes})
 	}
 }
+
+// noteNamespace records the namespace in which a client uses a topic, if it names one.
+func (s *Server) noteNamespace(c call, topic *pb.Resource) {
+	if name := topic.GetResourceNamespace(); name != "" {
+		s.opts.Refused.NoteNamespace(s.log, refused.Refusal{Namespace: name, Topic: topic.GetName(), Remote: c.from})
+	}
+}

@@ -29,6 +29,7 @@ func (s service) QueryRoute(ctx context.Context, req *pb.QueryRouteRequest) *pb.
 			return err
 		}
 		c.noteRoute(topic)
+		s.noteNamespace(c, req.Topic)
 		if len(route.having(writeQueues)) == 0 {
 			s.noteNoQueue(ctx, c, topic)
 		}

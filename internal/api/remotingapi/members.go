@@ -79,6 +79,9 @@ func (a *API) applyHeartbeat(c *remoting.Conn, cmd *remoting.Command, pending *o
 				a.heartbeats.Note(a.Log, slog.LevelWarn, cd.GroupName+err.Error(), "filter of a consumer group", "group", cd.GroupName, "client", hb.ClientID, "err", err)
 			}
 		}
+		for _, sub := range cd.Subscriptions[:min(len(cd.Subscriptions), maxNoted)] {
+			a.noteNamespace(c, cmd, sub.Topic)
+		}
 		consumers = append(consumers, cd)
 	}
 	hb.Consumers = consumers

@@ -64,3 +64,13 @@ func (a *API) noteLeftOut(c *remoting.Conn, cmd *remoting.Command, clientID stri
 	}
 	return len(leftOut) > 0
 }
+
+// fieldNamespace has the namespaceV2 of Java's client.
+const fieldNamespace = "ns"
+
+// noteNamespace records the namespace of a request that uses a topic, if it has one.
+func (a *API) noteNamespace(c *remoting.Conn, cmd *remoting.Command, topic string) {
+	if name := cmd.Ext.Value(fieldNamespace); name != "" && !ops.IsRetryTopic(topic) {
+		a.Counters.Refused.NoteNamespace(a.Log, refused.Refusal{Namespace: name, Topic: topic, Remote: c.RemoteAddr()})
+	}
+}

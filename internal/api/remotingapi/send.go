@@ -22,6 +22,7 @@ func (a *API) sendMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 	if err := a.decodeSend(c, cmd, req); err != nil {
 		return nil, err
 	}
+	a.noteNamespace(c, cmd, req.Message.Topic)
 	if limit := a.limitOf(cmd); limit != nil {
 		return a.sendLimited(ctx, c, cmd, req, limit), nil
 	}

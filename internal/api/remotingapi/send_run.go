@@ -75,6 +75,9 @@ func (a *API) beginRun(ctx context.Context, c *remoting.Conn, cmds []*remoting.C
 	d := decodedRuns.Get().(*decodedRun)
 	defer d.release()
 	a.decodeRun(c, cmds, d)
+	if first := d.reqs[0]; first != nil { // a sample is enough, and keeps the cost away from each send
+		a.noteNamespace(c, cmds[0], first.Message.Topic)
+	}
 	sends := a.Ops.BeginSends(ctx, d.reqs)
 	if sends.WereAwaited {
 		run.MarkUrgent()

@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/netip"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -33,6 +35,7 @@ const (
 	OverLimit   Kind = "over-limit"  // the topic gets more than its send.rate or send.bytes
 	NoGroup     Kind = "no-group"    // a consumer's heartbeat names a group that does not exist
 	LeftOut     Kind = "left-out"    // access control has taken a consumer out of its process's heartbeat
+	Namespaced  Kind = "namespaced"  // the client is served, but without the namespace that it asks for
 )
 
 // Field has a server's series, as Encode writes them. It is an entry in the table of 28
@@ -59,8 +62,9 @@ type Refusal struct {
 	Client string         `json:"client,omitempty"`
 	Remote netip.AddrPort `json:"remote,omitzero"`
 	// Producer is false if the client has only asked for a route, as consumers and tools do too.
-	Producer bool   `json:"producer,omitempty"`
-	Reason   string `json:"reason,omitempty"`
+	Producer  bool   `json:"producer,omitempty"`
+	Reason    string `json:"reason,omitempty"`
+	Namespace string `json:"namespace,omitempty"` // for Namespaced
 }
 
 // A Series is the refusals of one kind, topic, group and host. It describes the last of them.
@@ -78,12 +82,16 @@ type Series struct {
 type key struct {
 	kind         Kind
 	topic, group string
+	namespace    string
 	remote       netip.AddrPort
 }
 
 func (n *Refusal) key() key {
-	k := key{n.Kind, n.Topic, n.Group, n.Remote}
-	if n.Group != "" || n.Kind != NoTopic && n.Kind != NoQueue {
+	k := key{n.Kind, n.Topic, n.Group, n.Namespace, n.Remote}
+	switch {
+	case n.Kind == Namespaced:
+		k.remote = netip.AddrPort{}
+	case n.Group != "" || n.Kind != NoTopic && n.Kind != NoQueue:
 		k.remote = netip.AddrPortFrom(n.Remote.Addr(), 0)
 	}
 	return k
@@ -91,7 +99,7 @@ func (n *Refusal) key() key {
 
 // clean makes the texts bounded and printable copies.
 func (n *Refusal) clean() {
-	for _, name := range []*string{(*string)(&n.Kind), &n.Topic, &n.Group, &n.Client} {
+	for _, name := range []*string{(*string)(&n.Kind), &n.Topic, &n.Group, &n.Client, &n.Namespace} {
 		*name = malformed.Inert(*name, maxName)
 	}
 	reason, _, _ := strings.Cut(n.Reason, "\n") // a second line only refers to RocketMQ's FAQ
@@ -108,6 +116,8 @@ func ConsumerLeftOut(group, topic, reason string) Series {
 
 // A Record has the refusals of one server. The zero value is ready for concurrent use.
 type Record struct {
+	namespaces base.RefusalLog
+
 	mu     sync.Mutex
 	total  int64
 	series map[key]*Series
@@ -130,6 +140,16 @@ func (r *Record) Note(n Refusal) {
 	r.putLocked(s)
 }
 
+// NoteNamespace records that the client of n asks for n.Namespace in a field of its requests, and
+// warns of it at a bounded rate. No server of Apache's or ours keeps such namespaces apart. The
+// series has no host, so that a fleet of clients does not fill the record.
+func (r *Record) NoteNamespace(log *slog.Logger, n Refusal) {
+	r.namespaces.Note(log, slog.LevelWarn, n.Namespace, "a client's namespace has no effect: it shares topics and groups with all other clients",
+		"namespace", n.Namespace, "topic", n.Topic, "remote", n.Remote)
+	n.Kind = Namespaced
+	r.Note(n)
+}
+
 // putLocked makes room by dropping the series that tells least, so that a client which asks for
 // ever new topics does not push out a producer that fails all the time.
 func (r *Record) putLocked(s *Series) {
@@ -142,6 +162,8 @@ func (r *Record) putLocked(s *Series) {
 			switch {
 			case now.Sub(s.last) >= Memory:
 				return 0
+			case s.Kind == Namespaced:
+				return 1
 			case s.Producer:
 				return 100 * min(s.Count, 100)
 			}
@@ -208,7 +230,7 @@ func (r *Record) Recent() (recent []Series) {
 		}
 	}
 	slices.SortFunc(recent, func(a, b Series) int {
-		return cmp.Or(cmp.Compare(a.Age, b.Age), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group), a.Remote.Compare(b.Remote), cmp.Compare(a.Kind, b.Kind))
+		return cmp.Or(cmp.Compare(a.Age, b.Age), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group), a.Remote.Compare(b.Remote), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Namespace, b.Namespace))
 	})
 	return recent
 }
