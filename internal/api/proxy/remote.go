@@ -21,6 +21,7 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -113,6 +114,10 @@ func (b remote) heartbeat(ctx context.Context, of *grpcapi.Client, hb *remoting.
 }
 
 func (b remote) Send(ctx context.Context, m *message.Message) (grpcapi.Sent, error) {
+	// A Java broker would ignore the start time.
+	if err := timer.AdoptStartTime(m, func() int64 { return time.Now().UnixMilli() }); err != nil {
+		return grpcapi.Sent{}, &ops.Error{Kind: ops.ErrIllegalTimer, Text: err.Error()}
+	}
 	h := remoting.SendMessageRequest{
 		ProducerGroup: m.Topic, Topic: m.Topic, DefaultTopic: m.Topic, QueueID: m.QueueID, SysFlag: int32(m.SysFlag), Flag: m.Flag,
 		BornTimestamp: m.BornTimestamp, Properties: string(m.Properties), ReconsumeTimes: m.ReconsumeTimes, MaxReconsumeTimes: -1,

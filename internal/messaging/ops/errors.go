@@ -118,7 +118,7 @@ func putError(err error) error {
 	if errors.Is(err, ErrNotMaster) || errors.Is(err, ErrTooFewInSync) {
 		return err
 	}
-	if r, ok := errors.AsType[*message.RejectError](err); ok && strings.HasPrefix(r.Field, "TIMER_") {
+	if r, ok := errors.AsType[*message.RejectError](err); ok && (strings.HasPrefix(r.Field, "TIMER_") || r.Field == message.PropStartDeliverTime) {
 		return malformed.In(r.Field, errorf(ErrIllegalTimer, "timer message illegal, %s (%s)", r.Reason, r.Field))
 	}
 	if errors.Is(err, ErrTimerCongested) {

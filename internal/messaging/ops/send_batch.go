@@ -61,6 +61,11 @@ func (r *sendRun) addBatch(first *message.Message, o *SendOutcome, compacted boo
 	for i := 0; compacted && err == nil && i < len(msgs); i++ {
 		err = checkKeyed(msgs[i])
 	}
+	for i := 0; err == nil && i < len(msgs); i++ {
+		if bad := timer.AdoptStartTime(msgs[i], r.b.env.Now); bad != nil {
+			err = putError(bad)
+		}
+	}
 	if err != nil {
 		return err
 	}

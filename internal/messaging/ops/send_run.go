@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -102,6 +103,9 @@ func (r *sendRun) release() {
 
 // add adds a send to the run, or returns why it is refused.
 func (r *sendRun) add(ctx context.Context, req *SendRequest, o *SendOutcome) error {
+	if err := timer.AdoptStartTime(&req.Message, r.b.env.Now); err != nil {
+		return putError(err)
+	}
 	if r.b.env.Static.Get(req.Message.Topic) != nil {
 		return r.putStatic(ctx, req, o)
 	}

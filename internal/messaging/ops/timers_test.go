@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 const timerEpoch = 1_700_000_000_000
@@ -46,4 +47,36 @@ func TestTimerInATransactionCountsFromTheCommit(t *testing.T) {
 	r.restart()
 	r.awaitDelivery()
 	r.wantBodies("T", "m")
+}
+
+// Alibaba's ons-client sets the property for setStartDeliverTime.
+func TestStartDeliverTimeIsATimer(t *testing.T) {
+	const start = message.PropStartDeliverTime
+	r, now := timerRig(t)
+	in := func(ms int64) string { return fmt.Sprint(timerEpoch + ms) }
+	wantRefusal(t, errOf(r.Send(t.Context(), sendOf("T", 0, "m", start, in(259_200_001)))), ErrIllegalTimer, start)
+	wantRefusal(t, errOf(r.Send(t.Context(), sendOf("T", 0, "m", start, "soon"))), ErrIllegalTimer, start)
+	item := must(message.AppendBatchItem(nil, message.BatchItem{Body: []byte("m"), Properties: message.NewProperties(start, in(1000))}))
+	r.want(errOf(r.Send(t.Context(), batchRequest(item))), NotStored(store.MessageIllegal))
+	for _, c := range []struct {
+		props []string
+		due   int64
+	}{
+		{[]string{start, in(60_000)}, timerEpoch + 60_000},
+		{[]string{start, in(90_000), message.PropTimerDeliverMS, in(-5)}, timerEpoch + 90_000}, // a delivered message is sent again
+		{[]string{start, in(60_000), message.PropTimerDelaySec, "120"}, timerEpoch + 120_000},
+	} {
+		if got := r.sendTo("T", 0, "m", c.props...).Stored.Due; got != c.due {
+			t.Errorf("%q is due at %d, want %d", c.props, got, c.due)
+		}
+	}
+	now.Add(60_000)
+	r.restart()
+	r.awaitDelivery()
+	r.sendTo("T", 0, "over", start, "0")
+	r.dispatched()
+	r.wantBodies("T", "m", "over")
+
+	r.set("timerWheelEnable", "false")
+	r.want(errOf(r.Send(t.Context(), sendOf("T", 0, "m", start, in(600_000)))), ErrNoTimers)
 }

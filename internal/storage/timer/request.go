@@ -54,6 +54,10 @@ func Requested(p message.Properties, now int64) (Request, error) {
 			r.Due = after(now, n, 1000)
 		case message.PropTimerDelayMS:
 			r.Due = after(now, n, 1)
+		default:
+			if start, _ := p.Get(message.PropStartDeliverTime); start == text { // errors name what the client has set
+				r.Property = message.PropStartDeliverTime
+			}
 		}
 		if _, r.Cancels = p.Get(PropCancels); r.Cancels && r.Due <= now {
 			return Request{}, illegal(PropCancels, "cancels a timer whose time is over")
@@ -61,6 +65,30 @@ func Requested(p message.Properties, now int64) (Request, error) {
 		return r, nil
 	}
 	return Request{}, nil
+}
+
+// AdoptStartTime turns the start time of a new message, which Alibaba's ons-client sets, into a
+// request for a timer. A delay level or a request that is still ahead comes first; one that is over
+// may be left from an earlier delivery. An error is as for Requested.
+//
+// Only a send calls it. A stored message may have the property from a broker that ignored it, and
+// its commit or its retry must not fail for that.
+func AdoptStartTime(m *message.Message, now func() int64) error {
+	text, ok := m.Properties.Get(message.PropStartDeliverTime)
+	if !ok || !Applies(m.Topic) {
+		return nil
+	}
+	if level, _ := m.DelayLevel(); level > 0 || Waits(m, now()) {
+		return nil
+	}
+	due, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return illegal(message.PropStartDeliverTime, "%.40q is not a number", text)
+	}
+	if due > now() {
+		m.Properties = WithoutRequest(m.Properties).Set(message.PropTimerDeliverMS, text)
+	}
+	return nil
 }
 
 // after adds a delay of n units to a time, without overflow.
