@@ -12,6 +12,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
@@ -27,20 +28,7 @@ const (
 )
 
 // reserved has the names of properties that clients neither set nor see.
-var reserved = func() map[string]bool {
-	names := make(map[string]bool)
-	for name := range strings.FieldsSeq(`
-		KEYS TAGS WAIT DELAY RETRY_TOPIC REAL_TOPIC REAL_QID TRAN_MSG PGROUP MIN_OFFSET MAX_OFFSET BUYER_ID
-		ORIGIN_GROUP ORIGIN_MESSAGE_ID TRANSFER_FLAG CORRECTION_FLAG MQ2_FLAG RECONSUME_TIME MSG_REGION TRACE_ON
-		UNIQ_KEY MAX_RECONSUME_TIMES CONSUME_START_TIME POP_CK POP_CK_OFFSET 1ST_POP_TIME
-		TRAN_PREPARED_QUEUE_OFFSET DUP_INFO EXTEND_UNIQ_INFO INSTANCE_ID CORRELATION_ID REPLY_TO_CLIENT TTL
-		ARRIVE_TIME PUSH_REPLY_TIME CLUSTER MSG_TYPE INNER_MULTI_QUEUE_OFFSET __BORNHOST BORN_TIMESTAMP
-		DLQ_ORIGIN_TOPIC DLQ_ORIGIN_MESSAGE_ID __CRC32# __LITE_TOPIC TIMER_DELAY_MS TIMER_DELAY_SEC TIMER_DELIVER_MS
-		TIMER_ENQUEUE_MS TIMER_DEQUEUE_MS TIMER_ROLL_TIMES TIMER_OUT_MS TIMER_DEL_UNIQKEY TIMER_DELAY_LEVEL GANTRY_SENDER`) {
-		names[name] = true
-	}
-	return names
-}()
+var reserved = ops.SystemProperties()
 
 // typeOf finds the type of a message in its content; only a transaction is declared.
 func typeOf(sys *pb.SystemProperties) pb.MessageType {

@@ -39,11 +39,26 @@ type propertyList struct {
 }
 
 func newPropertyList(pairs []string) propertyList {
-	l := propertyList{pairs: pairs}
+	var encoded strings.Builder
 	for pair := range slices.Chunk(pairs, 2) {
-		l.encoded += message.Properties(pair[0] + "\x01" + pair[1] + "\x02")
+		encoded.WriteString(pair[0] + "\x01" + pair[1] + "\x02")
 	}
-	return l
+	return propertyList{pairs, message.Properties(encoded.String())}
+}
+
+// without returns the list of those properties of l that p lacks.
+func (l *propertyList) without(p message.Properties) *propertyList {
+	own := p.Map()
+	var lacking []string
+	for pair := range slices.Chunk(l.pairs, 2) {
+		if own[pair[0]] == "" {
+			lacking = append(lacking, pair...)
+		}
+	}
+	if len(lacking) == len(l.pairs) {
+		return l
+	}
+	return new(newPropertyList(lacking))
 }
 
 // appendTo returns p, which has none of their names, with the properties of l. It takes the memory
@@ -84,4 +99,22 @@ func (b *Broker) addProperties(m *message.Message, r *message.Reserved, text *st
 		r.UniqKey = b.uniqKeys.Next(b.env.Now())
 		m.Properties = m.Properties.Set(message.PropUniqKey, r.UniqKey)
 	}
+}
+
+var systemProperties = SystemProperties()
+
+// SystemProperties returns the names that are no user properties (upstream: MessageConst.STRING_HASH_SET).
+func SystemProperties() map[string]bool {
+	names := make(map[string]bool)
+	for name := range strings.FieldsSeq(`
+		KEYS TAGS WAIT DELAY RETRY_TOPIC REAL_TOPIC REAL_QID TRAN_MSG PGROUP MIN_OFFSET MAX_OFFSET BUYER_ID
+		ORIGIN_GROUP ORIGIN_MESSAGE_ID TRANSFER_FLAG CORRECTION_FLAG MQ2_FLAG RECONSUME_TIME MSG_REGION TRACE_ON
+		UNIQ_KEY MAX_RECONSUME_TIMES CONSUME_START_TIME POP_CK POP_CK_OFFSET 1ST_POP_TIME
+		TRAN_PREPARED_QUEUE_OFFSET DUP_INFO EXTEND_UNIQ_INFO INSTANCE_ID CORRELATION_ID REPLY_TO_CLIENT TTL
+		ARRIVE_TIME PUSH_REPLY_TIME CLUSTER MSG_TYPE INNER_MULTI_QUEUE_OFFSET __BORNHOST BORN_TIMESTAMP
+		DLQ_ORIGIN_TOPIC DLQ_ORIGIN_MESSAGE_ID __CRC32# __LITE_TOPIC TIMER_DELAY_MS TIMER_DELAY_SEC TIMER_DELIVER_MS
+		TIMER_ENQUEUE_MS TIMER_DEQUEUE_MS TIMER_ROLL_TIMES TIMER_OUT_MS TIMER_DEL_UNIQKEY TIMER_DELAY_LEVEL GANTRY_SENDER`) {
+		names[name] = true
+	}
+	return names
 }

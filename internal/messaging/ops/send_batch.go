@@ -2,6 +2,7 @@ package ops
 
 import (
 	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/storage/timer"
@@ -72,12 +73,49 @@ func (r *sendRun) addBatch(first *message.Message, o *SendOutcome, compacted boo
 	if r.b.env.IsBatchTopic(first.Topic) {
 		return r.addInnerBatch(first, msgs, o)
 	}
+	if err := shareUserProperties(first.Properties, msgs, r.maxBody); err != nil {
+		return err
+	}
 	if hasDelay := r.b.addTraceProperties(msgs); hasDelay {
 		o.DelayIgnored = dropDelayLevels(msgs)
 	}
 	o.QueueID, o.UniqKey = first.QueueID, first.Properties.UniqKey()
 	r.addPut(store.PutItem{Batch: msgs}, o, Normal, 1)
 	return nil
+}
+
+// shareUserProperties gives each message of a batch the user properties of the request that it
+// lacks. The agents of OpenTelemetry and SkyWalking put their trace context there. The copies may
+// take limit bytes in all, or a small request could fill the log.
+func shareUserProperties(request message.Properties, msgs []*message.Message, limit int) error {
+	var pairs []string
+	for name, value := range request.All() {
+		if !systemProperties[name] && !steersStorage(name) {
+			pairs = append(pairs, name, value)
+		}
+	}
+	if len(pairs) == 0 {
+		return nil
+	}
+	shared := newPropertyList(pairs)
+	if size := int64(len(shared.encoded)) * int64(len(msgs)); size > int64(limit) {
+		return errorf(NotStored(store.MessageIllegal), "the batch's properties take %d bytes in its %d messages, at most %d", size, len(msgs), limit)
+	}
+	var text strings.Builder
+	for _, m := range msgs {
+		m.Properties = shared.without(m.Properties).appendTo(&text, m.Properties)
+	}
+	return nil
+}
+
+// steersStorage reports whether a property that users may set would change where or when a message is stored.
+func steersStorage(name string) bool {
+	switch name {
+	case message.PropShardingKey, message.PropPriority, message.PropStartDeliverTime,
+		message.PropInnerMultiDispatch, message.PropInnerNum, message.PropInnerBase:
+		return true
+	}
+	return false
 }
 
 // dropDelayLevels removes the delay levels of a batch's messages, and reports whether there were any.

@@ -146,3 +146,23 @@ func TestSendInnerBatch(t *testing.T) {
 	// A retry of the record would reach the consumer as one message with a packed body.
 	r.want(r.SendBack(t.Context(), SendBackRequest{Group: "G", MaxRetries: -1}), ErrNotSentBack)
 }
+
+// The agents of OpenTelemetry and SkyWalking give their context to the request.
+func TestBatchSharesItsUserProperties(t *testing.T) {
+	r := startRig(t, largeLog)
+	r.createTopic("T", 1)
+	own := message.BatchItem{Body: []byte("b"), Properties: message.NewProperties("UNIQ_KEY", "second", "traceparent", "own")}
+	req := batchRequest(must(message.AppendBatchItem(batchOf(t, "a"), own)), "traceparent", "shared", "sw8", "1-x",
+		"UNIQ_KEY", "batch", "WAIT", "true", "DELAY", "3", "TRAN_MSG", "true", "TIMER_DELAY_SEC", "9", "INNER_MULTI_DISPATCH", "%LMQ%x")
+	ids := strings.Split(r.put(req).Stored.MsgID(), ",")
+	for i, want := range []message.Properties{
+		message.NewProperties("KEYS", "k0", "traceparent", "shared", "sw8", "1-x", "MSG_REGION", "DefaultRegion", "TRACE_ON", "true"),
+		message.NewProperties("UNIQ_KEY", "second", "traceparent", "own", "sw8", "1-x", "MSG_REGION", "DefaultRegion", "TRACE_ON", "true"),
+	} {
+		if m := must(r.env.Store.MessageByID(ids[i])); m.Properties != want {
+			t.Errorf("message %d has %q, want %q", i, m.Properties, want)
+		}
+	}
+	huge := batchRequest(slices.Repeat(batchOf(t, "a"), 1000), "k", strings.Repeat("v", 30_000))
+	r.want(errOf(r.Send(t.Context(), huge)), NotStored(store.MessageIllegal))
+}
