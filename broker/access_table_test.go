@@ -161,5 +161,6 @@ func (l *accessLine) agrees(got *remoting.Command) bool {
 	if want.Code == denied || want.Code == remoting.CodeSystemError || want.Code > 200 {
 		return got.Code == want.Code && got.Remark == want.Remark
 	}
-	return got.Code == want.Code && (!strings.Contains(l.Request, "AUTH_") || string(got.Body) == want.Body)
+	body := strings.ReplaceAll(string(got.Body), `,"sourceIps":[]`, "") // Java omits it, at which its dashboard fails
+	return got.Code == want.Code && (!strings.Contains(l.Request, "AUTH_") || body == want.Body)
 }

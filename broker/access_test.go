@@ -121,7 +121,7 @@ func TestAccountsAreChangedInTheirFiles(t *testing.T) {
 		r.restart()
 		r.as("labourer").Refused(denied, remoting.ReqSendMessageV2, SendHeader("Orders", 0), []byte("x"))
 		got := r.signedPeer(access.Credentials{AccessKey: "manager"}, "10.0.0.2").Answered(0, access.ReqGetAccounts, "").Body
-		if want := `{"globalWhiteAddrs":["10.0.0.{1,2}","10.1.*.*"],"plainAccessConfigs":[{"accessKey":"manager","admin":true}]}`; string(got) != want {
+		if want := `{"globalWhiteAddrs":["10.0.0.{1,2}","10.1.*.*"],"plainAccessConfigs":[{"accessKey":"manager","admin":true,"topicPerms":[],"groupPerms":[]}]}`; string(got) != want {
 			t.Errorf("a white address sees %s, want %s", got, want)
 		}
 	})
@@ -446,4 +446,23 @@ func TestPropertiesCannotRedirectAMessage(t *testing.T) {
 			t.Errorf("Mine has %q, Payroll %d messages", mine, other)
 		}
 	})
+}
+
+// RocketMQ's dashboard fails at a list that is missing.
+func TestAccessControlRespondsWithEmptyLists(t *testing.T) {
+	r := startWithUsers(t)
+	r.newUser("worker", "Topic:T Pub")
+	for _, c := range []struct {
+		resp *remoting.Command
+		want string
+	}{
+		{r.Answered(0, access.ReqGetACL, "", "subject", "User:worker"), `"sourceIps":[]`},
+		{r.Answered(0, access.ReqListACLs, ""), `"sourceIps":[]`},
+		{r.Answered(0, access.ReqListACLs, "", "subjectFilter", "nobody"), `[]`},
+		{r.Answered(0, access.ReqListUsers, "", "filter", "nobody"), `[]`},
+	} {
+		if !strings.Contains(string(c.resp.Body), c.want) {
+			t.Errorf("got %q, want %s in it", c.resp.Body, c.want)
+		}
+	}
 }

@@ -17,8 +17,8 @@ type Account struct {
 	Admin              flag     `json:"admin" yaml:"admin"`
 	DefaultTopicPerm   string   `json:"defaultTopicPerm,omitempty" yaml:"defaultTopicPerm,omitempty"`
 	DefaultGroupPerm   string   `json:"defaultGroupPerm,omitempty" yaml:"defaultGroupPerm,omitempty"`
-	TopicPerms         []string `json:"topicPerms,omitempty" yaml:"topicPerms,omitempty"`
-	GroupPerms         []string `json:"groupPerms,omitempty" yaml:"groupPerms,omitempty"`
+	TopicPerms         []string `json:"topicPerms,omitzero" yaml:"topicPerms,omitempty"`
+	GroupPerms         []string `json:"groupPerms,omitzero" yaml:"groupPerms,omitempty"`
 
 	Unknown map[string]any `json:"-" yaml:",inline"` // kept when the file is rewritten
 }

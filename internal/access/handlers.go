@@ -115,10 +115,11 @@ func jsonResponse(v any) (resp *remoting.Command, err error) {
 	return resp, err
 }
 
-// listResponse answers an empty list without a body, as RocketMQ does.
-func listResponse[T any](list []T) (*remoting.Command, error) {
-	if len(list) == 0 {
-		return handler.Success(), nil
+// orEmpty returns a list that is written as [] if it has no items. Java reads a list that is missing
+// as null, at which RocketMQ's dashboard fails.
+func orEmpty[T any](list []T) []T {
+	if list == nil {
+		return []T{}
 	}
-	return jsonResponse(list)
+	return list
 }

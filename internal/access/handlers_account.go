@@ -159,6 +159,7 @@ func (r *rules) accounts() Accounts {
 		for _, a := range f.Accounts {
 			if !seen[a.AccessKey] {
 				seen[a.AccessKey] = true
+				a.TopicPerms, a.GroupPerms = orEmpty(a.TopicPerms), orEmpty(a.GroupPerms)
 				list.Accounts = append(list.Accounts, a)
 			}
 		}

@@ -26,12 +26,14 @@ type EntryInfo struct {
 	Actions   []string `json:"actions"`
 	Decision  string   `json:"decision"`
 	Resource  string   `json:"resource"`
-	SourceIPs []string `json:"sourceIps,omitempty"`
+	SourceIPs []string `json:"sourceIps,omitzero"`
 }
 
 func (info EntryInfo) entry() entry {
 	e := entry{Resource: parseResource(info.Resource), Decision: decisionNames.number(info.Decision)}
-	e.Environment.SourceIPs = info.SourceIPs
+	if len(info.SourceIPs) > 0 { // a tool sends back the empty list that it was given
+		e.Environment.SourceIPs = info.SourceIPs
+	}
 	for _, name := range info.Actions {
 		e.Actions = append(e.Actions, actionNames.number(name))
 	}
@@ -42,7 +44,7 @@ func (info EntryInfo) entry() entry {
 func (info EntryInfo) Check() error { return new(info.entry()).compile() }
 
 func (e *entry) info() EntryInfo {
-	info := EntryInfo{Resource: e.Resource.String(), Decision: decisionNames[e.Decision], SourceIPs: e.Environment.SourceIPs}
+	info := EntryInfo{Resource: e.Resource.String(), Decision: decisionNames[e.Decision], SourceIPs: orEmpty(e.Environment.SourceIPs)}
 	for _, number := range e.Actions {
 		info.Actions = append(info.Actions, actionNames[number])
 	}
@@ -173,5 +175,5 @@ func (c *Control) listACLs(r request) (*remoting.Command, error) {
 			list = append(list, acl)
 		}
 	}
-	return listResponse(list)
+	return jsonResponse(orEmpty(list))
 }

@@ -182,7 +182,7 @@ func (c *Control) listUsers(r request) (*remoting.Command, error) {
 			list = append(list, u.info(r.isSuper()))
 		}
 	}
-	return listResponse(list)
+	return jsonResponse(orEmpty(list))
 }
 
 func (all users) sorted() []user {

@@ -89,6 +89,9 @@ func (a *Admin) principalsAt(ctx context.Context, addr string) (map[string]princ
 		slices.SortFunc(policies, func(x, y access.PolicyInfo) int { return cmp.Compare(x.Type, y.Type) })
 		for _, p := range policies {
 			slices.SortStableFunc(p.Entries, func(x, y access.EntryInfo) int { return cmp.Compare(x.Resource, y.Resource) })
+			for i := range p.Entries {
+				p.Entries[i].SourceIPs = nilIfEmpty(p.Entries[i].SourceIPs)
+			}
 		}
 		bySubject[acl.Subject] = policies
 	}
@@ -98,6 +101,9 @@ func (a *Admin) principalsAt(ctx context.Context, addr string) (map[string]princ
 	}
 	return all, err
 }
+
+// nilIfEmpty makes the lists of two brokers comparable. Java's brokers and earlier releases omit an empty one.
+func nilIfEmpty(list []string) []string { return append([]string(nil), list...) }
 
 // A userModel is a user or an account as the first broker has it that has it.
 type userModel[T any] struct {
@@ -166,6 +172,7 @@ func (a *Admin) planAccounts(ctx context.Context, p *SpreadPlan, members []Broke
 		whitelists[fmt.Sprint(slices.Sorted(slices.Values(list.White)))] = true
 		all := make(map[string]access.Account)
 		for _, account := range list.Accounts {
+			account.TopicPerms, account.GroupPerms = nilIfEmpty(account.TopicPerms), nilIfEmpty(account.GroupPerms)
 			all[account.AccessKey] = account
 		}
 		return all, err

@@ -13,6 +13,7 @@ var ofServers = []difference{
 	{`brokerStatus.*`, `.*scheduleMessageOffset_.*`, "the recorded broker had delivered delayed messages"},
 	{`brokerStatus.*`, `.*(brokerVersion |getTransferedTps).*`, "two figures that tools of 4.x read"},
 	{`statsAll(-t)?`, `.*G_offline.*`, "the recording lacks the group with the cloned offsets"},
+	{`(get|list)Acl`, `(null|\[\]) +Allow`, "no source addresses are an empty list, which the dashboard needs"},
 	{`listUser`, `^operator .*`, "users need authenticationEnabled, and so a first user"},
 	{`printMsgByQueue`, `.*BODY: (hello|traced)$`, "sendMessage picks a queue at random"},
 	{`printMsg-tag`, `.*no matched msg.*`, "sendMessage picks a queue at random"},

@@ -152,7 +152,7 @@ func TestApplyUsers(t *testing.T) {
 		}
 		apply("first", `{resources: ["Topic:A", "Topic:B*"], actions: [Pub]}`)
 		apply("second", `{resources: ["Topic:B*"], actions: [Sub], decision: Deny}`)
-		r.prints("getAcl -s User:worker -b "+addr, `^#Subject.*\nUser:worker Custom Topic:B\* \[Sub\] null Deny *\n$`)
+		r.prints("getAcl -s User:worker -b "+addr, `^#Subject.*\nUser:worker Custom Topic:B\* \[Sub\] \[\] Deny *\n$`)
 		apply("second", "")
 		r.refuses("getAcl -s User:worker -b "+addr, "has no acl")
 
