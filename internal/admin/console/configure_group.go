@@ -20,7 +20,7 @@ var groupKind = &kind[groupConfig]{
 		flagSetting("consumeBroadcastEnable", phrase.Of("May broadcast"), func(g *groupConfig) *bool { return &g.ConsumeBroadcastEnable }),
 		flagSetting("consumeMessageOrderly", phrase.Of("Ordered delivery"), func(g *groupConfig) *bool { return &g.ConsumeMessageOrderly }).
 			withHint(phrase.Of("for POP and gRPC consumers")),
-		numberSetting("retryMaxTimes", phrase.Of("Retries before a dead letter"), -1, math.MaxInt32, func(g *groupConfig) *int32 { return &g.RetryMaxTimes }).
+		numberSetting("retryMaxTimes", phrase.Of("Retries before a dead letter"), 0, math.MaxInt32, func(g *groupConfig) *int32 { return &g.RetryMaxTimes }).
 			withHint(phrase.Of("a remoting client's own maxReconsumeTimes comes first")),
 		numberSetting("retryQueueNums", phrase.Of("Retry queues"), 0, metadata.MaxQueueNums, func(g *groupConfig) *int32 { return &g.RetryQueueNums }),
 		retryPolicySetting(),

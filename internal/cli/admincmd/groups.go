@@ -30,7 +30,7 @@ func updateSubGroup(f flags) action {
 		broadcast   = f.truth("d,consumeBroadcastEnable", false, "let it consume by broadcast")
 		orderly     = f.truth("o,consumeMessageOrderly", false, "deliver in order to POP consumers")
 		queues      = f.number("q,retryQueueNums", 1, "queues of its retry topic")
-		retries     = within[int32](f, "r,retryMaxTimes", 16, -1, math.MaxInt32, "retries before a message is a dead letter")
+		retries     = within[int32](f, "r,retryMaxTimes", 16, 0, math.MaxInt32, "retries before a message is a dead letter")
 		brokerID    = f.offset("i,brokerId", 0, "the replica that it reads from")
 		slowID      = f.offset("w,whichBrokerWhenConsumeSlowly", 1, "the replica that it reads from when it is far behind")
 		notify      = f.truth("a,notifyConsumerIdsChanged", true, "tell its members when one joins or leaves")

@@ -79,6 +79,11 @@ func OpenGroups(fsys vfs.FS, dir string, logger *slog.Logger) (*Groups, error) {
 	for _, name := range sortedKeys(g.kept.unserved) {
 		g.file.logger.Error("group in the file cannot be served", "file", g.file.path, "group", name, "err", g.kept.unserved[name].err)
 	}
+	for _, name := range sortedKeys(entries) {
+		if retries := entries[name].config.RetryMaxTimes; retries < 0 {
+			g.file.logger.Warn("a negative retryMaxTimes "+negativeRetries, "file", g.file.path, "group", name, "retryMaxTimes", retries)
+		}
+	}
 	warnOfIdle(&g.file, groupAttributes, entries, func(e *groupEntry) map[string]string { return e.config.Attributes })
 	g.table.replace(entries)
 	g.forbidden.Store(&forbidden)
@@ -154,6 +159,9 @@ func (g *Groups) putLocked(e *groupEntry) {
 	g.changedLocked()
 }
 
+// negativeRetries explains a value that users take for "no limit".
+const negativeRetries = "would make a dead letter at the first failure; give 0 for that, or 2147483647 for no limit"
+
 // Update creates or changes a group as an administrator asks for it. The
 // attributes in config are changes, as for Topics.Update. Errors are
 // *InvalidError or ErrFull.
@@ -183,6 +191,10 @@ func (g *Groups) Update(config remoting.GroupConfig) (*remoting.GroupConfig, err
 		e.unknown, current = old.unknown, old.config.Attributes
 	} else if g.table.len() >= MaxGroups {
 		return nil, fmt.Errorf("group %s: %w", name, ErrFull)
+	}
+	// A group that has such a value from its file can still be paused or changed otherwise.
+	if retries := config.RetryMaxTimes; retries < 0 && (!exists || retries != old.config.RetryMaxTimes) {
+		return nil, invalid(fmt.Sprintf("retryMaxTimes %d %s", retries, negativeRetries))
 	}
 	if e.config.Attributes, err = alter(groupAttributes, current, config.Attributes, !exists); err != nil {
 		return nil, err

@@ -195,3 +195,31 @@ func TestGroupsFull(t *testing.T) {
 		t.Errorf("Update: %v", err)
 	}
 }
+
+func TestNegativeRetriesAreRefusedButKeptInAFile(t *testing.T) {
+	fsys, log := memfs.New(), new(logs)
+	writeFile(t, fsys, "subscriptionGroup.json", `{"subscriptionGroupTable":{"old":{"groupName":"old","retryMaxTimes":-1}}}`)
+	s, err := openAll(fsys, likeGenuine("C"), log.logger())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(log.String(), "a negative retryMaxTimes") {
+		t.Errorf("no warning in %q", log)
+	}
+	for _, c := range []struct {
+		group   string
+		retries int32
+		refused bool
+	}{{"new", -1, true}, {"new", 0, false}, {"new", -1, true}, {"old", -2, true}, {"old", -1, false}} {
+		config := remoting.NewGroupConfig(c.group)
+		config.RetryMaxTimes = c.retries
+		_, err := s.groups.Update(config)
+		if _, isInvalid := errors.AsType[*InvalidError](err); isInvalid != c.refused || !isInvalid && err != nil {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+	s.save(t)
+	if g, ok := mustOpen(t, fsys).groups.Get("old"); !ok || g.RetryMaxTimes != -1 {
+		t.Errorf("the file has %+v", g)
+	}
+}
