@@ -41,6 +41,17 @@ func TestDifferential(t *testing.T) {
 	differ.Compare(t, brokers[0], brokers[1:], opts)
 }
 
+func TestDifferentialBytes(t *testing.T) {
+	differentialOptions(t)
+	var servers []*differ.Broker
+	for _, k := range append([]kind{gantry}, javaKinds...) {
+		names := newNamesrv(t, k)
+		names.start(t)
+		servers = append(servers, &differ.Broker{Name: string(k), Namesrv: names.namesrvs[0], Before5: k == java494})
+	}
+	differ.CompareBytes(t, servers[0], servers[1:])
+}
+
 func TestDifferentialRights(t *testing.T) {
 	opts := differentialOptions(t)
 	// These verbs give the user its rights in the model of each Java version.

@@ -9,5 +9,6 @@
 // changed at the broker. A variation changes one thing in a request. Compare tries every
 // variation alone, so the need for each entry of the list of differences does not depend on
 // luck, and then combinations that it draws from a seed. Trespass sends such requests as a
-// user who has no right to what they name.
+// user who has no right to what they name. CompareBytes compares the responses whose form
+// depends on the client's version.
 package differ

@@ -8,7 +8,7 @@ import com.alibaba.rocketmq.common.protocol.heartbeat.MessageModel;
 import java.util.*;
 import java.util.concurrent.*;
 
-/** Java 3.2.6 and 3.5.8, which have no batches. The argument is the name server. */
+/** Java 3.2.6 and 3.5.8, which have no batches, and under other package names 4.x. The argument is the name server. */
 public class Main {
     static String namesrv;
 
