@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/dispatch"
+	"github.com/gantrymq/gantry/internal/storage/queueends"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -19,6 +20,8 @@ const divergedDir = "diverged"
 // index follow. A position at or before the log's start empties it. What is cut off
 // is kept in a new directory below diverged/, which Cut returns, and which
 // "gantry store export" reads. The name is empty if the log ends at to.
+//
+// The queues of an emptied log keep their ends until SetQueueEnds or a record gives them others.
 //
 // After a crash the log ends at to or behind it. If the disk fills up half way, see
 // Resume. After another failed write the store is read-only until it is opened again.
@@ -66,25 +69,42 @@ func (r *Replication) cut(ctx context.Context, to message.PhysicalOffset, keep b
 			return "", fmt.Errorf("keep the commit log from %d on in %s: %w", to, dir, err)
 		}
 	}
-	if err := r.cutAllLocked(end, files); err != nil {
+	if err := r.cutAllLocked(ctx, end, files); err != nil {
 		return dir, err
 	}
 	return dir, s.writeCheckpoint(ctx, false)
 }
 
 // cutAllLocked cuts timers, queues, index and log. It may be repeated after a full disk.
-func (r *Replication) cutAllLocked(end dispatch.Position, asideDir string) error {
+func (r *Replication) cutAllLocked(ctx context.Context, end dispatch.Position, asideDir string) error {
 	s := r.s
-	if first := s.log.Min(); end.To <= first { // retention may have passed an interrupted cut
-		end = dispatch.Position{To: first, Last: -1}
+	if end.To > s.log.Min() { // retention may have passed an interrupted cut
+		return r.shortenLocked(end.To, func() error { return s.cut(end, asideDir) },
+			func() error { return r.cutAllLocked(context.Background(), end, asideDir) })
 	}
-	return s.timers.Cut(end.To, func() error {
-		return s.withoutDispatcher(func() error {
-			err := s.cut(end, asideDir)
+	ends, err := r.QueueEnds(ctx, s.log.End(), s.log.End())
+	if err != nil {
+		return err
+	}
+	return r.emptyAllLocked(ends, asideDir)
+}
+
+// emptyAllLocked is cutAllLocked at the log's start. A repetition needs the same ends, because the
+// log may no longer tell them.
+func (r *Replication) emptyAllLocked(ends []QueueEnd, asideDir string) error {
+	return r.shortenLocked(r.s.log.Min(), func() error { return r.s.empty(ends, asideDir) },
+		func() error { return r.emptyAllLocked(ends, asideDir) })
+}
+
+// shortenLocked calls cut while neither timers nor dispatcher run. After a full disk, Resume calls repeat.
+func (r *Replication) shortenLocked(to message.PhysicalOffset, cut, repeat func() error) error {
+	return r.s.timers.Cut(to, func() error {
+		return r.s.withoutDispatcher(func() error {
+			err := cut()
 			if err != nil {
-				err = fmt.Errorf("cut the commit log at %d: %w", end.To, err)
+				err = fmt.Errorf("cut the commit log at %d: %w", to, err)
 			}
-			return r.endChange(err, func() error { return r.cutAllLocked(end, asideDir) })
+			return r.endChange(err, repeat)
 		})
 	})
 }
@@ -118,31 +138,73 @@ func (s *Store) withoutDispatcher(f func() error) error {
 
 // cut withdraws the checkpoint first, so that a crash leads to a replay of whatever
 // is left of the log, and cuts the log last.
-func (s *Store) cut(end dispatch.Position, asideDir string) (err error) {
+func (s *Store) cut(end dispatch.Position, asideDir string) error {
 	if err := s.withdrawCheckpoint(end); err != nil {
 		return err
 	}
 	s.dispatcher.Forget()
-	if end.To == s.log.Min() {
-		end.To = 0
-		if err = s.queues.RemoveAll(); err != nil { // a second call would not know the files that are left
-			err = fmt.Errorf("%w: %w", ErrReadOnly, err)
-		}
-		s.timers.QueueRestarted()
-	} else {
-		err = s.queues.TruncateFrom(context.Background(), end.To)
-	}
-	if s.index != nil {
-		err = errors.Join(err, s.index.TruncateFrom(end.To))
-	}
-	s.cutUnusedIndex(context.Background(), nil, end.To)
-	if err := errors.Join(err, s.queues.Sync(context.Background()), s.cutRemovals(end.To), s.cutPurges(end.To), s.times.Cut(end.To)); err != nil {
+	if err := errors.Join(s.queues.TruncateFrom(context.Background(), end.To), s.cutDerived(end.To), s.cutRemovals(end.To), s.cutPurges(end.To)); err != nil {
 		return err
 	}
-	if err := s.saveEnds(); err != nil { // a full disk must not stop the cut that frees it
+	s.saveEndsAfterCut()
+	return s.moveEndBack(end, asideDir)
+}
+
+// empty is cut at the log's start. ends are those of all queues.
+//
+// The follower may become the leader at any moment, also after a crash in here. If a queue had lost
+// its end by then, it would give its offsets again, and consumers would skip those messages. So the
+// ends are saved first, and the log loses its oldest file first: a queue then either has its last
+// record, or no record and the saved end. Removals and purges stay for as long as the records do.
+func (s *Store) empty(ends []QueueEnd, asideDir string) error {
+	entries := make([]queueends.End, len(ends))
+	for i, e := range ends {
+		entries[i] = e.entry()
+		entries[i].Removal = s.removed[e.Topic]
+	}
+	if err := s.writeEnds(entries); err != nil {
+		return err
+	}
+	if err := s.withdrawCheckpoint(dispatch.Position{To: s.log.Min(), Last: -1}); err != nil {
+		return err
+	}
+	s.dispatcher.Forget()
+	s.timers.QueueRestarted()
+	if err := s.queues.RemoveAll(); err != nil { // a second call would not know the files that are left
+		return fmt.Errorf("%w: %w", ErrReadOnly, err)
+	}
+	if err := errors.Join(s.changeEnds(entries), s.cutDerived(0)); err != nil {
+		return err
+	}
+	if err := s.moveEndBack(dispatch.Position{Last: -1}, asideDir); err != nil {
+		return err
+	}
+	if err := errors.Join(s.cutRemovals(0), s.cutPurges(0)); err != nil {
+		return err
+	}
+	s.saveEndsAfterCut()
+	return nil
+}
+
+// cutDerived cuts the index and the store times, and syncs the queues, which are cut already.
+func (s *Store) cutDerived(end message.PhysicalOffset) (err error) {
+	if s.index != nil {
+		err = s.index.TruncateFrom(end)
+	}
+	s.cutUnusedIndex(context.Background(), nil, end)
+	return errors.Join(err, s.queues.Sync(context.Background()), s.times.Cut(end))
+}
+
+// saveEndsAfterCut only reports its error, because a full disk must not stop the cut that frees it.
+func (s *Store) saveEndsAfterCut() {
+	if err := s.saveEnds(); err != nil {
 		s.replication.endsUnsaved = true
 		s.reportWriteError("ends of queues", err)
 	}
+}
+
+// moveEndBack cuts the log itself, and takes the dispatcher along.
+func (s *Store) moveEndBack(end dispatch.Position, asideDir string) error {
 	if s.dispatcher.To() > end.To {
 		s.dispatcher.MoveTo(end)
 	}

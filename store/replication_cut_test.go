@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -207,4 +208,73 @@ func TestDiscardKeepsNothingAndSurvivesEveryCrash(t *testing.T) {
 			t.Fatalf("kept %v", kept)
 		}
 	}
+}
+
+// A follower may be promoted at any moment while it empties its log.
+func TestEmptiedLogGivesNoOffsetAgainAtEveryCrash(t *testing.T) {
+	for name, empty := range map[string]func(*Replication) error{
+		"discarded": func(r *Replication) error { return r.Discard(t.Context()) },
+		"set aside": func(r *Replication) error { _, err := r.Cut(t.Context(), 0); return err },
+	} {
+		t.Run(name, func(t *testing.T) {
+			clock, disk := newClock(), memfs.NewCrashable(1)
+			fs := faultfs.New(disk)
+			leader, s := openForEnds(t, memfs.New(), clock, false), openForEnds(t, fs, clock, true)
+			putIdle(t, leader)
+			expireAll(t, leader, clock) // these ends are in no record of the follower
+			mustPut(t, leader, toTopic("Early", "m"))
+			mustPut(t, leader, toTopic("Removed", "m"))
+			putNamed(t, leader, "between", 25)
+			mustPut(t, leader, toTopic("Early", "m"))
+			must(t, leader.RemoveTopic(t.Context(), "Removed"))
+			join(t, leader, s, leader.log.Min())
+			_, err := s.Replication().AddRemovals(t.Context(), leader.Replication().Removals())
+			must(t, err)
+			must(t, s.Sync(t.Context()))
+			s.Replication().Confirm(s.log.End())
+			mustPut(t, leader, toTopic("Undispatched", "m"))
+			copyLog(t, leader, s, s.log.End(), 3000)
+			must(t, s.Replication().Flush(t.Context()))
+			waitDispatched(t, leader)
+			want, err := leader.Replication().QueueEnds(t.Context(), leader.log.End(), leader.log.End())
+			must(t, err)
+
+			var killed []*memfs.FS
+			var mu sync.Mutex
+			rule := fs.Inject(faultfs.Rule{Ops: faultfs.OpMutating, Hook: func(faultfs.Call) {
+				mu.Lock()
+				defer mu.Unlock()
+				killed = append(killed, disk.CrashClone(memfs.KeepAll), disk.CrashClone(memfs.LoseUnsynced))
+			}})
+			must(t, empty(s.Replication()))
+			rule.Remove()
+			promote := func(what string, s *Store) {
+				must(t, s.Replication().Lead(t.Context()))
+				got, err := s.Replication().QueueEnds(t.Context(), s.log.End(), s.log.End())
+				if err != nil || !slices.Equal(got, want) {
+					t.Fatalf("%s: the queues end at %v, want %v; %v", what, got, want, err)
+				}
+				if res := mustPut(t, s, toTopic("Early", "next")); res.QueueOffset != 2 {
+					t.Fatalf("%s: the next message has the offset %d, want 2", what, res.QueueOffset)
+				}
+			}
+			killed = append(killed, disk.CrashClone(memfs.LoseUnsynced))
+			promote("without a crash", s)
+			for i := len(killed) - 1; i >= 0; i -= tier.Pick(3, 1) {
+				promote(fmt.Sprint("crash ", i), openForEnds(t, killed[i], clock, true))
+			}
+		})
+	}
+}
+
+func TestEmptiedLogTakesTheLeadersKindOfQueue(t *testing.T) {
+	clock := newClock()
+	leader, s := openForEnds(t, memfs.New(), clock, false), openForEnds(t, memfs.New(), clock, true)
+	putIdle(t, leader)
+	join(t, leader, s, 0)
+	must(t, s.Replication().Discard(t.Context()))
+	ends := []QueueEnd{{"%LMQ%a", 0, 7, false}, {"Idle", 0, 7, true}}
+	must(t, s.Replication().SetQueueEnds(ends, true))
+	wantEmptyAt(t, s, ends...)
+	wantNoQueue(t, s, "Batch")
 }

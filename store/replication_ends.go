@@ -113,12 +113,20 @@ func (r *Replication) SetQueueEnds(ends []QueueEnd, complete bool) error {
 		return errLeading
 	}
 	changes := s.endsToChange(ends, complete)
-	if len(changes) == 0 && !r.endsUnsaved {
+	// An emptied log has kept its queues. The leader may have created their topic again since, with another kind.
+	startsOver := complete && s.log.End() == 0 && slices.ContainsFunc(ends, s.hasOtherKind)
+	if len(changes) == 0 && !r.endsUnsaved && !startsOver {
 		return nil // the usual case waits for no checkpoint
 	}
 	r.endsUnsaved = true
 	err := s.withoutDispatcher(func() error {
 		s.dispatcher.Forget()
+		if startsOver {
+			if err := s.queues.RemoveAll(); err != nil {
+				return err
+			}
+			changes = s.endsToChange(ends, complete)
+		}
 		if err := s.changeEnds(changes); err != nil {
 			return err
 		}
@@ -202,11 +210,7 @@ func (s *Store) endsToChange(ends []QueueEnd, complete bool) (changes []queueend
 func (s *Store) changeEnds(ends []queueends.End) error {
 	cleared := make(map[string]bool)
 	for _, e := range ends {
-		kind := consumequeue.Simple
-		if e.Batch || s.opts.IsBatchTopic(e.Topic) {
-			kind = consumequeue.Batch
-		}
-		q, err := s.queues.GetOrCreate(e.Topic, e.QueueID, kind)
+		q, err := s.queues.GetOrCreate(e.Topic, e.QueueID, s.kindOfEnd(e))
 		if err == nil {
 			err = q.StartAt(e.Offset)
 		}
@@ -221,6 +225,18 @@ func (s *Store) changeEnds(ends []queueends.End) error {
 		return slices.ContainsFunc(s.TopicQueues(topic), func(q QueueInfo) bool { return q.MaxOffset > 0 })
 	})
 	return s.queues.RemoveTopic(slices.Sorted(maps.Keys(cleared))...)
+}
+
+func (s *Store) kindOfEnd(e queueends.End) consumequeue.Kind {
+	if e.Batch || s.opts.IsBatchTopic(e.Topic) {
+		return consumequeue.Batch
+	}
+	return consumequeue.Simple
+}
+
+func (s *Store) hasOtherKind(e QueueEnd) bool {
+	q := s.queues.Get(e.Topic, e.QueueID)
+	return q != nil && q.Kind() != s.kindOfEnd(e.entry())
 }
 
 // loadEnds gives the queues that replay has left without units their ends.
@@ -247,6 +263,15 @@ func (s *Store) saveEnds() error {
 			ends = append(ends, queueends.End{Topic: q.Topic(), QueueID: q.ID(), Offset: end, Batch: q.Kind() == consumequeue.Batch, Removal: s.removed[q.Topic()]})
 		}
 	}
+	if err := s.writeEnds(ends); err != nil {
+		return err
+	}
+	s.ends.logMin = logMin
+	return nil
+}
+
+// writeEnds replaces the content of the file, unless it is the same. The caller holds checkpointMu.
+func (s *Store) writeEnds(ends []queueends.End) error {
 	if !slices.Equal(ends, s.ends.content) || s.ends.saver.Damaged {
 		// A queue leaves the file because it has got a record, so no crash may lose that record.
 		if err := s.log.Flush(context.Background()); err != nil {
@@ -260,7 +285,7 @@ func (s *Store) saveEnds() error {
 			return fmt.Errorf("save the ends of the queues: %w", err)
 		}
 	}
-	s.ends.content, s.ends.logMin = ends, logMin
+	s.ends.content = ends
 	return nil
 }
 

@@ -34,8 +34,7 @@ func (n *Node) dropExpired(ctx context.Context, master *profile, theirs remoteLo
 			return fmt.Errorf("set the log aside from %d: %w", last.end(), err)
 		}
 	}
-	// The queues will go on at the master's ends, so offsets up to the master's stay right. LogCut would
-	// set them to 0, and a promotion before the next copy would repeat every archived message.
+	// The queues keep their ends and will go on at the master's, so offsets up to the master's stay right.
 	if err := n.env.Broker.Rewind(ctx, theirs.Peer, first); err != nil {
 		return fmt.Errorf("lower the consumer offsets to the master's: %w", err)
 	}

@@ -48,7 +48,8 @@ func (l *Log) copyFile(f *mappedfile.File, from int64, dir string) error {
 
 // Cut shortens a running log to end, durably, and moves the files behind end into
 // dir, or deletes them if dir is empty. storeTime is that of the record in front of
-// end. A log that is cut at its start has no file afterwards and ends at 0.
+// end. A log that is cut at its start has no file afterwards and ends at 0. It loses
+// its oldest file first.
 //
 // The log must be flushed, and nothing may append or remove files meanwhile. After
 // a full disk the call may be repeated. After another error the log has to be opened again.

@@ -241,6 +241,8 @@ func (f *File) truncate(pos int64, dirty bool) error {
 // MoveBack removes the files that begin at or behind off, newest first. Each is
 // passed to save before, which may copy or rename it. The caller's writer is not
 // running.
+//
+// With off 0 it removes the oldest first, so that a crash leaves the newest content.
 func (q *Queue) MoveBack(off int64, save func(*File) error) error {
 	q.removeMu.Lock()
 	defer q.removeMu.Unlock()
@@ -249,15 +251,23 @@ func (q *Queue) MoveBack(off int64, save func(*File) error) error {
 	}
 	q.flushMu.Lock()
 	defer q.flushMu.Unlock()
-	for f := q.Last(); f != nil && f.start >= off; f = q.Last() {
+	next := q.Last
+	if off == 0 {
+		next = q.First
+	}
+	for f := next(); f != nil && f.start >= off; f = next() {
 		if f.readOnly {
 			return fmt.Errorf("%s is in a directory that is only read: %w", f.path, base.ErrReadOnly)
 		}
 		if err := save(f); err != nil {
 			return err
 		}
-		q.replaceFiles(func(list []*File) []*File { return list[:len(list)-1] })
-		q.lowerFlushed(f.start)
+		q.replaceFiles(func(list []*File) []*File { return slices.DeleteFunc(list, func(o *File) bool { return o == f }) })
+		if q.First() == nil {
+			q.lowerFlushed(off)
+		} else if off > 0 {
+			q.lowerFlushed(f.start)
+		}
 		if err := f.Remove(); err != nil {
 			return q.sh.fail.set(err) // the file is off the list, and its records could come back
 		}
