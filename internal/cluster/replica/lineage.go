@@ -14,7 +14,8 @@ const maxSteps = 64
 // A Step is an event in the history of a group's tables: the promotion of a master, or the changes
 // that administrators made while one process of that master ran.
 type Step struct {
-	// Run names the time from a broker's promotion until it next copies tables. Restarts do not end it.
+	// Run names the time from a broker's promotion until it next copies tables or starts as a classic
+	// slave. Restarts as a master do not end it.
 	Run string `json:"run"`
 	// Process names the process that made the changes, and is empty for the promotion. A master that
 	// is started from a back-up thus never repeats a step.

@@ -1,8 +1,15 @@
 package replica
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"testing"
+	"testing/synctest"
+
+	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestTablesAreOrderedByWhatTheyHaveMissed(t *testing.T) {
@@ -23,5 +30,55 @@ func TestTablesAreOrderedByWhatTheyHaveMissed(t *testing.T) {
 		if compareTables(newer, older) <= 0 || compareTables(older, newer) >= 0 || len(c.newer) > maxSteps {
 			t.Errorf("%s: %v is not after %v", name, c.newer, c.older)
 		}
+	}
+}
+
+// rangeLog is a stalledLog that begins at 0.
+type rangeLog struct{ stalledLog }
+
+func (l rangeLog) Range() (first, end offset) { return 0, l.end }
+
+func TestSlaveFollowsAFormerMasterThatWasPromotedAgain(t *testing.T) {
+	for name, wasSlave := range map[string]bool{"promoted again": true, "started by mistake": false} {
+		synctest.Test(t, func(t *testing.T) {
+			env := testEnv(func(*remoting.Command) (*remoting.Command, error) { return nil, io.EOF })
+			env.Log = rangeLog{}
+			start := func() *Node {
+				n := fencedNode(env)
+				n.version.load(env)
+				return n
+			}
+			former := start()
+			former.nextVersion()
+			err := former.version.share()
+
+			successorEnv := testEnv(func(*remoting.Command) (resp *remoting.Command, err error) {
+				resp = handler.Success()
+				resp.Body, err = json.Marshal(former.version.current())
+				return resp, err
+			})
+			successorEnv.Log = rangeLog{stalledLog{end: 200}}
+			successor := fencedNode(successorEnv)
+			successor.version.load(successorEnv)
+			if err := errors.Join(err, successor.version.set(former.version.current())); err != nil {
+				t.Fatal(err)
+			}
+			successor.nextVersion()
+
+			if wasSlave { // it is stopped before it has copied anything
+				former = start()
+				former.StartSlave(1)
+				former.state.Load().tasks.stop()
+				if !start().version.isOwn() {
+					t.Error("after a restart, the slave would show the log that it has not compared")
+				}
+			}
+			former = start()
+			former.nextVersion()
+			err = successor.checkMasterIsCurrent(t.Context(), remoteLog{Peer: successorEnv.peer("former")}, 100)
+			if wasSlave && err != nil || !wasSlave && !errors.Is(err, errMasterIsBehind) {
+				t.Errorf("%s: %v", name, err)
+			}
+		})
 	}
 }

@@ -62,7 +62,7 @@ func (n *Node) beginForks(mayHaveLost bool) {
 // read. Nothing tells a former slave whether its master was ahead. A new broker counts as crashed,
 // because it cannot know whether it has lost its disk, but its log is empty.
 func (n *Node) mayHaveLostAsClassic() bool {
-	wasSlave := n.version.isShared() && !n.version.isOwn()
+	wasSlave := n.version.isShared() && !n.version.isPromoted()
 	return wasSlave || n.MayLack() && (n.env.Crashed || !isEmpty(n.env.Log))
 }
 

@@ -207,6 +207,7 @@ func (n *Node) warnOfMissingSlaves() {
 // StartSlave makes a new node a classic slave.
 func (n *Node) StartSlave(id int64) {
 	n.hideReplacedLog()
+	_ = n.version.demote() // replicateOnce repeats it, and reports a failure
 	n.enterRole(Role{Slave: true, ID: id}, n.slaveQuorum()).tasks.run(n.runSlave)
 }
 
@@ -306,7 +307,7 @@ func (n *Node) enterRole(role Role, q *Quorum) *roleState {
 	rs := &roleState{Role: role, quorum: q, tasks: newTasks(), since: time.Now()}
 	n.state.Store(rs)
 	n.promotionErr.Store(nil)
-	if role.Master && !n.version.isOwn() {
+	if role.Master && !n.version.isPromoted() {
 		rs.tasks.run(func(ctx context.Context) { n.savePromotion(ctx, q) })
 	}
 	return rs

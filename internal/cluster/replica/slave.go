@@ -67,6 +67,11 @@ func (n *Node) replicateOnce(ctx context.Context) error {
 	if err := n.env.Log.CopyFailure(); err != nil {
 		return err
 	}
+	if n.protocol == classic {
+		if err := n.version.demote(); err != nil {
+			return err
+		}
+	}
 	cfg := n.env.Config()
 	master, err := n.findMaster(ctx)
 	if silent, ok := errors.AsType[silentError](err); ok {

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -22,7 +23,12 @@ type versionContent struct {
 	Version int64   `json:"version"`
 	Run     string  `json:"run,omitempty"` // this broker's own, if it has copied no tables since it was promoted
 	Lineage Lineage `json:"lineage,omitempty"`
+	// Demoted says that the broker has been a slave since Run began.
+	Demoted bool `json:"demoted,omitempty"`
 }
+
+// isPromoted reports whether the broker would go on with Run as a master, without a new promotion.
+func (c versionContent) isPromoted() bool { return c.Run != "" && !c.Demoted }
 
 // versionFile says how new this broker's tables are, so that a starting master can tell
 // whether a slave's are newer or older. A master advances the version with every change
@@ -84,6 +90,29 @@ func (f *versionFile) isOwn() bool {
 	return f.now.Run != ""
 }
 
+func (f *versionFile) isPromoted() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.now.isPromoted()
+}
+
+// demote records that a former master runs as a classic slave. It may be promoted again before it has
+// saved its successor's tables. That must be a new step, or the successor would take it for a
+// replaced master that was started by mistake, and refuse to follow.
+func (f *versionFile) demote() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.shared || !f.now.isPromoted() {
+		return nil
+	}
+	next := f.now
+	next.Demoted = true
+	if err := f.saveLocked(next); err != nil {
+		return fmt.Errorf("save that this broker is no longer the master: %w", err)
+	}
+	return nil
+}
+
 func (f *versionFile) isShared() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -124,8 +153,8 @@ func (f *versionFile) repeatPromotion(epoch int32) (int64, error) {
 func (f *versionFile) advanceLocked(epoch int32, isChange bool) (int64, error) {
 	f.now.Version = max(f.now.Version+1, time.Now().UnixMilli())
 	next := f.now
-	if next.Run == "" {
-		next.Run = rand.Text()
+	if !next.isPromoted() {
+		next.Run, next.Demoted = rand.Text(), false
 		next.Lineage = next.Lineage.with(Step{Run: next.Run, Epoch: epoch, Version: next.Version, IsFork: f.promotion.IsFork, Start: f.promotion.Start})
 	}
 	if isChange {
@@ -183,7 +212,7 @@ func (n *Node) nextVersion() int64 {
 // former master takes this broker for an old snapshot, and does not follow it.
 func (n *Node) savePromotion(ctx context.Context, q *Quorum) {
 	const interval = 100 * time.Millisecond
-	for !n.version.isOwn() && base.Sleep(ctx, interval) {
+	for !n.version.isPromoted() && base.Sleep(ctx, interval) {
 		if version, err := n.version.repeatPromotion(n.epochs.get().last().Number); err == nil {
 			q.publish(version)
 		}
