@@ -106,9 +106,11 @@ func (s *schedule) deliverOrRoll(ctx context.Context, e entry) error {
 	if !ok {
 		return err
 	}
-	m := s.view.Decode().Message
-	m.Properties = m.Properties.Delete(propRollLabel)
-	m.Properties = setNumber(setNumber(m.Properties, propEnqueued, e.written), propDequeued, s.env.Now())
+	if err := s.cancelReplaced(ctx, &r); err != nil {
+		return err
+	}
+	m := handedOn(&s.view, e.written, s.env.Now())
+	m.Properties = m.Properties.Delete(propReplaces)
 	if e.rolls {
 		m.Properties = setNumber(m.Properties, propRolls, r.rolls+1)
 	} else {
@@ -132,6 +134,13 @@ func (s *schedule) deliverOrRoll(ctx context.Context, e entry) error {
 	return nil
 }
 
+// handedOn returns the message of a timer with what its delivery and roll records have in common.
+func handedOn(v *message.View, enqueued, now int64) message.Message {
+	m := v.Decode().Message
+	m.Properties = setNumber(setNumber(m.Properties.Delete(propRollLabel), propEnqueued, enqueued), propDequeued, now)
+	return m
+}
+
 // cancelAgain repeats the cancellation of a timer that was rolled or sent again after it was
 // cancelled. The first cancellation lies before that record in the commit log, so retention
 // deletes it first. A rebuild would then find the record alone, and deliver the cancelled timer.
@@ -140,9 +149,14 @@ func (s *schedule) cancelAgain(ctx context.Context, e entry) error {
 	if !ok {
 		return err
 	}
-	m := Cancellation(r.topic, r.key, r.slot+1)
-	Wrap(m, r.slot+1, 1)
-	if err := s.env.Log.Put(ctx, m); !isUnstorable(err) {
+	return putCancellation(ctx, s.env.Log, r.identity)
+}
+
+// putCancellation appends a cancellation for the very slot of a timer.
+func putCancellation(ctx context.Context, log Log, id identity) error {
+	m := Cancellation(id.topic, id.key, id.slot+1)
+	Wrap(m, id.slot+1, 1)
+	if err := log.Put(ctx, m); !isUnstorable(err) {
 		return err
 	}
 	return nil

@@ -12,12 +12,7 @@ import (
 func (e *Engine) Pending(ctx context.Context, topic string, visit func(*message.Ext) error) error {
 	e.work.Lock()
 	defer e.work.Unlock()
-	if b := e.env.Log.Bounds(); b.QueueEnd < b.Assigned {
-		if err := e.env.Log.WaitDispatched(ctx); err != nil {
-			return err
-		}
-	}
-	s, err := e.caughtUp(ctx)
+	s, err := e.complete(ctx)
 	if s == nil {
 		return err
 	}
@@ -25,8 +20,19 @@ func (e *Engine) Pending(ctx context.Context, topic string, visit func(*message.
 	return s.list(ctx, topic, visit)
 }
 
+// complete is caughtUp after all appended timers have been dispatched.
+func (e *Engine) complete(ctx context.Context) (*schedule, error) {
+	if b := e.env.Log.Bounds(); b.QueueEnd < b.Assigned {
+		if err := e.env.Log.WaitDispatched(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return e.caughtUp(ctx)
+}
+
 // list implements Pending in two passes over the units. The first collects the
-// cancellations, which may come after their timers; the second visits the timers.
+// cancellations, which may come after their timers; the second visits the timers. During a visit, s.view
+// is the record of that timer.
 func (s *schedule) list(ctx context.Context, topic string, visit func(*message.Ext) error) error {
 	hash := message.JavaHash(topic)
 	if t := s.wheel.topics[hash]; topic != "" && (t == nil || t.Pending == 0) {
@@ -36,13 +42,7 @@ func (s *schedule) list(ctx context.Context, topic string, visit func(*message.E
 	if err := finished.read(ctx, s.env.Log, s.knownTo(), 0, 0); err != nil {
 		return err
 	}
-	cancelled := make(cancellations)
-	err := s.walkPending(ctx, func(u Unit) error {
-		if !u.Cancels() || topic != "" && u.TopicHash != hash {
-			return nil
-		}
-		return s.addCancellation(cancelled, u)
-	})
+	cancelled, err := s.pendingCancellations(ctx, topic)
 	if err != nil {
 		return err
 	}
@@ -58,6 +58,17 @@ func (s *schedule) list(ctx context.Context, topic string, visit func(*message.E
 			return nil
 		}
 		return visit(new(s.view.Decode()))
+	})
+}
+
+// pendingCancellations returns those for one topic, or all if topic is empty.
+func (s *schedule) pendingCancellations(ctx context.Context, topic string) (cancellations, error) {
+	cancelled, hash := make(cancellations), message.JavaHash(topic)
+	return cancelled, s.walkPending(ctx, func(u Unit) error {
+		if !u.Cancels() || topic != "" && u.TopicHash != hash {
+			return nil
+		}
+		return s.addCancellation(cancelled, u)
 	})
 }
 

@@ -69,12 +69,13 @@ func (c cancellations) add(r *record) {
 // record is a timer, a cancellation or a delivery in the commit log.
 type record struct {
 	identity
-	at       message.PhysicalOffset
-	size     int32
-	stored   int64
-	delivery bool
-	unsorted bool // a Java broker delivered it directly, out of slot order
-	replaces bool // a copy by Java's RocksDB engine, which replaces all earlier records of its identity
+	at           message.PhysicalOffset
+	size         int32
+	stored       int64
+	replacesSlot int64 // see propReplaces
+	delivery     bool
+	unsorted     bool // a Java broker delivered it directly, out of slot order
+	replaces     bool // a copy by Java's RocksDB engine, which replaces all earlier records of its identity
 }
 
 // parseRecord parses v if it is a timer, a cancellation or a delivery.
@@ -113,6 +114,8 @@ func parseRecord(v *message.View) (r record, ok bool) {
 			r.slot = parseNumber(value)
 		case propRolls:
 			r.rolls = parseNumber(value)
+		case propReplaces:
+			r.replacesSlot = parseNumber(value)
 		case propRollLabel:
 			r.replaces = !r.delivery
 		case propEnqueued:

@@ -122,7 +122,7 @@ func HasWaited(p message.Properties) bool {
 
 // WithoutHistory returns p without the properties that it got as a timer before.
 func WithoutHistory(p message.Properties) message.Properties {
-	return without(p, propSlot, propRolls, propRollLabel, propEnqueued, propDequeued, message.PropRealTopic, message.PropRealQueueID)
+	return without(p, propSlot, propRolls, propRollLabel, propReplaces, propEnqueued, propDequeued, message.PropRealTopic, message.PropRealQueueID)
 }
 
 func without(p message.Properties, names ...string) message.Properties {
