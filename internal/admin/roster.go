@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/remoting"
@@ -134,7 +135,7 @@ func HasRetiredMember(listings []Listing, broker string, within time.Duration) b
 
 // Retire says that a broker which has stopped will not return, so that nobody misses it any more.
 // what is the name of a broker, or the address of one replica. The controllers forget such a replica
-// too. Retire deletes no data; a broker that is started again is expected again. It returns the
+// too, or without controllers the running members of its group. Retire deletes no data; a broker that is started again is expected again. It returns the
 // broker's name.
 func (a *Admin) Retire(ctx context.Context, what string) (name string, err error) {
 	listings, err := a.Listings(ctx)
@@ -185,8 +186,8 @@ func (l Listing) remembered(what string) string {
 	return ""
 }
 
-// forgetReplica makes the controllers, if there are any, forget the replica at addr. name is that of
-// its broker, or "" if only the controllers can tell; the result is the name as far as it is known.
+// forgetReplica makes the controllers, or else the members, forget the replica at addr. name is that of
+// its broker, or "" if only they can tell; the result is the name as far as it is known.
 func (a *Admin) forgetReplica(ctx context.Context, registered []Broker, name, addr string) (string, error) {
 	for _, b := range distinct(registered, func(a, b Broker) int { return cmp.Compare(a.Name, b.Name) }) {
 		if name != "" && b.Name != name {
@@ -195,6 +196,12 @@ func (a *Admin) forgetReplica(ctx context.Context, registered []Broker, name, ad
 		config, err := a.Config(ctx, b.Addr, remoting.ReqGetBrokerConfig)
 		if err != nil {
 			return "", err
+		}
+		if !hasControllers(config) {
+			if known, err := a.forgetAtMembers(ctx, registered, rosterwire.Retirement{Broker: b.Name, Addr: addr}); known || err != nil {
+				return b.Name, err
+			}
+			continue
 		}
 		set, err := a.ReplicaSetOf(ctx, b.Addr, config)
 		if err != nil {
@@ -216,6 +223,28 @@ func (a *Admin) forgetReplica(ctx context.Context, registered []Broker, name, ad
 		return b.Name, err
 	}
 	return name, nil
+}
+
+// forgetAtMembers sends a retirement to the members of a group without controllers, and reports
+// whether one has known the address. The master is asked first, because it may refuse.
+func (a *Admin) forgetAtMembers(ctx context.Context, registered []Broker, r rosterwire.Retirement) (known bool, err error) {
+	members := slices.DeleteFunc(slices.Clone(registered), func(b Broker) bool { return b.Name != r.Broker })
+	for _, b := range distinct(members, func(a, b Broker) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Addr, b.Addr)) }) {
+		config, err := a.Config(ctx, b.Addr, remoting.ReqGetBrokerConfig)
+		if err != nil {
+			return known, err
+		}
+		if !IsGantry(config) {
+			continue
+		}
+		switch _, err := a.Invoke(ctx, b.Addr, r.Request()); {
+		case err == nil:
+			known = true
+		case ignoreNotFound(err) != nil && call.Code(err) != remoting.CodeRequestCodeNotSupported: // an earlier release lacks the request
+			return known, err
+		}
+	}
+	return known, nil
 }
 
 // Shrink says that a cluster is to have only the brokers keep, each with so many members. The name

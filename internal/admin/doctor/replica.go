@@ -57,7 +57,7 @@ func (e *exam) judgeMembers(master *server, slaves int, f Finding) bool {
 	})
 	needed := max(master.number("inSyncReplicas", 1), master.number("minInSyncReplicas", 1))
 	works := float64(slaves+1) >= needed && !(slaves == 0 && master.waitsForSlave())
-	// A master without controllers misses a retired slave until its next start.
+	// Without controllers, a master of an earlier release misses a retired slave until its next start.
 	accepted := works && (len(gone) > 0 || e.hasRetiredReplica(master) && float64(slaves+1) >= master.number("totalReplicas", 1))
 	stopped := master.runtime[0][remark.ReplicationStopped] == "true" && master.runtime[1][remark.ReplicationStopped] == "true"
 	// Java's broker does not tell that it has lost a slave, but a SYNC_MASTER is meant to have one.

@@ -163,6 +163,7 @@ func (a *API) Mux() *remoting.Mux {
 	handle(a.epochCache, remoting.ReqGetBrokerEpochCache)
 	handle(a.tablesVersion, remoting.ReqGetTablesVersion)
 	handle(a.tableChanges, remoting.ReqGetTableChanges)
+	handle(a.retireMember, remoting.ReqRetireBroker)
 	handle(a.haStatus, remoting.ReqGetBrokerHAStatus)
 	handle(a.roleChanged, remoting.ReqNotifyBrokerRoleChanged)
 	handle(a.Forwarder.Begin, remoting.ReqBeginForwarding)

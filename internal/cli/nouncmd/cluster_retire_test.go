@@ -7,7 +7,9 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
+	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 // operator.md, row 4
@@ -100,4 +102,33 @@ func TestARetiredSlaveIsMissedOnlyByAMasterThatWaitsForIt(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAPairForgetsARetiredMemberWithoutARestart(t *testing.T) {
+	withRig(t, func(r *rig) {
+		master := r.StartBroker("pair", "brokerRole=ASYNC_MASTER")
+		slave := r.StartBroker("pair", "brokerRole=SLAVE", "brokerId=1")
+		time.Sleep(20 * time.Second)
+		r.Put(master, 0, "a")
+		time.Sleep(time.Second)
+		r.Must(slave.Shutdown(r.t.Context()))
+		time.Sleep(time.Second)
+		missesSlave := func() bool {
+			var info remoting.KVTable
+			req := remoting.NewRequest(remoting.ReqGetBrokerRuntimeInfo, nil)
+			req.Ext.Set(remark.WantsOwn, "true")
+			resp, err := r.Invoke(r.t.Context(), master.Addr(), req)
+			r.Must(err)
+			r.Must(remoting.DecodeBody(resp.Body, &info))
+			return info.Table[remark.ReplicationStopped] == "true"
+		}
+		if !missesSlave() {
+			t.Fatal("the master does not miss its slave")
+		}
+		r.refuses("cluster retire 127.0.0.1:1", "no name server remembers")
+		r.prints("cluster retire "+slave.Addr(), "is retired")
+		if missesSlave() {
+			t.Error("the master misses the retired slave")
+		}
+	})
 }

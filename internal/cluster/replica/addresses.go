@@ -83,6 +83,13 @@ func (in *introductions) add(id int64, m memberaddr.Member) {
 	in.last[id], in.added[id] = m, m.Addr
 }
 
+func (in *introductions) remove(addr string) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	maps.DeleteFunc(in.last, func(_ int64, m memberaddr.Member) bool { return m.Addr == addr })
+	maps.DeleteFunc(in.added, func(_ int64, a string) bool { return a == addr })
+}
+
 func (in *introductions) takeNew() map[int64]string {
 	in.mu.Lock()
 	defer in.mu.Unlock()

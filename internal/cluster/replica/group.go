@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"iter"
 	"maps"
@@ -140,6 +141,56 @@ func (n *Node) SetMembers(addrs []string) {
 	n.background.run(func(ctx context.Context) {
 		n.group.forget(ctx, func(addr string) bool { return !slices.Contains(addrs, addr) })
 	})
+}
+
+// Retire makes a member without a controller forget the one at addr, which has left for good. A
+// master then no longer misses it, keeps anything for it, or waits for it after a crash. One that
+// still runs comes back with the next lookup. Retire reports whether it has known that address.
+func (n *Node) Retire(ctx context.Context, addr string) (known bool, err error) {
+	rs := n.state.Load()
+	if n.protocol == controlled {
+		return false, nil // see SetMembers
+	}
+	known, slaves, err := n.group.retire(ctx, addr, rs.Returning)
+	if known && err == nil && rs.quorum != nil {
+		rs.quorum.update(func() { rs.quorum.peakSlaves = min(rs.quorum.peakSlaves, max(slaves, len(rs.quorum.slaves))) })
+	}
+	return known, err
+}
+
+// retire implements Retire, and counts the slaves that remain. An address that another member with the
+// same id has replaced is known too, because a master may have counted both.
+func (g *group) retire(ctx context.Context, addr string, isReturning bool) (known bool, slaves int, err error) {
+	if !g.asking.Acquire(ctx.Done()) {
+		return false, 0, ctx.Err()
+	}
+	defer g.asking.Release()
+	next := g.view
+	next.Members = maps.Clone(next.Members)
+	maps.DeleteFunc(next.Members, func(_ int64, a string) bool { return a == addr })
+	isMember := len(next.Members) < len(g.view.Members)
+	if isMember && isReturning {
+		return true, 0, fmt.Errorf("this master does not forget %s yet: %w", addr, errSlaveAway)
+	}
+	if isMember {
+		next.Addresses = slices.DeleteFunc(slices.Clone(next.Addresses), func(m memberaddr.Member) bool { return m.Addr == addr })
+		if err := g.save(next); err != nil {
+			return true, 0, fmt.Errorf("save the list of replicas: %w", err)
+		}
+		g.view = next
+	}
+	g.introductions.remove(addr)
+	return isMember || g.env.Addresses.Get(addr) != memberaddr.Member{Addr: addr}, next.slaves(g.env.isOwn), nil
+}
+
+// slaves counts the members that are neither this broker nor a master.
+func (v view) slaves(isOwn func(addr string) bool) (n int) {
+	for id, addr := range v.Members {
+		if id != 0 && !isOwn(addr) {
+			n++
+		}
+	}
+	return n
 }
 
 // update replaces the view and saves changed members. The caller holds asking.

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 
@@ -171,4 +172,39 @@ func TestRetiredMemberIsNoLongerAdmitted(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestRetiredMemberIsForgottenForGood(t *testing.T) {
+	const former, slave, twin = "192.0.2.2:1", "192.0.2.3:1", "192.0.2.4:1"
+	env := testEnv(func(*remoting.Command) (*remoting.Command, error) { return nil, io.EOF })
+	disk := faultfs.New(env.FS)
+	env.FS, env.Log = disk, rangeLog{}
+	n := fencedNode(env)
+	n.group.update(view{Members: map[int64]string{0: former, 1: slave}})
+	n.NoteAddresses(twin, "192.0.2.4:2") // it has had the slave's id
+	retire := func(addr string, wantKnown, wantErr bool, wantSlaves int) {
+		t.Helper()
+		if known, err := n.Retire(t.Context(), addr); known != wantKnown || (err != nil) != wantErr {
+			t.Fatalf("%s: known %v, %v", addr, known, err)
+		}
+		if got := len(openGroup(env).view.Members); n.Role().Master && n.Slaves(t.Context()) != wantSlaves || got > wantSlaves {
+			t.Fatalf("after %s, %d members are saved; want %d slaves", addr, got, wantSlaves)
+		}
+	}
+	n.state.Store(&roleState{Role: Role{Returning: true}})
+	retire(slave, true, true, 2)
+
+	q := newClassicQuorum(env.Log, env.Config)
+	q.peakSlaves = 3
+	n.state.Store(&roleState{Role: Role{Master: true}, quorum: q})
+	retire("192.0.2.9:1", false, false, 3)
+	retire(twin, true, false, 2)
+	full := disk.Inject(faultfs.Rule{Ops: faultfs.OpCreate, Err: syscall.ENOSPC})
+	retire(former, true, true, 2)
+	full.Remove()
+	retire(former, true, false, 1)
+	retire(slave, true, false, 0)
+	if n.MissesSlaves() {
+		t.Error("the master misses a slave")
+	}
 }

@@ -96,20 +96,15 @@ func (set *syncSet) electable() []int64 {
 
 // Slaves counts the other members that this broker knows of, also those that are away.
 //
-// A former master that has not come back is still known by the id 0. It counts until it is retired,
-// or the operator removes the list of replicas.
+// A former master that has not come back is still known by the id 0. It counts until it is retired.
 func (n *Node) Slaves(ctx context.Context) int {
 	slaves := n.knownSlaves(ctx, n.state.Load().quorum)
 	return max(slaves, len(n.env.others(maps.Values(n.group.known(ctx).Members))))
 }
 
 // knownSlaves counts the other slaves of a classic group. The result is too low once ctx has ended.
-func (n *Node) knownSlaves(ctx context.Context, q *Quorum) (slaves int) {
-	for id, addr := range n.group.known(ctx).Members {
-		if id != 0 && !n.env.isOwn(addr) {
-			slaves++
-		}
-	}
+func (n *Node) knownSlaves(ctx context.Context, q *Quorum) int {
+	slaves := n.group.known(ctx).slaves(n.env.isOwn)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return max(slaves, q.peakSlaves, len(q.slaves))
