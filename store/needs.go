@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"sort"
@@ -91,4 +92,28 @@ func (r *Replication) CopyTimers(from, to message.PhysicalOffset) {
 	if files := s.log.Files(); len(files) > 0 && from < to && to <= files[len(files)-1].Start {
 		s.timers.CopyForward(timer.Range{From: from, To: to})
 	}
+}
+
+// StrandedTimers names pending timers of a follower that lie before the log of its leader. It has a
+// JSON form.
+type StrandedTimers = timer.Stranded
+
+// NoteLeaderStart tells a follower where the log of its leader begins. CopyTimers cannot copy the
+// timers before that position, so later passes of Clean look for them.
+func (r *Replication) NoteLeaderStart(at message.PhysicalOffset) { r.s.timers.NoteMasterStart(at) }
+
+// TakeStrandedTimers returns, once, what such a pass has found, or nil. Pass it to AdoptTimers of the leader.
+func (r *Replication) TakeStrandedTimers() *StrandedTimers { return r.s.timers.TakeStranded() }
+
+// AdoptTimers has a leader copy a follower's timers to the end of its own log, and deliver them from
+// there. It reads them from the sources of RestoreFrom. A timer that is named again is not copied again.
+func (r *Replication) AdoptTimers(ctx context.Context, timers StrandedTimers) error {
+	s := r.s
+	if err := s.mayChange(); err != nil || !s.runsTimers() {
+		return err
+	}
+	if r.following.Load() {
+		return ErrFollower
+	}
+	return s.timers.Adopt(ctx, timers, s.log.Min, s.recordSources(ctx))
 }

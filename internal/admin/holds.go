@@ -39,7 +39,7 @@ var holdTexts = map[lifetime.Kind]struct{ name, wayOut phrase.Phrase }{
 	lifetime.Replicas: {phrase.Of("timers whose copies another member lacks"),
 		phrase.Of("It is lifted when all members that may become the master have the copies. Start the member that is missing, or retire it.")},
 	lifetime.Timers: {phrase.Of("pending timers"),
-		phrase.Of("The master copies them to the end of the log, unless they fill more than half of the files that this would free. Otherwise it is lifted when they are delivered. A Java master copies none. A master that joined with syncFromLastFile lacks the older timers: make this member the master, or they are never delivered. A full disk does not overrule this hold, so enlarge the disk if need be.")},
+		phrase.Of("The master copies them to the end of the log, unless they fill more than half of the files that this would free. Otherwise it is lifted when they are delivered. A Java master copies none. A full disk does not overrule this hold, so enlarge the disk if need be.")},
 	lifetime.Transactions: {phrase.Of("open transactions"),
 		phrase.Of("It is lifted when they end or the master checks them. Start a producer of their group, and see that the master can write.")},
 	lifetime.Unread: {phrase.Of("a group with keep.unread"),

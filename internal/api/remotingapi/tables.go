@@ -27,7 +27,12 @@ func (a *API) tableChanges(ctx context.Context, conn *remoting.Conn, cmd *remoti
 	if err != nil {
 		return nil, err
 	}
-	return withJSON(cmd, func(req roles.ChangesRequest) (any, error) { return a.Roles.Changes(ctx, caller, req) })
+	return withJSON(cmd, func(req roles.ChangesRequest) (any, error) {
+		if req.AdoptTimers != nil && a.Access != nil && !a.Access.FromAdministrator(conn, cmd) {
+			return nil, remoting.Errorf(remoting.CodeNoPermission, "only an administrator may have the master copy the timers of a slave")
+		}
+		return a.Roles.Changes(ctx, caller, req)
+	})
 }
 
 // retireMember answers 60600 GANTRY_RETIRE_BROKER, for one member of this broker's group.

@@ -13,6 +13,7 @@ import (
 	storeremovals "github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // maxAdded is the largest number of new topics that a response lists one by one.
@@ -50,6 +51,8 @@ type ChangesRequest struct {
 	// CopyTimers is a part of a slave's log that only pending timers keep. The master copies them
 	// forward, also if its own disk and fileReservedTime do not call for that yet.
 	CopyTimers *LogRange `json:"copyTimers,omitempty"`
+	// AdoptTimers are timers of a slave that lie before the master's log. Only an administrator may send them.
+	AdoptTimers *store.StrandedTimers `json:"adoptTimers,omitempty"`
 	// LeftOut asks about the part of the log before a member's own; see lifetime.Keeper.DescribeLeftOut.
 	LeftOut *LogRange `json:"leftOut,omitempty"`
 	// Waiting asks for Changes.WaitingFrom.
@@ -89,6 +92,8 @@ type Changes struct {
 	NextPurge *Removal                          `json:"nextPurge,omitempty"`
 	// KeepFrom is the master's lifetime.Keeper.KeepForSlaves.
 	KeepFrom *message.PhysicalOffset `json:"keepFrom,omitempty"`
+	// LogStart is where the master's log begins. It comes in the response to CopyTimers.
+	LogStart message.PhysicalOffset `json:"logStart,omitempty"`
 	// WaitingFrom is the master's lifetime.Keeper.WaitingFrom. Earlier releases send neither it nor LeftOut.
 	WaitingFrom *message.PhysicalOffset `json:"waitingFrom,omitempty"`
 	LeftOut     *lifetime.LeftOut       `json:"leftOut,omitempty"`
@@ -122,6 +127,12 @@ func (r *Roles) Changes(ctx context.Context, caller access.Caller, req ChangesRe
 		c.KeepFrom = r.Ops.Lifetime().KeepForSlaves()
 		if t := req.CopyTimers; t != nil {
 			r.Store.Replication().CopyTimers(t.From, t.To)
+			c.LogStart, _ = r.Store.Range()
+		}
+	}
+	if req.AdoptTimers != nil {
+		if err := r.Store.Replication().AdoptTimers(ctx, *req.AdoptTimers); err != nil {
+			return c, err
 		}
 	}
 	if added, ok := r.Topics.AddedSince(req.Topics - 1); ok && req.Topics > 0 && len(added) <= maxAdded {

@@ -80,6 +80,12 @@ func (m *exactMirror) copy(ctx context.Context, all bool) error {
 	if c.Handover != nil {
 		m.handover, m.handedAt = c.Handover, time.Now()
 	}
+	if req.CopyTimers != nil {
+		m.Store.Replication().NoteLeaderStart(c.LogStart)
+	}
+	if m.ofMaster && !all {
+		m.offerStrandedTimers(ctx)
+	}
 	var errs []error
 	if c.LeftOut != nil {
 		m.describes = true
@@ -99,6 +105,18 @@ func (m *exactMirror) copy(ctx context.Context, all bool) error {
 		}
 	}
 	return errors.Join(append(errs, m.copyTopics(ctx, c), m.copyGroupsAndVersions(ctx, c), m.copyModes(ctx, m.source))...)
+}
+
+// offerStrandedTimers asks the master to adopt the timers that lie before its log. A failure must not
+// hold up the copy of the tables, and the next pass of retention finds those timers again.
+func (m *exactMirror) offerStrandedTimers(ctx context.Context) {
+	timers := m.Store.Replication().TakeStrandedTimers()
+	if timers == nil {
+		return
+	}
+	if _, err := askChanges(ctx, m.source, ChangesRequest{OfMaster: true, AdoptTimers: timers}); err != nil && ctx.Err() == nil {
+		m.Log.Warn("the master has not copied the timers that only this slave has", "timers", len(timers.Records), "err", err)
+	}
 }
 
 func (m *exactMirror) copyLedger(c Changes) error {

@@ -25,6 +25,8 @@ type Engine struct {
 	restarted   atomic.Bool              // QueueRestarted was called, and the files are not deleted yet
 	toCopy      atomic.Pointer[Range]    // the pending request of CopyForward
 	forMaster   atomic.Pointer[Range]    // see TakeRequestForMaster
+	stranded    atomic.Pointer[Stranded] // see TakeStranded
+	masterStart atomic.Int64             // see NoteMasterStart
 	saved       atomic.Pointer[progress] // the checkpoint on stable storage; nil if there is none
 	copied      atomic.Pointer[progress] // the first checkpoint with the copiedTo of saved
 	// published is the state after the last step, which statistics read without taking
@@ -35,11 +37,12 @@ type Engine struct {
 	}
 
 	// work is held during each step, across reads and puts, and guards the fields below.
-	work      sync.Mutex
-	schedule  *schedule // nil unless loaded
-	savedAt   time.Time
-	closed    bool
-	restUntil time.Time // before which retention causes no rebuild on a slave
+	work          sync.Mutex
+	schedule      *schedule // nil unless loaded
+	savedAt       time.Time
+	closed        bool
+	restUntil     time.Time // before which retention causes no rebuild on a slave
+	mayBeStranded bool      // the last CopyForward of a slave has left a timer before its master's log
 }
 
 // New returns an engine that has read nothing but its checkpoint.
@@ -85,6 +88,7 @@ func (e *Engine) Cut(end message.PhysicalOffset, cut func() error) error {
 	defer e.Notify()
 	e.unload()
 	e.noteSaved(nil)
+	e.stranded.Store(nil)
 	e.published.next.Store(0)
 	e.published.wheel.Store(newWheel(e.env.Precision))
 	if err := Shorten(e.env.FS, e.env.Dir, end, e.env.Log.Bounds().QueueEnd); err != nil {

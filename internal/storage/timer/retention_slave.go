@@ -22,13 +22,21 @@ func (e *Engine) TakeRequestForMaster() *Range { return e.forMaster.Swap(nil) }
 // followCopies implements CopyForward on a slave.
 func (e *Engine) followCopies(ctx context.Context, r Range) error {
 	// After a mismatch the schedule has forgotten roll records whose originals may be in r.
-	rebuilds := e.schedule.allMismatches() > 0 && !time.Now().Before(e.restUntil)
+	rebuilds := (e.schedule.allMismatches() > 0 || e.mayBeStranded) && !time.Now().Before(e.restUntil)
+	masterStart := message.PhysicalOffset(e.masterStart.Load())
 	if rebuilds {
 		began := time.Now()
 		err := e.derive(ctx, "retention waits for timers that the master may have copied")
 		e.restUntil = time.Now().Add(rebuildRest * time.Since(began))
 		if err != nil || !e.schedule.isSlave {
 			return err
+		}
+		if r.From < masterStart {
+			stranded, err := e.schedule.findStranded(ctx, masterStart)
+			if err != nil {
+				return err
+			}
+			e.stranded.Store(stranded)
 		}
 		// Cancelled timers are back in the wheel. After the next load, this slave has no clock until a
 		// record arrives, and they would keep an idle log for ever.
@@ -41,6 +49,7 @@ func (e *Engine) followCopies(ctx context.Context, r Range) error {
 	if err != nil {
 		return err
 	}
+	e.mayBeStranded = pendingFrom < min(r.To, masterStart)
 	if pendingFrom < r.To {
 		e.forMaster.Store(&r)
 	}
