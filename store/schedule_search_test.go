@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -268,5 +269,45 @@ func TestDelayedMessageComesOnceAfterClockSetBack(t *testing.T) {
 				mustClose(t, s)
 			}
 		})
+	}
+}
+
+// While its slave is away, a SYNC_MASTER fails the sends that it stores, and clients send those messages
+// again. They wait for the confirmation, and are delivered in one go after a restart. The offset in the
+// file may then follow a message that has several copies.
+func TestDelayedMessagesComeOnceWhileNothingIsConfirmed(t *testing.T) {
+	const keys = "abacbbdcd"
+	for _, noIndex := range []bool{false, true} {
+		for _, saved := range tier.Pick([]int{1, 3, 5}, []int{0, 1, 2, 3, 4, 5, 6, 7, 8, 9}) {
+			for _, delivered := range []int{max(saved, 5), len(keys)} {
+				synctest.Test(t, func(t *testing.T) {
+					mem := memfs.NewCrashable(1)
+					opts := bubbleOptions(mem).with(func(o *Options) { o.NoIndex = noIndex })
+					s := mustOpen(t, opts)
+					s.Replication().Confirm(0)
+					sent := func(i int) *message.Message {
+						m := testMessage(keys[i:i+1], "DELAY", "1", "UNIQ_KEY", keys[i:i+1])
+						m.BornTimestamp = 1
+						return m
+					}
+					for i := range len(keys) {
+						mustPut(t, s, sent(i))
+					}
+					time.Sleep(10 * time.Second)
+					for i := range delivered {
+						must(t, s.putDelayed(t.Context(), sent(i)))
+					}
+					crashed := kill(s, mem).CrashClone(memfs.KeepAll)
+					writeDelayOffsets(t, crashed, fmt.Sprintf(`{"offsetTable":{1:%d}}`, saved))
+					s = mustOpen(t, opts.with(func(o *Options) { o.FS, o.Follower = crashed, true }))
+					must(t, s.Replication().Lead(t.Context()))
+					time.Sleep(time.Minute)
+					if got := strings.Join(bodies(t, s, "TopicTest", 0, 0), ""); got != keys {
+						t.Errorf("no index %v, %d saved and %d delivered: got %s, want %s", noIndex, saved, delivered, got, keys)
+					}
+					mustClose(t, s)
+				})
+			}
+		}
 	}
 }

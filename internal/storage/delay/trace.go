@@ -2,6 +2,8 @@ package delay
 
 import (
 	"bytes"
+	"cmp"
+	"slices"
 	"strconv"
 
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
@@ -85,13 +87,57 @@ type doubt struct {
 func (d *Scheduler) newDoubt(q *consumequeue.Queue, from message.QueueOffset, lags bool) *doubt {
 	x := &doubt{end: q.Max(), lags: lags}
 	if from > q.Min() && from < x.end {
-		d.trace(q, from-1, func(c *message.Ext, _ int64) bool {
-			x.lastCopy = max(x.lastCopy, c.PhysicalOffset) // any of them may be its copy
-			return false
-		})
+		x.lastCopy = d.copyOf(q, from-1)
 	}
 	x.needsKey = lags && max(from, q.Min()) > 0 && x.lastCopy == 0
 	return x
+}
+
+// maxEqual is how many messages in a row copyOf looks at that have several copies.
+const maxEqual = 256
+
+// copyOf returns the position of the copy of a message that was delivered, or 0 if it is unknown.
+//
+// Clients send a message again when its send has failed, as all do while a SYNC_MASTER lacks its
+// slave. Each of the equal messages has a copy. If a later one were taken for this one's, all that
+// was delivered in between would be delivered again. So copyOf goes back to a message whose copy is
+// certain, and from there gives each message the next copy. If there is no such message, it returns
+// the last copy, which repeats messages and loses none.
+func (d *Scheduler) copyOf(q *consumequeue.Queue, off message.QueueOffset) (last message.PhysicalOffset) {
+	level := strconv.Itoa(int(q.ID()) + 1)
+	var passed [][]message.PhysicalOffset // the copies that each message may have left, the latest message first
+	for at := off; at >= q.Min() && len(passed) < maxEqual; at-- {
+		var copies []message.PhysicalOffset
+		trace := d.trace(q, at, func(c *message.Ext, due int64) bool {
+			if at == off {
+				last = max(last, c.PhysicalOffset)
+			}
+			if own, _ := c.Properties.Get(message.PropDelay); own == level && c.StoreTimestamp >= due {
+				copies = append(copies, c.PhysicalOffset)
+			}
+			return false
+		})
+		if trace == Unclear || len(copies) == 0 {
+			break
+		}
+		if passed = append(passed, copies); len(copies) == 1 || at == 0 {
+			return cmp.Or(matchInOrder(passed), last)
+		}
+	}
+	return last
+}
+
+// matchInOrder gives each message, from the last in the list to the first, its first copy after that of
+// the message before. It returns the copy of the first in the list, or 0 if a message is left without one.
+func matchInOrder(candidates [][]message.PhysicalOffset) (at message.PhysicalOffset) {
+	for _, copies := range slices.Backward(candidates) {
+		i, _ := slices.BinarySearch(copies, at+1)
+		if i == len(copies) {
+			return 0
+		}
+		at = copies[i]
+	}
+	return at
 }
 
 // deliveredBefore reports whether the log had a copy of a message at the start.
