@@ -66,7 +66,7 @@ func TestOnlyTheOwnClusterIsAdmitted(t *testing.T) {
 	})
 }
 
-// The documented way to forget a member is to remove replicas.json, not its backup too.
+// Earlier releases told the operator to forget a member by removing replicas.json, not its backup too.
 func TestRemovedListOfReplicasStaysRemoved(t *testing.T) {
 	env := testEnv(nil)
 	g := openGroup(env)

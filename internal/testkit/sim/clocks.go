@@ -43,9 +43,6 @@ func (n *nemesis) farWrongClock(h *host) {
 		return func() {
 			h.setClock(h.skew)
 			right(h.lastLogFile())
-			if by > 0 {
-				g.expiredEarlyTo = max(g.expiredEarlyTo, h.logStart())
-			}
 		}
 	})
 }

@@ -5,16 +5,15 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
-	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
-	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -46,17 +45,22 @@ func (n *nemesis) startCopy(h *host) {
 	n.awaitHealth()
 	n.nameOwner()
 	if n.plan.Shape == Pair && h != n.master {
-		n.forgetSlaves()
+		n.retireFromPair(twin)
 	}
 }
 
-// forgetSlaves is the manual's remedy for a master without a controller whose slave has left for good.
-func (n *nemesis) forgetSlaves() {
-	n.master.stop()
-	v := n.master.volume()
-	n.must(tools, vfs.RemoveAll(v.fs, filepath.Join(v.dir, checkpoint.GroupName)))
-	n.master.start()
-	n.awaitHealth()
+// retireFromPair is what "gantry cluster retire" tells the members of a pair. One that has never met the
+// retired broker does not know it.
+func (n *nemesis) retireFromPair(gone *host) {
+	for _, b := range n.brokers {
+		n.eventually(tools, func() error {
+			err := n.operator.exchange(b.Addr, rosterwire.Retirement{Broker: n.name, Addr: gone.Addr}.Request(), nil)
+			if call.Code(err) == remoting.CodeQueryNotFound {
+				return nil
+			}
+			return err
+		})
+	}
 }
 
 // startLoneCopy starts a copy of a broker that has neither a group nor name servers.

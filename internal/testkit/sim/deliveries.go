@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,8 +32,14 @@ var retries = reader{Topic: message.RetryPrefix + retried.Group, Group: retried.
 
 func (g *group) newIndirect(r reader) *model.Message {
 	m := g.newMessage(r)
-	m.Indirect, m.Once = true, r == timers || r == farTimers
+	m.Indirect, m.Once = true, r == timers || r == farTimers || r == delayed && g.plan.findsDeliveries()
 	return m
+}
+
+// findsDeliveries reports whether a broker can always tell from its log that a delay level has delivered a message.
+func (p *Plan) findsDeliveries() bool {
+	return !slices.Contains(p.Settings, "keepDelayLevel=false") &&
+		!slices.ContainsFunc(p.Steps, func(s Step) bool { return strings.HasPrefix(s.Fault, "clock-") })
 }
 
 func startTimers(g *group, c *crews) {
@@ -70,7 +77,6 @@ func (g *group) recallTimers(ctx context.Context, c *client) {
 	for g.rest(ctx, 10) {
 		m, delay := g.newIndirect(timers), 4*time.Second+rand.N(6*time.Second)
 		m.Producer = "recalling"
-		m.Once = false // it has a unique key, so a correction of store times that is interrupted may repeat it
 		g.delivering.RLock()
 		sent, err := g.sendForResponse(c, c.master(), m, property(message.PropTimerDelayMS, delay.Milliseconds())+property(message.PropUniqKey, m.ID), 100)
 		g.delivering.RUnlock()

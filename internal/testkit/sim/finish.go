@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
@@ -94,36 +93,13 @@ func (g *group) deleteUnknownTopics() {
 
 // checkShrinking lets all of the log expire, and waits until every member has deleted it.
 func (n *nemesis) checkShrinking() {
-	err := n.expireAll(patience, n.brokers)
-	if i := slices.IndexFunc(n.brokers, n.hasTimersThatItsMasterLacks); err != nil && i >= 0 {
-		// The operator takes the way out that the hold names.
-		if n.plan.isControlled() {
-			n.elect(n.brokers[i])
-		} else {
-			n.promote(n.brokers[i])
-		}
-		n.recover()
-		stopCrews(n.crews.producers) // an asynchronous fail-over starts them again
-		n.ledger.AtRisk(time.Time{})
-		err = n.expireAll(patience, n.brokers)
-	}
-	if err != nil {
+	if err := n.expireAll(patience, n.brokers); err != nil {
 		for _, b := range n.brokers {
 			n.note(b.name, "keeps its log for", describeHolds(n.holdsOf(b)))
 		}
 		n.must(space, err)
 	}
 	n.checkQueues() // only the archive has them now
-}
-
-// hasTimersThatItsMasterLacks reports whether a slave keeps its log for a timer that is older than
-// the log of a member which joined with syncFromLastFile, or whose clock was far ahead. The latter
-// has passed a cancelled timer without a record, and has deleted its file.
-func (n *nemesis) hasTimersThatItsMasterLacks(b *host) bool {
-	before := slices.Max(append(slices.Clone(n.ledger.Joins()), n.expiredEarlyTo))
-	return before > 0 && b != n.master && slices.ContainsFunc(n.holdsOf(b), func(h lifetime.Hold) bool {
-		return h.Kind == lifetime.Timers && int64(h.From) < before
-	})
 }
 
 // holdsOf returns what keeps a member's log. It returns nothing if the member does not tell.

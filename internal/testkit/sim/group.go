@@ -55,7 +55,6 @@ type group struct {
 	hasGivenUpTransactions bool     // in the step of that name
 	sharesArchive          bool     // it was restored with --share-archive
 	hasGivenUp             bool
-	expiredEarlyTo         int64    // the highest start of a log whose broker's clock has just been far ahead
 	undone                 []string // the topics in which an accepted loss may have undone a purge
 	hasSkippedIndex        bool     // a member has run without an index, so the indexes may differ
 

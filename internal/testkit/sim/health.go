@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -168,28 +167,6 @@ func (g *group) checkProbe(p *probe) error {
 		if err != nil || end.Offset <= p.message.Offset || config.RetryMaxTimes != p.retries {
 			return errors.Join(fmt.Errorf("%s lacks %v, or the change after it", b.name, p.message), err)
 		}
-		if g.plan.Shape == Pair {
-			return g.checkKnowsPromotion(b)
-		}
-	}
-	return nil
-}
-
-// checkKnowsPromotion returns nil if a slave has saved that its master was promoted. If it became the
-// master before that, the other would take it for a replaced master that was started by mistake.
-func (g *group) checkKnowsPromotion(slave *host) error {
-	var runs [2]string
-	for i, h := range []*host{g.master, slave} {
-		var v replica.VersionResponse
-		if err := g.operator.ask(h.Addr, remoting.ReqGetTablesVersion, nil, "{}", &v); err != nil {
-			return err
-		}
-		if len(v.Lineage) > 0 {
-			runs[i] = v.Lineage[len(v.Lineage)-1].Run
-		}
-	}
-	if runs[0] != runs[1] {
-		return fmt.Errorf("%s has not saved the tables of %s", slave.name, g.master.name)
 	}
 	return nil
 }

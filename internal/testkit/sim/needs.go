@@ -24,6 +24,7 @@ var (
 	aGroup          = need{"a shape with slaves", func(p *Plan) bool { return !p.isLone() }}
 	controllers     = need{"a shape with controllers", (*Plan).isControlled}
 	redundancy      = need{"a shape with slaves, without async", (*Plan).isRedundant}
+	asyncPair       = need{`"shape pair" and "with async"`, func(p *Plan) bool { return p.Shape == Pair && p.has(Async) }}
 	twoSlaves       = need{`"shape three-brokers", without async`, func(p *Plan) bool { return p.Shape == ThreeBrokers && p.isRedundant() }}
 	usersInGroup    = need{`"with users" and a shape with slaves, without async`, func(p *Plan) bool { return p.has(Users) && p.isRedundant() }}
 	anArchive       = need{`"with archive" or "with local-archive"`, (*Plan).archives}

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -109,9 +108,9 @@ func (n *nemesis) promote(slave *host) {
 	}
 	if n.plan.has(Async) {
 		since, keptTo := n.copiedAt, slave.logEnd()-largestRecord
-		// It has deleted a log that had expired at the master and got nothing since, or has begun to with its queues.
-		if v := slave.volume(); slave.logEnd() == 0 || len(filesBelow(v.fs, filepath.Join(v.dir, "consumequeue"))) == 0 {
-			since, keptTo = time.UnixMilli(0), 0
+		// A slave that has discarded its log has neither a timer from there nor, yet, the master's copy of it.
+		if start, end := slave.logStart(), slave.logEnd(); end <= master.logStart() {
+			n.ledger.ExcuseAwaited(model.AsyncFailOver, func(m *model.Message) bool { return m.Delay > 0 && (end == 0 || m.At < start) })
 		}
 		goBack([]*group{n.group}, model.AsyncFailOver, since, keptTo, func() {
 			takeOver()
@@ -122,6 +121,40 @@ func (n *nemesis) promote(slave *host) {
 	takeOver()
 	// Until the former master has followed, only the new one has what it confirms with it.
 	n.isFragile = true
+}
+
+// promoteWhileDiscarding keeps a slave away until the master's retention has passed its log, and
+// promotes it when it has deleted some files of that log, or all.
+func (n *nemesis) promoteWhileDiscarding(slave *host) {
+	n.recover()
+	n.holdDown(slave)
+	n.must(space, n.expireAll(patience, []*host{n.master}))
+	left := pick(n.random, 0, n.random.IntN(len(slave.logFiles())))
+	slave.start()
+	for began := time.Now(); len(slave.logFiles()) > left; time.Sleep(100 * time.Microsecond) {
+		if time.Since(began) > requestTimeout {
+			n.must(space, fmt.Errorf("%s does not delete its expired log", slave.name))
+		}
+	}
+	n.promote(slave)
+}
+
+// promoteBack promotes the slave, and then the former master before that has copied anything.
+func (n *nemesis) promoteBack(slave *host) {
+	former, lostFrom := n.master, slave.logEnd()-largestRecord
+	n.promote(slave)
+	replaced := time.Now()
+	former.kill()
+	n.pause(time.Second)
+	thaw := slave.machine.Freeze()
+	former.start()
+	n.eventually(running, func() error { return n.operator.ask(former.Addr, remoting.ReqGetBrokerHAStatus, nil, "", nil) })
+	thaw()
+	n.isFragile = false
+	n.promote(former)
+	// What the first takeover has lost is back, but consumers have read other messages at those offsets.
+	n.recover()
+	n.ledger.ExcuseAwaited(model.AsyncFailOver, func(m *model.Message) bool { return m.At >= lostFrom && m.Answered.Before(replaced) })
 }
 
 // holdDown kills a server, and leaves its next start to the caller.

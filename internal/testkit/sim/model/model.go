@@ -22,7 +22,7 @@ const (
 	Order        Promise = "order"        // ordered readers get messages in order
 	Holding      Promise = "holding"      // one member at a time has an ordered queue
 	Offsets      Promise = "offsets"      // no queue offset is given twice
-	Repeats      Promise = "repeats"      // a timer enters its queue once
+	Repeats      Promise = "repeats"      // a timer or a delayed message enters its queue once
 	Ending       Promise = "ending"       // what was purged, deleted, rolled back, recalled or filtered does not come
 	Compaction   Promise = "compaction"   // a key has its newest value
 	Confirmation Promise = "confirmation" // nobody gets a message that only one replica has
