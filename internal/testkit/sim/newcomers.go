@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -106,12 +107,17 @@ func (g *group) offsetsAtMaster() (map[string]map[int32]int64, error) {
 	return all.OffsetTable, err
 }
 
-// awaitFirstReads gives the readers that lack messages time for their first pull or pop. Before that, no
-// broker can know of them. It is for an episode that will stop them, and may be the first step of its run.
+// awaitFirstReads gives the readers time for their first pull or pop. Before that, no broker can know of
+// them. It is for an episode that will stop them, and may be the first step of its run.
 func (g *group) awaitFirstReads() {
+	time.Sleep(time.Second)                   // the ledger knows a reader from its first message on
 	_ = g.poll(10*time.Second, func() error { // a reader of dead letters has no topic before the first one
 		offsets, err := g.offsetsAtMaster()
-		for r := range g.ledger.Unread() {
+		readers := slices.Collect(maps.Keys(g.ledger.Unread()))
+		if g.works("lite-topics") { // it may lack nothing now, and still have a lite topic to come
+			readers = append(readers, lite)
+		}
+		for _, r := range readers {
 			if slices.ContainsFunc(topicsWithOffsets(r), func(topic string) bool { return offsets[topic+"@"+r.Group] == nil }) {
 				return fmt.Errorf("%s has not read %s", r.Group, r.Topic)
 			}
