@@ -187,6 +187,9 @@ func (g *group) consumeByGRPC(ctx context.Context, c *grpcClient, r reader, isRe
 			got.Invisible = simpleInvisible
 		}
 		g.delivered(got, found)
+		if rand.IntN(10) == 0 { // the other member must not get these queues meanwhile
+			g.rest(ctx, 30)
+		}
 		handled := found
 		if rand.IntN(10) == 0 {
 			handled = found[:1+rand.IntN(len(found))]
