@@ -97,7 +97,11 @@ func (g *group) checkQueue(b *host, topic string, queue int) error {
 // checkCompacted waits until every member has only the newest value of each key. A broker that was
 // restored with --share-archive does not change its original's generations.
 func (g *group) checkCompacted() {
-	if !g.works("compaction") || g.sharesArchive {
+	if !g.works("compaction") {
+		return
+	}
+	if g.sharesArchive {
+		g.use(model.SharedArchive)
 		return
 	}
 	for _, b := range g.brokers {

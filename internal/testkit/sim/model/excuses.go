@@ -37,6 +37,7 @@ const (
 	BackupBreak   Excuse = "backup-break"
 	UnknownFork   Excuse = "unknown-fork"
 	UnsafeBegin   Excuse = "unsafe-begin"
+	SharedArchive Excuse = "shared-archive"
 )
 
 // Excuses has the place in the manual, below docs/, whose rule allows each excuse.
@@ -58,6 +59,7 @@ var Excuses = map[Excuse]string{
 	DamageAtStart:  "reference/replication.md#damaged-records",
 	FullAtStart:    "internals/crash-safety.md",
 	BackupBreak:    "operating/backup.md#breaks",
+	SharedArchive:  "trust.md#results",
 	UnknownFork:    "reference/replication.md#a-slave-has-set-messages-aside",
 	UnsafeBegin:    "reference/losses.md#consuming",
 	OtherMaster:    "reference/pop.md#after-a-fail-over",
