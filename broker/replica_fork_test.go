@@ -6,6 +6,7 @@ import (
 	"time"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -144,6 +145,13 @@ func TestSeekAfterForkCounts(t *testing.T) {
 		"by gantry for a group that is offline": func(m *groupMember) {
 			m.AskFields(remoting.ReqUpdateConsumerOffset, "", "consumerGroup", "CG", "topic", "T", "queueId", "0", "commitOffset", "4", "gantryReset", "true")
 		},
+		"by mqadmin from another group": func(m *groupMember) {
+			admin := m.newPeer("")
+			admin.UpdateGroup("other", func(*remoting.GroupConfig) {})
+			m.b.offsets.Commit("other", "T", 0, 4)
+			admin.OK(remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: "other", Topic: "T"}, nil)
+			admin.Commit("CG", "T", 0, 4)
+		},
 		"by mqadmin for a group that is offline": func(m *groupMember) {
 			admin := m.newPeer("")
 			end := Decode(m.t, admin.OK(remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: "T", Committed: true}, nil), new(remoting.OffsetResponse))
@@ -158,6 +166,35 @@ func TestSeekAfterForkCounts(t *testing.T) {
 			wantTexts(t, consumeFrom(m.Peer, 4), "e")
 		})
 	}
+}
+
+func TestGroupWhoseFirstOffsetIsLostGoesBackToTheFork(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		m, _ := lossyFailOvers["a pair"](g)
+		m.b.offsets.DeleteGroup("CG")
+		m.sendAll("c", "d", "e")
+		wantTexts(t, consumeFrom(m.Peer, 4), "c", "d", "e")
+	})
+}
+
+func TestToolThatReadsAsGroupDoesNotMoveIt(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		m, _ := lossyFailOvers["a pair"](g)
+		m.sendAll("c", "d", "e")
+		for group, offset := range map[string]int64{"CG": 3, "new": 1} {
+			h := PullHeader("T", 0, offset)
+			h.ConsumerGroup = group
+			req := remoting.NewRequest(remoting.ReqPullMessage, h)
+			req.Ext.Set(handler.FieldOnlyLook, "true")
+			if resp, err := m.Invoke(t.Context(), req); err != nil || resp.Code != remoting.CodeSuccess {
+				t.Fatalf("the look as %s: %v, %v", group, resp, err)
+			}
+		}
+		if offset, ok := m.b.offsets.Query("new", "T", 0); ok {
+			t.Fatalf("the look has stored the offset %d", offset)
+		}
+		wantTexts(t, consumeFrom(m.Peer, 4), "b", "c", "d", "e")
+	})
 }
 
 func TestBroadcasterIsNotSetBack(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -88,14 +89,16 @@ func (c *Client) Pull(ctx context.Context, req PullRequest) (PullResult, error) 
 		h.SysFlag |= remoting.PullSuspend
 		timeout = req.Hold + pullSlack
 	}
-	res, _, err := c.pull(ctx, addr, req.Queue.BrokerName, h, &sub, timeout)
+	res, _, err := c.pull(ctx, addr, req.Queue.BrokerName, h, &sub, timeout, remoting.Field{Name: handler.FieldOnlyLook, Value: "true"})
 	return res, err
 }
 
 // pull sends a pull request and returns the messages that match sub, and the id
 // of the replica to ask next.
-func (c *Client) pull(ctx context.Context, addr, broker string, h *remoting.PullMessageRequest, sub *remoting.Subscription, timeout time.Duration) (PullResult, int64, error) {
-	resp, err := c.invoke(ctx, addr, requestTo(broker, remoting.ReqPullMessage, h), timeout)
+func (c *Client) pull(ctx context.Context, addr, broker string, h *remoting.PullMessageRequest, sub *remoting.Subscription, timeout time.Duration, more ...remoting.Field) (PullResult, int64, error) {
+	req := requestTo(broker, remoting.ReqPullMessage, h)
+	req.Ext = append(req.Ext, more...)
+	resp, err := c.invoke(ctx, addr, req, timeout)
 	if err != nil {
 		return PullResult{}, 0, err
 	}

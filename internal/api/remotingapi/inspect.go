@@ -124,6 +124,9 @@ func (a *API) consumeStats(ctx context.Context, c *remoting.Conn, cmd *remoting.
 			a.addConsumeStats(r, cmd, &body, h.ConsumerGroup, t)
 		}
 	})
+	for q, offsets := range body.OffsetTable { // mqadmin commits them to clone a group
+		a.lookedUp(c, q.Topic, q.QueueID, message.QueueOffset(offsets.ConsumerOffset))
+	}
 	resp := handler.BodyResponse(&body)
 	if wantsOwn(cmd) {
 		_, has := a.Groups.Get(h.ConsumerGroup)

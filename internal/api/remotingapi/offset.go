@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -42,6 +43,13 @@ func addrOf(c *remoting.Conn) netip.AddrPort {
 		return netip.AddrPort{}
 	}
 	return c.RemoteAddr()
+}
+
+// lookedUp reports an offset that a client has asked for. What the broker asks itself proves nothing.
+func (a *API) lookedUp(c *remoting.Conn, topic string, queueID int32, offset message.QueueOffset) {
+	if c != nil {
+		a.Ops.LookedUp(c.RemoteAddr(), topic, queueID, offset)
+	}
 }
 
 func offsetResponse(off int64) *remoting.Command {
@@ -103,7 +111,7 @@ func (a *API) maxOffset(ctx context.Context, c *remoting.Conn, cmd *remoting.Com
 		return nil, err
 	}
 	end := a.Ops.QueueEnd(ctx, h.Topic, h.QueueID)
-	a.Ops.LookedUp(addrOf(c), h.Topic, h.QueueID, end)
+	a.lookedUp(c, h.Topic, h.QueueID, end)
 	return offsetResponse(int64(end)), nil
 }
 
@@ -134,7 +142,7 @@ func (a *API) searchOffset(_ context.Context, c *remoting.Conn, cmd *remoting.Co
 	if err != nil {
 		return nil, err
 	}
-	a.Ops.LookedUp(addrOf(c), h.Topic, h.QueueID, off)
+	a.lookedUp(c, h.Topic, h.QueueID, off)
 	return offsetResponse(int64(off)), nil
 }
 

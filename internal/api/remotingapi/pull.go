@@ -9,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -47,7 +48,7 @@ func (a *API) pullRequest(c *remoting.Conn, cmd *remoting.Command, h *remoting.P
 		Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, Offset: message.QueueOffset(h.QueueOffset),
 		MaxMessages: int(h.MaxMsgNums), MaxBytes: int(h.MaxMsgBytes), Consumer: c.RemoteAddr(), Borrower: c.Borrower(),
 		OwnSubscription: h.SysFlag&remoting.PullSubscription != 0, ExpressionType: h.ExpressionType, Expression: h.Subscription, SubVersion: h.SubVersion,
-		Commit: h.SysFlag&remoting.PullCommitOffset != 0, CommitOffset: h.CommitOffset, NoWait: cmd.IsInline(),
+		Commit: h.SysFlag&remoting.PullCommitOffset != 0, CommitOffset: h.CommitOffset, NoWait: cmd.IsInline(), OnlyLook: onlyLooks(cmd),
 	}
 	if h.SysFlag&remoting.PullSuspend != 0 && h.SuspendTimeoutMillis > 0 {
 		req.Wait = time.Duration(min(h.SuspendTimeoutMillis, math.MaxInt32)) * time.Millisecond
@@ -57,6 +58,8 @@ func (a *API) pullRequest(c *remoting.Conn, cmd *remoting.Command, h *remoting.P
 	}
 	return req
 }
+
+func onlyLooks(cmd *remoting.Command) bool { return cmd.Ext.Value(handler.FieldOnlyLook) == "true" }
 
 // pullPhysical reads the queue that h names. logical is nil unless cmd was translated.
 func (a *API) pullPhysical(c *remoting.Conn, cmd *remoting.Command, h *remoting.PullMessageRequest, logical *statictopic.Pull) *remoting.Command {

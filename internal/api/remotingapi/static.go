@@ -69,8 +69,8 @@ func (a *API) pullLogical(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 	if err != nil {
 		return nil, err
 	}
-	if p.Broker != m.Broker || !a.Ops.HasOffset(h.ConsumerGroup, h.Topic, h.QueueID) {
-		a.beginLogical(ctx, c, &logical, m)
+	if !onlyLooks(cmd) && (p.Broker != m.Broker || !a.Ops.HasOffset(h.ConsumerGroup, h.Topic, h.QueueID)) {
+		a.beginLogical(ctx, &logical, m)
 	}
 	if p.Broker == m.Broker {
 		return a.pullPhysical(c, cmd, h, p), nil
@@ -82,7 +82,11 @@ func (a *API) pullLogical(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 	if sub != nil {
 		h.SysFlag, h.ExpressionType, h.Subscription = h.SysFlag|remoting.PullSubscription, sub.Data().ExpressionType, sub.Data().SubString
 	}
-	resp, err := a.askMaster(ctx, p.Broker, statictopic.MarkPhysical(remoting.NewRequest(remoting.ReqPullMessage, h)))
+	req := statictopic.MarkPhysical(remoting.NewRequest(remoting.ReqPullMessage, h))
+	if onlyLooks(cmd) {
+		req.Ext.Set(handler.FieldOnlyLook, "true")
+	}
+	resp, err := a.askMaster(ctx, p.Broker, req)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +94,7 @@ func (a *API) pullLogical(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 }
 
 // beginLogical stores where a group begins a logical queue, if h is its first pull there.
-func (a *API) beginLogical(ctx context.Context, c *remoting.Conn, h *remoting.PullMessageRequest, m *statictopic.Mapping) {
+func (a *API) beginLogical(ctx context.Context, h *remoting.PullMessageRequest, m *statictopic.Mapping) {
 	if !a.Ops.PullsBegin(h.ConsumerGroup) || !a.Ops.MayPull(h.ConsumerGroup, h.Topic) {
 		return
 	}
@@ -98,10 +102,10 @@ func (a *API) beginLogical(ctx context.Context, c *remoting.Conn, h *remoting.Pu
 	if h.SysFlag&remoting.PullCommitOffset != 0 && h.CommitOffset >= 0 {
 		offset = h.CommitOffset
 	}
-	_ = m.Begin(ctx, a.askSegmentFor(c), h.ConsumerGroup, h.QueueID, offset) // a broker that is away must not stop the pull; the next one tries again
+	_ = m.Begin(ctx, a.askSegmentFor(nil), h.ConsumerGroup, h.QueueID, offset) // a broker that is away must not stop the pull; the next one tries again
 }
 
-// askSegmentFor returns the statictopic.Ask for the requests of a client.
+// askSegmentFor returns the statictopic.Ask for the requests of a client, or with nil for the broker's own.
 func (a *API) askSegmentFor(c *remoting.Conn) statictopic.Ask {
 	return func(ctx context.Context, broker string, req *remoting.Command) (*remoting.Command, error) {
 		if broker != settings.BrokerName.Of(a.Settings()) {

@@ -25,12 +25,22 @@ func (n *Node) Forks() []Fork {
 	return nil
 }
 
-// setForks makes Forks return those that the lineage records, and some more.
-func (n *Node) setForks(more ...Fork) {
-	forks := more
-	for _, s := range n.version.current().Lineage {
-		if s.IsFork && !slices.ContainsFunc(more, func(f Fork) bool { return f.At == s.Start }) {
-			forks = append(forks, Fork{At: s.Start, Time: time.UnixMilli(s.Version)})
+// setForks makes Forks return some new ones, those that the lineage records, and those of this
+// process's earlier roles. Of two at one position the first of these stays.
+func (n *Node) setForks(forks ...Fork) {
+	add := func(f Fork) {
+		if len(forks) < maxSteps && !slices.ContainsFunc(forks, func(other Fork) bool { return other.At == f.At }) {
+			forks = append(forks, f)
+		}
+	}
+	for _, s := range slices.Backward(n.version.current().Lineage) {
+		if s.IsFork {
+			add(Fork{At: s.Start, Time: time.UnixMilli(s.Version)})
+		}
+	}
+	for _, f := range slices.Backward(n.Forks()) {
+		if f.At <= endOf(n.env.Log) {
+			add(Fork{At: f.At, Time: f.Time})
 		}
 	}
 	slices.SortStableFunc(forks, func(a, b Fork) int { return cmp.Compare(a.At, b.At) })
@@ -63,7 +73,8 @@ func (n *Node) beginForks(mayHaveLost bool) {
 // because it cannot know whether it has lost its disk, but its log is empty.
 func (n *Node) mayHaveLostAsClassic() bool {
 	wasSlave := n.version.isShared() && !n.version.isPromoted()
-	return wasSlave || n.MayLack() && (n.env.Crashed || !isEmpty(n.env.Log))
+	readsUnflushed := n.env.Crashed && n.env.ReadUnflushed
+	return wasSlave || readsUnflushed || n.MayLack() && (n.env.Crashed || !isEmpty(n.env.Log))
 }
 
 // mayHaveLostInElection is mayHaveLostAsClassic for a broker that is elected with an in-sync set. A

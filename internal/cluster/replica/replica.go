@@ -199,11 +199,13 @@ type Env struct {
 	Log     Log
 	Crashed bool // the store's last stop was not clean
 	Shrunk  bool // the log has lost bytes that were on the disk
-	InGroup bool // there may be other replicas
-	FS      vfs.FS
-	Network vnet.Network // resolves the hosts of members; nil: the operating system's
-	Dir     string       // of the store
-	Broker  Broker
+	// ReadUnflushed says that consumers may read what SYNC_FLUSH has not flushed yet.
+	ReadUnflushed bool
+	InGroup       bool // there may be other replicas
+	FS            vfs.FS
+	Network       vnet.Network // resolves the hosts of members; nil: the operating system's
+	Dir           string       // of the store
+	Broker        Broker
 	// Addr and HAAddr are this broker's remoting address and replication address at the
 	// start. Use own and isOwn, since they may change.
 	Addr, HAAddr string

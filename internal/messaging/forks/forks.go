@@ -54,6 +54,9 @@ type Request struct {
 	// MaySeek marks a pull consumer, whose application may choose any offset. It also keeps the
 	// messages that it has pulled when it is set back, which a push consumer drops.
 	MaySeek bool
+	// IsCommit marks a commit, and not a pull. It may lag behind the consumer's pulls, or be left over
+	// from before they were set back, so it is never taken for a seek.
+	IsCommit bool
 }
 
 // A Guard knows which offsets after the forks are of the present history.
@@ -104,13 +107,14 @@ func (g *Guard) Check(r Request) (to message.QueueOffset, isAhead bool) {
 	}
 	g.lock()
 	defer g.mu.Unlock()
+	maySeek := r.MaySeek && !r.IsCommit
 	switch {
 	case r.Offset <= max(fork, stored, g.served[r.Queue]):
-		if r.MaySeek {
+		if maySeek {
 			g.lookups.add(r.lookup(anyOffset))
 		}
 		return 0, false
-	case g.lookups.has(r.lookup(r.Offset)), r.MaySeek && g.lookups.has(r.lookup(anyOffset)):
+	case g.lookups.has(r.lookup(r.Offset)), maySeek && g.lookups.has(r.lookup(anyOffset)):
 		g.serveLocked(r.Queue, r.Offset)
 		return 0, false
 	case !hasStored:
@@ -176,8 +180,8 @@ func (g *Guard) serveLocked(q reads.Queue, next message.QueueOffset) {
 	}
 }
 
-// LookedUp notes that a client was told the end of a queue, or the offset for a time. A new group
-// begins there, and mqadmin commits that offset to seek a group that is offline.
+// LookedUp notes that a client was told an offset, such as the end of a queue or that for a time. A new
+// group begins there, and mqadmin commits that offset to seek a group that is offline.
 func (g *Guard) LookedUp(client netip.AddrPort, topic string, queueID int32, offset message.QueueOffset) {
 	if g.IsActive() {
 		g.lock()

@@ -118,6 +118,15 @@ func TestGuard(t *testing.T) {
 		r.wantOf(at(15), 15)
 		r.want(16, 7)
 	})
+	run(t, "the commit of a pull consumer is no seek", func(r *rig) {
+		pull := Request{Queue: queue, Offset: 15, Client: consumer, MaySeek: true}
+		commit := Request{Queue: queue, Offset: 9, Client: consumer, MaySeek: true, IsCommit: true}
+		r.wantOf(commit, 9)
+		r.wantOf(pull, 10)
+		pull.Offset, commit.Offset = 10, 15
+		r.wantOf(pull, 10)
+		r.wantOf(commit, 10)
+	})
 	run(t, "the end of a queue that still grows to the fork is not kept", func(r *rig) {
 		r.dispatchedTo = 8
 		r.want(9, 7)

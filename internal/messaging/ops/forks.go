@@ -29,18 +29,20 @@ func newForkGuard(b *Broker) *forks.Guard {
 	return forks.New(env)
 }
 
-// isAhead is forks.Guard.Check for the groups that keep their offsets at the broker. commits says
-// that the request has a commit, which shows that before the group's first heartbeat.
-func (b *Broker) isAhead(r forks.Request, commits bool) (to message.QueueOffset, isAhead bool) {
+// isAhead is forks.Guard.Check for the groups that keep their offsets at the broker. The caller
+// guesses r.MaySeek, for the time before the group's first heartbeat.
+func (b *Broker) isAhead(r forks.Request) (to message.QueueOffset, isAhead bool) {
 	if !b.forks.IsActive() || !metadata.IsApplicationGroup(r.Group) {
 		return 0, false
 	}
 	g, isConnected := b.env.Clients.Members.Group(r.Group)
-	_, hasOffset := b.env.Offsets.Query(r.Group, r.Topic, r.ID)
-	if isConnected && g.Broadcasts() || !isConnected && !hasOffset && !commits {
+	if isConnected {
+		r.MaySeek = g.PullsActively()
+	}
+	choosesBeginning := r.MaySeek && !r.IsCommit && !b.HasOffset(r.Group, r.Topic, r.ID)
+	if choosesBeginning || isConnected && g.Broadcasts() {
 		return 0, false
 	}
-	r.MaySeek = isConnected && g.PullsActively()
 	if to, isAhead = b.forks.Check(r); isAhead {
 		b.setBacks.Note(b.env.Log, slog.LevelWarn, r.Group, "a consumer's offset may be from messages that a fail-over or a crash has lost, and is set back",
 			"group", r.Group, "topic", r.Topic, "queueID", r.ID, "offset", r.Offset, "next", to, "consumer", r.Client)
@@ -58,7 +60,7 @@ func (b *Broker) OffsetToCommit(client netip.AddrPort, group, topic string, queu
 		return offset // the commit will be refused
 	}
 	q := reads.Queue{Group: group, Topic: topic, ID: queueID}
-	to, isAhead := b.isAhead(forks.Request{Queue: q, Offset: message.QueueOffset(offset), Client: client}, true)
+	to, isAhead := b.isAhead(forks.Request{Queue: q, Offset: message.QueueOffset(offset), Client: client, IsCommit: true})
 	if !isAhead {
 		return offset
 	}
@@ -68,7 +70,7 @@ func (b *Broker) OffsetToCommit(client netip.AddrPort, group, topic string, queu
 	return int64(to)
 }
 
-// LookedUp is told the end of a queue, or the offset for a time, that a client has got.
+// LookedUp is told an offset that a client has asked for, such as the end of a queue.
 func (b *Broker) LookedUp(client netip.AddrPort, topic string, queueID int32, offset message.QueueOffset) {
 	b.forks.LookedUp(client, topic, queueID, offset)
 }
@@ -79,7 +81,12 @@ func (p *pull) queue() reads.Queue {
 
 // isAhead reports whether the pull must not read where it is, and where its consumer should go on.
 func (p *pull) isAhead() (to message.QueueOffset, isAhead bool) {
-	to, isAhead = p.b.isAhead(forks.Request{Queue: p.queue(), Offset: p.next, Client: p.req.Consumer}, p.req.Commit)
+	if p.req.OnlyLook {
+		return 0, false
+	}
+	// A pull consumer sends its subscription with each pull, and commits by other requests.
+	maySeek := p.req.OwnSubscription && !p.req.Commit
+	to, isAhead = p.b.isAhead(forks.Request{Queue: p.queue(), Offset: p.next, Client: p.req.Consumer, MaySeek: maySeek})
 	if isAhead && p.req.Commit && p.req.CommitOffset >= 0 { // the group may have lost its stored offset too
 		to = min(to, message.QueueOffset(p.req.CommitOffset))
 	}
@@ -99,7 +106,10 @@ func (p *pull) setBack(res PullResult, to message.QueueOffset) PullResult {
 
 // noteServed tells the guard where the consumer goes on.
 func (p *pull) noteServed(res *PullResult) {
-	if p.b.forks.IsActive() && metadata.IsApplicationGroup(p.req.Group) && p.b.forks.Served(p.queue(), min(res.Next, res.End)) {
+	if !p.b.forks.IsActive() || p.req.OnlyLook || !metadata.IsApplicationGroup(p.req.Group) {
+		return
+	}
+	if p.b.forks.Served(p.queue(), min(res.Next, res.End)) {
 		res.SuggestedBroker = 0
 	}
 }

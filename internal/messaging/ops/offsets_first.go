@@ -90,7 +90,7 @@ func (p *pull) begin() (waits bool) {
 // statictopic.Mapping.Begin.
 func (p *pull) mayBegin() bool {
 	b, req := p.b, &p.req
-	if !b.PullsBegin(req.Group) || b.env.Static.Get(req.Topic) != nil {
+	if req.OnlyLook || !b.PullsBegin(req.Group) || b.env.Static.Get(req.Topic) != nil {
 		return false
 	}
 	confirmed, err := b.confirmedEnd(req.Topic, req.QueueID)

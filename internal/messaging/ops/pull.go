@@ -44,6 +44,9 @@ type PullRequest struct {
 	Commit       bool
 	CommitOffset int64
 
+	// OnlyLook marks the pull of a tool, which says nothing of where the group is.
+	OnlyLook bool
+
 	Consumer netip.AddrPort // named in errors, and in the history of reads
 	Borrower *base.Borrower // its connection; may be nil
 	// ClientID is set if the pull comes through another broker, and so not from its member's address.
@@ -122,7 +125,8 @@ func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResul
 	if owner, ok := strings.CutPrefix(req.Topic, message.RetryPrefix); ok && owner == req.Group {
 		b.retries.Pulled(req.Group, req.QueueID)
 	}
-	if _, isAhead := p.isAhead(); req.Commit && !isAhead && !metadata.HasOwnOffsets(req.Group) {
+	_, isAhead := p.isAhead()
+	if req.Commit && !isAhead && !metadata.HasOwnOffsets(req.Group) {
 		b.commit(req.Group, req.Topic, req.QueueID, b.OffsetToCommit(req.Consumer, req.Group, req.Topic, req.QueueID, req.CommitOffset))
 	}
 	if req.Wait > 0 {
@@ -132,7 +136,7 @@ func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResul
 		}
 		p.deadline = time.Now().Add(wait)
 	}
-	if p.begin() {
+	if !isAhead && p.begin() {
 		return PullResult{Status: PullHeld}, nil
 	}
 	_, end := b.QueueRange(req.Topic, req.QueueID)

@@ -8,6 +8,10 @@ const FieldSaveOffsets = "gantrySaveOffsets"
 // With the value "true" another member refuses the request instead of forwarding it.
 const FieldDirect = "gantryDirect"
 
+// FieldOnlyLook is Gantry's addition to PULL_MESSAGE. With the value "true" a tool reads under a group's
+// name, and the broker does not take the pull for one of that group's consumers.
+const FieldOnlyLook = "gantryOnlyLook"
+
 // FieldFollows is Gantry's addition to a send that a proxy makes. With the value "true" the message
 // comes after another of the same gRPC request, and does not wait for the limit of its topic.
 const FieldFollows = "gantryFollows"
