@@ -55,7 +55,8 @@ const failsOnce = "fails-once"
 // expect consumes in the group that has the name of the topic, until it has as many bodies as are wanted.
 func expect(topic, tags string, orderly bool, want ...string) {
 	c, err := rocketmq.NewPushConsumer(consumer.WithNameServer(os.Args[1:]), consumer.WithGroupName(topic), consumer.WithInstance(topic),
-		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset), consumer.WithConsumerOrder(orderly))
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset), consumer.WithConsumerOrder(orderly),
+		consumer.WithConsumeMessageBatchMaxSize(1)) // up to 2.1.0 the default is larger
 	check(err)
 	received := make(chan string, 100)
 	selector := consumer.MessageSelector{Type: consumer.TAG, Expression: tags}
