@@ -179,7 +179,11 @@ func (g *group) sendEvery(paces int, next func() (m *model.Message, properties s
 func (g *group) sendBesideFaults(c *client, m *model.Message, properties string) {
 	g.delivering.RLock()
 	defer g.delivering.RUnlock()
-	g.mustWork("a send to "+m.Topic, g.send(c, c.master(), m, properties, 100))
+	addr := c.master()
+	err := g.send(c, addr, m, properties, 100)
+	if addr != "" || c.nameServer == "" { // a relay may still have a route from before this group had the topic
+		g.mustWork("a send to "+m.Topic, err)
+	}
 }
 
 // sendTo returns a producer of plain messages.
