@@ -104,7 +104,7 @@ const grpcProtocol = "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 var serverPackages = []string{
 	"namesrv", "broker", "internal/api/remotingapi", "internal/api/grpcapi", "internal/cluster/controller", "internal/cluster/failover", "internal/cluster/replica",
 	"internal/messaging/ops", "internal/messaging/transaction", "internal/messaging/membership", "internal/messaging/metadata", "internal/messaging/registrar", "internal/messaging/statictopic",
-	"internal/client/assign.go",
+	"internal/client/assign.go", "internal/rpc/handler",
 }
 
 // requestBodies are what requests have besides the headers of remoting.RequestHeader: the type in package remoting, and RocketMQ's class.
