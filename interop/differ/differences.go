@@ -51,6 +51,7 @@ var differences = []difference{
 		"for an unknown type of expression Java does not filter, and delivers what the consumer has not asked for"},
 	{stricter, []string{`UPDATE_\S+ (ext|body)\.(queueId|readQueueNums|writeQueueNums|retryQueueNums): minus one`},
 		"Java stores a negative queue id or number of queues, which no client can use"},
+	{stricter, []string{`UPDATE_\S+ body\S*\.retryMaxTimes: minus one`}, "it is meant as no limit, and Java makes a dead letter at the first failure"},
 	{stricter, []string{`SEND_REPLY\S+ ext\.(sysFlag|f): (the word null|.*with \.0|as a text with a space|a word)`}, "the client that has asked could not tell whether the reply is compressed"},
 	{stricter, []string{`SET_MESSAGE_REQUEST_MODE body\.mode: an unknown name`, `\S+ ext\.invisibleTime: minus one`}, "Java reports success for a mode or an invisible time that it cannot apply"},
 
