@@ -54,7 +54,7 @@ func (r *Replication) RemoveKeepingEnds(ctx context.Context, topics []string, co
 	return r.s.removeTopics(ctx, topics, removal{keepsEnds: true, consumed: consumed})
 }
 
-// noteFormerEnds is called just before the queues of topics are retired. No put runs.
+// noteFormerEnds is called just before the queues of topics are retired. No put runs, and the dispatcher is held.
 func (s *Store) noteFormerEnds(topics []string, how removal) {
 	old := s.formers()
 	if !how.keepsEnds && !slices.ContainsFunc(topics, func(topic string) bool { return len(old[topic].Ends) > 0 }) {
@@ -62,15 +62,24 @@ func (s *Store) noteFormerEnds(topics []string, how removal) {
 	}
 	next, now := make(removals.Formers), s.opts.Now()
 	maps.Copy(next, old)
+	earlier := func(topic string) []message.PhysicalOffset {
+		return old[topic].EarlierUpTo(s.removed[topic], s.log.Min())
+	}
 	if how.keepsEnds {
 		for topic, ends := range s.dispatcher.Table.Ends(topics) {
-			f := removals.Former{At: s.log.End(), Time: now, Ends: ends, HadConsumers: how.consumed[topic]}
+			f := removals.Former{At: s.log.End(), Time: now, Ends: ends, HadConsumers: how.consumed[topic], Earlier: earlier(topic)}
 			for id, end := range old[topic].Ends { // a put may have created only one of the queues again
 				ends[id] = max(ends[id], end)
 			}
 			next[topic] = f
 		}
 	} else {
+		for _, topic := range topics {
+			if f := old[topic]; len(f.Ends) > 0 {
+				f.Earlier = earlier(topic)
+				next[topic] = f
+			}
+		}
 		forgetEnds(next, topics)
 	}
 	next.Prune(now, s.log.Min())
@@ -80,7 +89,7 @@ func (s *Store) noteFormerEnds(topics []string, how removal) {
 func forgetEnds(t removals.Formers, topics []string) {
 	for _, topic := range topics {
 		if f, ok := t[topic]; ok {
-			t[topic] = removals.Former{At: f.At, Time: f.Time} // a follower learns from it that it has to forget too
+			t[topic] = removals.Former{At: f.At, Time: f.Time, Earlier: f.Earlier} // a follower learns from it that it has to forget too
 		}
 	}
 }

@@ -19,6 +19,9 @@ const MaxOffset = 1 << 56
 // enough for some 4000 topics of eight queues.
 const maxFormersCost = 1 << 20
 
+// maxEarlier bounds Former.Earlier.
+const maxEarlier = 256
+
 // A Former says where the queues of a removed topic ended. It is never changed in place.
 type Former struct {
 	At   message.PhysicalOffset `json:"at"`   // of the removal
@@ -30,12 +33,29 @@ type Former struct {
 	// Continued says that a new topic goes on from Ends, with batch queues if Batch is set.
 	Continued bool `json:"continued,omitempty"`
 	Batch     bool `json:"batch,omitempty"`
+	// Earlier has the positions of the topic's removals before its last one, in order. A restore to a
+	// moment between two removals needs them, because the log does not show where a topic was continued.
+	Earlier []message.PhysicalOffset `json:"earlier,omitempty"`
+}
+
+// EarlierUpTo returns Earlier for the topic's next removal, which replaces the one at last. It leaves
+// out the removals that cover no record of a log that begins at first, and those that were undone.
+func (f Former) EarlierUpTo(last, first message.PhysicalOffset) (earlier []message.PhysicalOffset) {
+	for _, at := range f.Earlier {
+		if first < at && at < last {
+			earlier = append(earlier, at)
+		}
+	}
+	if first < last {
+		earlier = append(earlier, last)
+	}
+	return earlier[max(len(earlier)-maxEarlier, 0):]
 }
 
 // Equal reports whether f and other say the same.
 func (f Former) Equal(other Former) bool {
 	return f.At == other.At && f.Time == other.Time && f.HadConsumers == other.HadConsumers &&
-		f.Continued == other.Continued && f.Batch == other.Batch && maps.Equal(f.Ends, other.Ends)
+		f.Continued == other.Continued && f.Batch == other.Batch && maps.Equal(f.Ends, other.Ends) && slices.Equal(f.Earlier, other.Earlier)
 }
 
 // IsRecent reports whether the removal is at most FormerKept before a time in ms.
@@ -59,15 +79,15 @@ func (t Formers) Valid() Formers {
 // first. If the rest is too large, the oldest go too.
 //
 // The entry of a continued topic stays while the log has the removal. A follower that copies that
-// log repeats the removal, and would then begin an idle queue at 0.
+// log repeats the removal, and would then begin an idle queue at 0. So does an entry with earlier removals.
 func (t Formers) Prune(now int64, first message.PhysicalOffset) {
 	newestFirst := func(a, b string) int { return cmp.Or(cmp.Compare(t[b].Time, t[a].Time), cmp.Compare(a, b)) }
 	cost := 0
 	for _, topic := range slices.SortedFunc(maps.Keys(t), newestFirst) {
 		f := t[topic]
-		needed := f.IsRecent(now) || f.Continued && f.At > first
+		needed := f.IsRecent(now) || (f.Continued || len(f.Earlier) > 0) && f.At > first
 		if needed {
-			cost += len(topic) + 100 + 16*len(f.Ends)
+			cost += len(topic) + 100 + 16*(len(f.Ends)+len(f.Earlier))
 		}
 		if !needed || cost > maxFormersCost {
 			delete(t, topic)

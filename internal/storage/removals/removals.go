@@ -80,6 +80,19 @@ type Content struct {
 	Foreign []string `json:"-"`
 }
 
+// LastUpTo returns the last known removal of a topic that does not cover the record at a position, or 0.
+func (c Content) LastUpTo(topic string, at message.PhysicalOffset) (last message.PhysicalOffset) {
+	if end := c.Table[topic]; end <= at {
+		return end
+	}
+	for _, end := range c.Formers[topic].Earlier {
+		if end <= at {
+			last = max(last, end)
+		}
+	}
+	return last
+}
+
 // purgedContent is Content under the names of the other file.
 type purgedContent struct {
 	Table   Table             `json:"purgedTopics"`

@@ -9,8 +9,8 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// A restore point has only the last removal of a topic. If that is later than the restored time, there may
-// have been another one since the tables' moment. It shows in a queue that begins again at 0.
+// If the last removal of a topic is later than the restored time, there may have been another one since the
+// tables' moment. Unless removals.Former.Earlier has it, it shows only in a queue that begins again at 0.
 
 // topicSpans has, by queue, where the records of a topic are in the log.
 type topicSpans map[int32]queueSpan

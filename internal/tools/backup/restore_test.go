@@ -167,6 +167,50 @@ func TestTopicThatIsDeletedTwiceBetweenCopies(t *testing.T) {
 	}
 }
 
+func TestTopicThatIsContinuedAndDeletedAgainBetweenCopies(t *testing.T) {
+	t.Parallel()
+	for _, last := range []string{"keeps the ends", "forgets them later", "keeps none"} {
+		t.Run(last, func(t *testing.T) {
+			s, b := newSource(t), newTarget(t)
+			remove := func() { must(t, s.Replication().RemoveKeepingEnds(t.Context(), []string{"T"}, nil)) }
+			s.put("T", 6)
+			s.writeTable("topics.json", `{"topicConfigTable":{"T":{"topicName":"first"}}}`)
+			s.writeTable("lmqConsumerOffset.json", `{"offsetTable":{"T@G":{0:1}}}`)
+			s.take(b)
+			s.put("T", 2)
+			first := s.clock.Load()
+			moments := map[int64][]string{first: s.contents()}
+			for range 3 {
+				remove()
+				must(t, s.Replication().ContinueTopics(t.Context(), map[string]bool{"T": false}))
+				s.put("T", 4)
+				moments[s.clock.Load()] = s.contents()
+			}
+			if last == "keeps none" {
+				must(t, s.RemoveTopic(t.Context(), "T"))
+			} else {
+				remove()
+			}
+			if last == "forgets them later" {
+				must(t, s.Replication().ForgetFormerEnds("T"))
+			}
+			s.put("Other", 1)
+			s.writeTable("topics.json", `{"topicConfigTable":{}}`)
+			s.take(b)
+
+			for by, want := range moments {
+				disk := b.restore(RestoreOptions{Time: by})
+				wantLines(t, contentsOn(t, disk, 0), want)
+				for table, old := range map[string]string{"topics.json": "first", "lmqConsumerOffset.json": "T@G"} {
+					if got := tableOn(t, disk, table); strings.Contains(got, old) != (by == first) {
+						t.Errorf("%d ms after the first topic's last message, %s is %s", by-first, table, got)
+					}
+				}
+			}
+		})
+	}
+}
+
 func TestRestoreIsInterruptedAtEveryStep(t *testing.T) {
 	t.Parallel()
 	s, b := newSource(t), newTarget(t)

@@ -53,7 +53,7 @@ func (r *restore) followTopics(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	topics, err := r.findLaterTopics(ctx, theirs.Table, offsets)
+	topics, err := r.findLaterTopics(ctx, theirs, offsets)
 	if err != nil {
 		return err
 	}
@@ -77,8 +77,8 @@ func (r *restore) followTopics(ctx context.Context) error {
 	return r.takeTopicEntries(ctx, later, topics)
 }
 
-// findLaterTopics reads the records after the tables' moment. removed are the removals of a later restore point.
-func (r *restore) findLaterTopics(ctx context.Context, removed removals.Table, offsets *metadata.Offsets) (laterTopics, error) {
+// findLaterTopics reads the records after the tables' moment. theirs are the removals of a later restore point.
+func (r *restore) findLaterTopics(ctx context.Context, theirs removals.Content, offsets *metadata.Offsets) (laterTopics, error) {
 	t := laterTopics{used: make(map[string]bool), renewed: make(map[string]bool), removed: make(removals.Table)}
 	var own removals.Content
 	if err := r.parseTable(ctx, r.Tables, removalsFile, &own); err != nil {
@@ -87,10 +87,10 @@ func (r *restore) findLaterTopics(ctx context.Context, removed removals.Table, o
 	note := func(topic string, queueID int32, offset message.QueueOffset, at message.PhysicalOffset) {
 		t.used[topic] = true
 		// A removal that no record follows may be later than the time, and is not applied.
-		if end := removed[topic]; end > own.Table[topic] && end <= at {
+		if end := theirs.LastUpTo(topic, at); end > own.Table[topic] {
 			t.renewed[topic], t.removed[topic] = true, end
 		}
-		// The later restore point has only the last removal of a topic, and none from a Java broker.
+		// The later restore point may lack the earlier removals of a topic, and has none from a Java broker.
 		if offset == 0 && !t.renewed[topic] {
 			for _, group := range offsets.Groups(topic) {
 				if consumed, _ := offsets.Query(group, topic, queueID); consumed > 0 {
@@ -115,13 +115,13 @@ func (r *restore) findLaterTopics(ctx context.Context, removed removals.Table, o
 		return t, err
 	}
 	for topic := range t.used {
-		if removed[topic] > max(own.Table[topic], t.removed[topic]) && !message.IsLight(topic) {
+		if theirs.Table[topic] > max(own.Table[topic], t.removed[topic]) && !message.IsLight(topic) {
 			t.deletedLater = append(t.deletedLater, topic)
 		}
 	}
 	replaced, err := r.findReplacedRemovals(ctx, t.deletedLater, own.Table)
 	for topic, at := range replaced {
-		t.renewed[topic], t.removed[topic] = true, at
+		t.renewed[topic], t.removed[topic] = true, max(at, t.removed[topic])
 	}
 	return t, err
 }
