@@ -83,6 +83,21 @@ func TestOneWaySenderThatMissesALookUpLosesNothing(t *testing.T) {
 	}
 }
 
+func TestGraceThatHasEndedStaysSoAfterAFailOver(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.Send("T", 0, "m")
+		a.setDrain(drainwire.On)
+		time.Sleep(50 * time.Second)
+		a.popOne(time.Hour) // writes a record
+		a.Answered(remoting.CodeSuccess, remoting.ReqGetDrain, "")
+		b.lead(2, 2)
+		a.follow(1, b)
+		b.agree(1, 2)
+		b.Refused(remoting.CodeNoPermission, remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("m"))
+	})
+}
+
 func TestDrainSurvivesAPowerCut(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		m := g.start(nil, "")

@@ -14,12 +14,15 @@ const (
 	drainTopic      = SelfTestTopic
 	attrDrainSince  = "drain.since" // ms since 1970
 	attrDrainForced = "drain.forced"
+	// attrDrainClosed repeats attrDrainSince. An earlier release leaves it behind when it ends a drain.
+	attrDrainClosed = "drain.closed"
 )
 
 // A Drain is the mark of a broker that is being taken out of its cluster. It is immutable.
 type Drain struct {
 	Since  int64 // ms since 1970, by the clock of the master that set it
 	Forced bool
+	Closed bool      // the broker takes no more sends, whatever the time
 	Seen   time.Time // when this process first had the mark
 }
 
@@ -38,12 +41,22 @@ func (t *Topics) BeginDrain(now int64, forced bool) {
 	})
 }
 
+// CloseDrain sets Closed, if the mark is still that of the drain which began at since.
+func (t *Topics) CloseDrain(since int64) {
+	t.changeDrain(func(attributes map[string]string) {
+		if d := t.Drain(); d != nil && d.Since == since {
+			attributes[attrDrainClosed] = attributes[attrDrainSince]
+		}
+	})
+}
+
 // EndDrain removes the mark.
 func (t *Topics) EndDrain() { t.changeDrain(deleteDrain) }
 
 func deleteDrain(attributes map[string]string) {
 	delete(attributes, attrDrainSince)
 	delete(attributes, attrDrainForced)
+	delete(attributes, attrDrainClosed)
 }
 
 func (t *Topics) changeDrain(change func(attributes map[string]string)) {
@@ -66,6 +79,7 @@ func (t *Topics) readDrainLocked() {
 		return
 	}
 	d := &Drain{Forced: e.config.Attributes[attrDrainForced] == "true", Seen: time.Now()}
+	d.Closed = e.config.Attributes[attrDrainClosed] == e.config.Attributes[attrDrainSince]
 	d.Since, _ = strconv.ParseInt(e.config.Attributes[attrDrainSince], 10, 64) // a damaged time counts as long ago
 	if old := t.drain.Load(); old != nil && old.Since == d.Since {
 		d.Seen = old.Seen

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -34,6 +35,8 @@ type lastSend struct {
 	mu    sync.Mutex
 	since int64 // of that drain
 	after time.Duration
+
+	closed atomic.Pointer[metadata.Drain] // the mark that closeGrace has saved and replicated
 }
 
 // drainAge returns how long a drain has lasted. The mark may be from a clock that was ahead, so the time
@@ -50,6 +53,9 @@ func (b *Broker) graceLeft(d *metadata.Drain) time.Duration {
 }
 
 func (s *lastSend) graceLocked(d *metadata.Drain) time.Duration {
+	if d.Closed {
+		return 0
+	}
 	if s.since != d.Since {
 		return drainwire.Grace
 	}
@@ -70,9 +76,41 @@ func (b *Broker) extendGrace(d *metadata.Drain) bool {
 	return true
 }
 
+// sendsLeft returns how much longer the operator must expect sends, at this master or at the next.
+//
+// The next master cannot tell a send from an ack or a retry in its log, and would open the grace again.
+// So the grace counts as over only when the mark says so, or when no send could have extended it.
+func (b *Broker) sendsLeft(ctx context.Context, d *metadata.Drain) time.Duration {
+	if left := b.graceLeft(d) + sendMargin; left > 0 {
+		return left
+	}
+	if b.closeGrace(ctx, d) != nil {
+		return drainwire.MaxGrace + sendMargin - b.drainAge(d)
+	}
+	return 0
+}
+
+// closeGrace notes in the mark that the grace has ended, as durably as an administrator's change.
+func (b *Broker) closeGrace(ctx context.Context, d *metadata.Drain) error {
+	if done := b.lastSend.closed.Load(); d.Closed && done != nil && done.Since == d.Since {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, closePatience)
+	defer cancel()
+	err := b.Administer(ctx, func() error {
+		b.env.Topics.CloseDrain(d.Since)
+		return b.env.Topics.Commit()
+	})
+	if err == nil {
+		b.lastSend.closed.Store(d)
+	}
+	return err
+}
+
 // resumeGrace is called when the broker has become the master. It takes the last record of its log for
 // the former master's last send, which cannot have been later.
 func (b *Broker) resumeGrace() {
+	b.lastSend.closed.Store(nil)
 	d := b.env.Topics.Drain()
 	if d == nil {
 		return

@@ -21,6 +21,8 @@ const (
 	sendMargin = 2 * time.Second
 	// dispatchPatience bounds the wait for the queues to have all of the log.
 	dispatchPatience = time.Second
+	// closePatience bounds the wait for the slaves to learn that the grace has ended.
+	closePatience = time.Second
 	// maxTimerSearches is for how many topics an inventory looks up the next timer.
 	maxTimerSearches = 16
 	// timersSearched is how many timers one search reads. More far ones count even if they are recalled.
@@ -59,7 +61,7 @@ func (b *Broker) Inventory(ctx context.Context, elsewhere drainwire.Readers) (dr
 		if d.Forced {
 			all.Mode = drainwire.Forced
 		}
-		if left := b.graceLeft(d) + sendMargin; left > 0 {
+		if left := b.sendsLeft(ctx, d); left > 0 {
 			v.counts[drainwire.Item{Kind: drainwire.Sends, WaitMs: left.Milliseconds()}] = 0
 		}
 	}

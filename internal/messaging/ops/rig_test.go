@@ -149,8 +149,9 @@ func (r *rig) open(change ...func(*options)) {
 		Filters: must(metadata.OpenFilters(fs, dir, log)), Static: must(statictopic.Open(fs, dir, log)), Modes: metadata.OpenModes(fs, dir, log), Versions: metadata.OpenVersions(fs, dir, log),
 		Clients: membership.New(membership.Options{}), Settings: r.cfg.Load, Now: so.Now, Log: log, Observer: unobserved{}, Memory: r.opts.memory,
 		Archive: r.opts.archive, Replicated: r.opts.replicated, Replicas: r.opts.replicas, HasReplicas: func() bool { return hasReplicas },
-		Register:     func(_ context.Context, change uint64) { r.registered.Store(change) },
-		FindProducer: func(_, _ string) func(transaction.Check) error { return nil },
+		Register:          func(_ context.Context, change uint64) { r.registered.Store(change) },
+		FindProducer:      func(_, _ string) func(transaction.Check) error { return nil },
+		PermissionChanged: func(context.Context) {},
 	})
 	if so.LightQueues {
 		b.env.Topics.ServeLight()
