@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -187,6 +188,9 @@ func (b *Broker) DeadLetterAfter(ctx context.Context, tries int32, group, topic 
 // putDeadLetter stores m in the group's dead-letter queue, with properties that name its original
 // topic and id if they fit.
 func (b *Broker) putDeadLetter(ctx context.Context, group, topic string, m *message.Ext) error {
+	if err := b.deleted.awaitDeletion(ctx, metadata.DLQTopic(group)); err != nil {
+		return err
+	}
 	dlq, err := b.createDLQ(ctx, &remoting.GroupConfig{GroupName: group})
 	if err != nil {
 		return err

@@ -30,8 +30,12 @@ func newPopTracker(b *Broker) *pop.Tracker {
 	})
 }
 
-// createPopRetry implements pop.Env.CreateRetry.
+// createPopRetry implements pop.Env.CreateRetry. It cannot wait for a deletion, which takes the locks
+// that its caller holds. The caller keeps the message and tries again.
 func (b *Broker) createPopRetry(name string, queues int32) error {
+	if b.deleted.deletionOf(name) != nil {
+		return errors.New("the topic is being deleted")
+	}
 	if err := b.env.Topics.CreatePopRetry(name); err != nil {
 		return err
 	}

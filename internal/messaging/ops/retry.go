@@ -120,6 +120,9 @@ func retryLimit(g *remoting.GroupConfig, asked int32) int32 {
 // retryOf builds the copy of a message that was sent back. The copy goes to the retry topic with a
 // delay, or to the dead-letter queue once the retries are used up.
 func (b *Broker) retryOf(ctx context.Context, req SendBackRequest, g *remoting.GroupConfig, old *message.Ext) (*message.Message, error) {
+	if err := b.deleted.awaitGroupTopics(ctx, g.GroupName); err != nil {
+		return nil, err
+	}
 	m := old.Message
 	level := req.DelayLevel
 	times := max(int64(old.ReconsumeTimes), 0) // a producer or damage may have made it negative

@@ -106,6 +106,11 @@ func (r *sendRun) add(ctx context.Context, req *SendRequest, o *SendOutcome) err
 	if err := timer.AdoptStartTime(&req.Message, r.b.env.Now); err != nil {
 		return putError(err)
 	}
+	if group, isRetry := strings.CutPrefix(req.Message.Topic, message.RetryPrefix); isRetry {
+		if err := r.b.deleted.awaitGroupTopics(ctx, group); err != nil {
+			return err
+		}
+	}
 	if r.b.env.Static.Get(req.Message.Topic) != nil {
 		return r.putStatic(ctx, req, o)
 	}

@@ -57,8 +57,8 @@ func (b *Broker) continuedFrom(topic string, queueID int32) message.QueueOffset 
 	return b.former(topic).Ends[queueID]
 }
 
-// beginDeletion makes sends wait that would create one of the topics, until end is called. The
-// deletion would otherwise remove their messages from the new topic.
+// beginDeletion makes the messages wait that would create one of the topics, until end is called.
+// The deletion would otherwise remove them from the new topic.
 func (d *deletedTopics) beginDeletion(topics []string) (end func()) {
 	ended := make(chan struct{})
 	d.mu.Lock()
@@ -77,10 +77,26 @@ func (d *deletedTopics) beginDeletion(topics []string) (end func()) {
 	}
 }
 
-func (d *deletedTopics) awaitDeletion(ctx context.Context, topic string) error {
+// deletionOf returns a channel that is closed when the running deletion of a topic ends, or nil.
+func (d *deletedTopics) deletionOf(topic string) <-chan struct{} {
 	d.mu.Lock()
-	ended := d.running[topic]
-	d.mu.Unlock()
+	defer d.mu.Unlock()
+	return d.running[topic]
+}
+
+// awaitGroupTopics is awaitDeletion for the retry topic and the dead-letter queue of a group. It waits
+// also for a topic that exists, because a heartbeat may have created that during the deletion.
+func (d *deletedTopics) awaitGroupTopics(ctx context.Context, group string) error {
+	if err := d.awaitDeletion(ctx, metadata.RetryTopic(group)); err != nil {
+		return err
+	}
+	return d.awaitDeletion(ctx, metadata.DLQTopic(group))
+}
+
+// awaitDeletion waits for a running deletion of a topic. The caller must not hold the static topics or
+// a lock of the POP tracker, because the deletion takes those.
+func (d *deletedTopics) awaitDeletion(ctx context.Context, topic string) error {
+	ended := d.deletionOf(topic)
 	if ended == nil {
 		return nil
 	}

@@ -2,7 +2,9 @@ package ops
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"slices"
 	"sync"
@@ -219,6 +221,84 @@ func TestOffsetsNeverFallUnderARunningProducer(t *testing.T) {
 	}
 	stop()
 	producer.Wait()
+}
+
+// A deletionPause is a log that stops a deletion between the topic's configuration and its queues.
+type deletionPause struct {
+	slog.Handler
+	resume chan struct{}
+}
+
+func (deletionPause) Enabled(context.Context, slog.Level) bool { return true }
+
+func (p deletionPause) Handle(_ context.Context, line slog.Record) error {
+	if line.Message == "topic deleted" {
+		<-p.resume
+	}
+	return nil
+}
+
+func TestMessageThatCreatesATopicDuringItsDeletionIsKept(t *testing.T) {
+	sendBack := func(level int32) func(*rig) func() error {
+		return func(r *rig) func() error {
+			req := sendBackOf(r.send("m").MsgID(), "G")
+			req.DelayLevel = level
+			return func() error { return r.SendBack(r.t.Context(), req) }
+		}
+	}
+	sendRetry := func(times int32) func(*rig) func() error {
+		return func(r *rig) func() error {
+			req := sendOf("%RETRY%G", 0, "m")
+			req.Message.ReconsumeTimes = times
+			return func() error {
+				return errors.Join(r.PrepareGroup("G", false, new(RetryTopics)), errOf(r.Send(r.t.Context(), req)))
+			}
+		}
+	}
+	for _, c := range []struct {
+		name, topic string
+		prepare     func(*rig) (write func() error)
+	}{
+		{"a commit", "T", func(r *rig) func() error {
+			x := r.begin("m")
+			return func() error { return errOf(r.EndTransaction(r.t.Context(), x)) }
+		}},
+		{"a retry", "%RETRY%G", sendBack(1)},
+		{"a dead letter", "%DLQ%G", sendBack(-1)},
+		{"a retry that is sent after a heartbeat", "%RETRY%G", sendRetry(0)},
+		{"a dead letter that is sent", "%DLQ%G", sendRetry(100)},
+		{"a popped dead letter", "%DLQ%G", func(r *rig) func() error {
+			r.send("m")
+			h := r.popOne("G", "m")
+			return func() error { return r.DeadLetter(r.t.Context(), "G", "T", h) }
+		}},
+		{"a popped retry", "%RETRY%G_T", func(r *rig) func() error {
+			r.send("m")
+			h := r.popOne("G", "m")
+			return func() error { return errOf(r.ChangeInvisible(r.t.Context(), "G", "T", h, time.Second)) }
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				pause := deletionPause{slog.DiscardHandler, make(chan struct{})}
+				r := startRig(t, func(o *options) { o.Logger = slog.New(pause) })
+				r.createTopic("T", 1)
+				r.createTopic(c.topic, 1)
+				write := c.prepare(r)
+				errs := make(chan error, 2)
+				go func() { errs <- r.DeleteTopic(t.Context(), c.topic) }()
+				synctest.Wait()
+				go func() { errs <- write() }()
+				r.pass(3 * time.Second)
+				close(pause.resume)
+				r.want(errors.Join(<-errs, <-errs), nil)
+				r.pass(3 * time.Second)
+				if first, end := r.QueueRange(c.topic, 0); end != first+1 {
+					t.Errorf("%s has the offsets %d to %d, want one message", c.topic, first, end)
+				}
+			})
+		})
+	}
 }
 
 func TestArchiveOfAContinuedTopicHasOnlyItsOwnMessages(t *testing.T) {

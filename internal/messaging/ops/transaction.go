@@ -80,6 +80,10 @@ func (b *Broker) deliverCommitted(ctx context.Context, m *message.Message) (stor
 // was sent, its topic may have been deleted or may have lost queues, so makeReachable recreates the
 // topic if that is allowed, and corrects the queue id.
 func (b *Broker) makeReachable(ctx context.Context, c *message.Message) error {
+	// The producer may have closed its connection, and its commit counts all the same.
+	if err := b.deleted.awaitDeletion(context.WithoutCancel(ctx), c.Topic); err != nil {
+		return err
+	}
 	topic, ok := b.env.Topics.Get(c.Topic)
 	if !ok {
 		cfg := b.env.Settings()
