@@ -108,6 +108,8 @@ func (b *Broker) deleteContents(topics []string) (err error) {
 			err = errors.Join(err, b.deletePopRetries(group, topic))
 		}
 		if group, ok := b.deletedOwnerOf(topic); ok {
+			// A message that is still in flight would create its retry topic again.
+			b.dropReaders(func(reader, _ string) bool { return reader == group })
 			err = errors.Join(err, b.deleteAllPopRetries(group))
 		}
 		if !message.IsLight(topic) {

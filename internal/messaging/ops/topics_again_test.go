@@ -189,6 +189,29 @@ func TestRetryTopicContinuesUnderItsConsumer(t *testing.T) {
 	})
 }
 
+func TestPopRetryTopicOfADeletedGroupDoesNotComeBack(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			r := startRig(t)
+			r.createTopic("T", 1)
+			r.send("retried")
+			r.popRetry("P", "retried")
+			r.send("m")
+			must(r.ChangeInvisible(t.Context(), "P", "T", r.popOne("P", "m"), 5*time.Second))
+			must(r.ChangeInvisible(t.Context(), "Other", "T", r.popOne("Other", "retried"), 5*time.Second))
+			r.want(r.DeleteGroup("P", false), nil)
+			r.want(r.DeleteTopic(t.Context(), metadata.RetryTopic("P")), nil)
+			if restart {
+				r.restart()
+			}
+			r.pass(10 * time.Second)
+			r.want(errOf(r.Topic("%RETRY%P_T")), ErrNoTopic)
+			r.want(errOf(r.Topic("%RETRY%Other_T")), nil)
+			r.wantOffset("P", "T", 0, 2)
+		})
+	}
+}
+
 // A send may pass the check of its topic before the deletion and be stored after it, or create the topic during it.
 func TestOffsetsNeverFallUnderARunningProducer(t *testing.T) {
 	r := startRig(t)
