@@ -118,6 +118,12 @@ func (q *queue) reachLog(ctx context.Context) error {
 	if _, err := q.s.Store.PhysicalOffsetOf(q.name, q.id, inLog-1); errors.Is(err, store.ErrPurged) && !v.isRestored(from) {
 		return q.lose(ctx, from, inLog, nil)
 	}
+	if to := q.removedTo(inLog); from < to && !v.isRestored(from) {
+		if err := q.lose(ctx, from, to, nil); err != nil || to == inLog {
+			return err
+		}
+		from = to
+	}
 	// The slaves are asked first. Once they see the new end, they would let their log go up to it.
 	if err := q.askSlaves(ctx, from, inLog); err != nil {
 		return err
@@ -130,6 +136,24 @@ func (q *queue) reachLog(ctx context.Context) error {
 	q.setState(state)
 	q.addHoles(archive.Gap{From: from, To: inLog, Err: errNotCopied})
 	return q.repair(ctx)
+}
+
+// removedTo returns the offset before which a deletion of the topic has taken the queue's messages.
+// inLog is the first offset of the log.
+//
+// A crash or a fail-over may come after a deletion has removed the queues and before the table of
+// topics has changed. The topic then keeps its generation, and its queues go on from their former
+// ends. No member will copy what the archive lacks before those, so a hole there would never close.
+func (q *queue) removedTo(inLog message.QueueOffset) message.QueueOffset {
+	start, _ := q.s.Store.Range()
+	if at, ok := q.s.Replication().Removals()[q.name]; ok && at >= start { // the log has all later messages
+		return inLog
+	}
+	formers, _ := q.s.Replication().FormerEnds()
+	if f := formers[q.name]; f.At <= start { // otherwise this store has not repeated the removal
+		return min(f.Ends[q.id], inLog)
+	}
+	return 0
 }
 
 var (

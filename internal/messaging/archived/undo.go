@@ -88,10 +88,14 @@ func (s *Store) undoEndings(ctx context.Context, name string, dryRun bool) (arch
 			first = max(first, min(old.First, v.state.Began))
 		}
 		// A short reserve.time hides archived messages by a purge of the log, also before a note says so.
-		if len(undone)+len(inherited) == 0 && (len(v.history) == 0 || !q.hidesLast(v, inLog)) {
-			was = first
-		} else if len(undone)+len(inherited) == 0 {
-			was = min(inLog, v.state.End)
+		if len(undone)+len(inherited) == 0 {
+			hides, err := q.hidesLast(ctx, v, inLog)
+			if err != nil {
+				return err
+			}
+			if was = first; hides {
+				was = min(inLog, v.state.End)
+			}
 		}
 		for _, n := range state.Notes.Of(archive.Lost) { // these were sent between the purge of the archive and that of the log
 			if first < was && n.From == v.state.First {
@@ -116,9 +120,23 @@ func (s *Store) undoEndings(ctx context.Context, name string, dryRun bool) (arch
 }
 
 // hidesLast reports whether a purge of the log hides the newest message of the archive.
-func (q *queue) hidesLast(v *view, inLog message.QueueOffset) bool {
+func (q *queue) hidesLast(ctx context.Context, v *view, inLog message.QueueOffset) (bool, error) {
+	if len(v.history) == 0 || !q.s.HasPurged(q.name) {
+		return false, nil
+	}
 	seal := v.state.Seal
-	return seal.Time > 0 && seal.Offset >= v.state.First && seal.Offset < inLog && q.isPurged(seal.Offset, seal.Position)
+	if seal.Position < 0 { // the archive ends with offsets that were never copied
+		last, found, err := v.history.Last(ctx)
+		if err != nil || !found {
+			return false, q.explain(err)
+		}
+		header, err := message.ParseHeader(last.Bytes)
+		if err != nil {
+			return false, err
+		}
+		seal = archive.Seal{Offset: last.Offset, Position: header.PhysicalOffset, Time: header.StoreTimestamp}
+	}
+	return seal.Time > 0 && seal.Offset >= v.state.First && seal.Offset < inLog && q.isPurged(seal.Offset, seal.Position), nil
 }
 
 const whyNotCopied = "they were only in the log"
