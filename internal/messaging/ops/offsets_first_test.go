@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -86,8 +87,8 @@ func TestWhereAGroupBeginsSurvivesAPowerCut(t *testing.T) {
 			r.want(r.SaveOffsets(), nil)
 			r.pull(pullAt("T", 0, 2))
 		}, 1},
-		"a pop":          {"T", pop(func(*PopRequest) {}), 0},
-		"an ordered pop": {"T", pop(func(req *PopRequest) { req.Ordered = true }), 0},
+		"a pop that takes nothing": {"T", pop(func(req *PopRequest) { req.MaxMessages = 0 }), 0},
+		"an ordered pop":           {"T", pop(func(req *PopRequest) { req.Ordered = true }), 0},
 		"a pop of an empty queue": {"U", func(r *rig) {
 			r.createTopic("U", 1)
 			pop(func(req *PopRequest) { req.Topic, req.FromEnd = "U", true })(r)
@@ -107,6 +108,31 @@ func TestWhereAGroupBeginsSurvivesAPowerCut(t *testing.T) {
 				r.crash(memfs.LoseUnsynced)
 				r.wantBegun(c.topic, c.want)
 			})
+		})
+	}
+}
+
+// The first offset is durable when a pop returns, and the record of the pop may be. If it is, recovery
+// moves the offset past the popped message, which is then in flight. Either way the group gets both messages.
+func TestAPowerCutAfterTheFirstPopSkipsNothing(t *testing.T) {
+	for _, pause := range []time.Duration{0, time.Second} {
+		withSyncFlush(t, func(r *rig) {
+			req := popOf("G", "T")
+			req.Invisible = 10 * time.Second
+			must(r.Pop(r.t.Context(), req))
+			time.Sleep(pause)
+			if r.crash(memfs.LoseUnsynced); !r.HasOffset("G", "T", 0) {
+				r.t.Error("G has no offset")
+			}
+			var got []string
+			for range 2 {
+				for _, m := range must(r.Pop(r.t.Context(), popOf("G", "T"))).Messages {
+					got = append(got, string(must(m.Decode("T")).Body))
+				}
+			}
+			if slices.Sort(got); !slices.Equal(got, []string{"a", "b"}) {
+				r.t.Errorf("after a pause of %v, G gets %q", pause, got)
+			}
 		})
 	}
 }
