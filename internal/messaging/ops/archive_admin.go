@@ -17,6 +17,11 @@ func (b *Broker) RestoreTopic(ctx context.Context, topic, id string, dryRun bool
 	if !b.IsMaster() {
 		return archivewire.Restored{}, errChangeAtMaster
 	}
+	release, err := b.claims.claim(ctx, topic)
+	if err != nil {
+		return archivewire.Restored{}, err
+	}
+	defer release()
 	restored, err := b.queues.Undo(ctx, topic, id, dryRun)
 	switch {
 	case errors.Is(err, archived.ErrNothingToUndo):

@@ -38,7 +38,9 @@ func (b *Broker) EraseTopic(ctx context.Context, topic string) error {
 // record a deletion. It then purges those archives first, which needs no room. That takes nothing
 // from the operator, because a full disk erases the archive of a deleted topic at once anyway.
 func (b *Broker) deleteMakingRoom(ctx context.Context, topics []string, erase bool) error {
-	attempt := func() error { return b.administerTopics(ctx, func() error { return b.deleteTopics(topics, erase) }) }
+	attempt := func() error {
+		return b.administerClaimed(ctx, topics, func() error { return b.deleteTopics(topics, erase) })
+	}
 	err := attempt()
 	if !errors.Is(err, base.ErrDiskFull) || b.env.Archive != nil || !slices.ContainsFunc(topics, b.queues.Covers) {
 		return err

@@ -190,6 +190,7 @@ type Broker struct {
 	unread       unreadState
 	forks        *forks.Guard
 	deleted      deletedTopics
+	claims       topicClaims
 	lastSend     lastSend
 	reads        *reads.History
 

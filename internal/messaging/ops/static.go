@@ -14,7 +14,7 @@ import (
 // returns, the segments that the mapping seals no longer grow, so the caller can read their final
 // end offsets.
 func (b *Broker) UpdateStaticTopic(ctx context.Context, t remoting.TopicConfig, m *statictopic.Mapping, force bool) error {
-	if err := b.administerTopics(ctx, func() error { return b.updateStaticTopic(t, m, force) }); err != nil {
+	if err := b.administerClaimed(ctx, []string{t.TopicName}, func() error { return b.updateStaticTopic(t, m, force) }); err != nil {
 		return err
 	}
 	return b.env.Store.WaitDispatched(ctx)

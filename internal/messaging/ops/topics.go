@@ -26,7 +26,11 @@ func (b *Broker) Topic(name string) (*remoting.TopicConfig, error) {
 // UpdateTopics creates or changes topics; see metadata.Topics.Update. It stops at
 // the first that is refused and keeps those before it, as RocketMQ does.
 func (b *Broker) UpdateTopics(ctx context.Context, topics ...remoting.TopicConfig) error {
-	return b.administerTopics(ctx, func() error {
+	names := make([]string, len(topics))
+	for i, t := range topics {
+		names[i] = t.TopicName
+	}
+	return b.administerClaimed(ctx, names, func() error {
 		if i := slices.IndexFunc(topics, b.resizesStatic); i >= 0 {
 			return errors.Join(b.updateTopics(topics[:i]...), errorf(ErrInvalid,
 				"topic %s is static, so its mapping decides its queues: change them with updateStaticTopic, and give their present numbers here", topics[i].TopicName))

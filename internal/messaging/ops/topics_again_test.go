@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -318,6 +320,48 @@ func TestMessageThatCreatesATopicDuringItsDeletionIsKept(t *testing.T) {
 				r.pass(3 * time.Second)
 				if first, end := r.QueueRange(c.topic, 0); end != first+1 {
 					t.Errorf("%s has the offsets %d to %d, want one message", c.topic, first, end)
+				}
+			})
+		})
+	}
+}
+
+func TestAnAdministratorsCreationWaitsForTheDeletion(t *testing.T) {
+	config := func(name string) remoting.TopicConfig {
+		return remoting.TopicConfig{TopicName: name, ReadQueueNums: 1, WriteQueueNums: 1, Perm: remoting.PermRead | remoting.PermWrite, TopicFilterType: remoting.FilterTypeSingle}
+	}
+	for name, create := range map[string]func(context.Context, *rig) error{
+		"one topic": func(ctx context.Context, r *rig) error { return r.UpdateTopics(ctx, config("T")) },
+		"a list":    func(ctx context.Context, r *rig) error { return r.UpdateTopics(ctx, config("U"), config("T")) },
+		"a static topic": func(ctx context.Context, r *rig) error {
+			m := must(statictopic.ParseMapping(fmt.Appendf(nil, `{"topic":"T","bname":%[1]q,"epoch":1,"totalQueues":1,"hostedQueues":{"0":[`+
+				`{"bname":%[1]q,"gen":0,"queueId":0,"logicOffset":0,"startOffset":0,"endOffset":-1}]}}`, settings.BrokerName.Of(r.env.Settings()))))
+			return r.UpdateStaticTopic(ctx, config("T"), m, false)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				pause := deletionPause{slog.DiscardHandler, make(chan struct{})}
+				r := startRig(t, func(o *options) { o.Logger = slog.New(pause) })
+				r.createTopic("T", 1)
+				errs := make(chan error, 2)
+				go func() { errs <- r.DeleteTopic(t.Context(), "T") }()
+				synctest.Wait()
+				r.createTopic("Other", 1)
+				impatient, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				if err := create(impatient, r); !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("a creation during the deletion returns %v", err)
+				}
+				go func() {
+					errs <- errors.Join(create(t.Context(), r), errOf(r.Send(t.Context(), sendOf("T", 0, "m"))))
+				}()
+				r.pass(3 * time.Second)
+				close(pause.resume)
+				r.want(errors.Join(<-errs, <-errs), nil)
+				r.pass(time.Second)
+				if first, end := r.QueueRange("T", 0); end != first+1 {
+					t.Errorf("T has the offsets %d to %d, want one message", first, end)
 				}
 			})
 		})
