@@ -138,7 +138,10 @@ func (s *Server) elect(ctx context.Context, h *remoting.ElectMasterRequest) (*re
 	for id, r := range g.Replicas {
 		members.BrokerAddrs[id] = r.Addr
 	}
-	resp := response(g.masterInfo(), &remoting.ElectMasterResult{Group: members, SyncStateSet: g.Set})
+	// The ids stand in quotes, unlike RocketMQ's. Java 5.4.0 fails on a bare id in a member that it skips,
+	// and both mqadmin and a broker skip one of the two copies of the group.
+	resp := handler.HeaderResponse(g.masterInfo())
+	resp.Body = remoting.EncodeBody(&remoting.ElectMasterResult{Group: members, SyncStateSet: g.Set})
 	if err != nil {
 		resp.Code, resp.Remark = remoting.CodeMasterStillExist, err.Error()
 	}
