@@ -67,7 +67,7 @@ var metricSections = []struct{ title, pattern, intro string }{
 		"~protocol_type~ is ~remoting~ or ~grpc~. A gRPC client counts as ~grpc~ at each Gantry broker of its topics, also behind ~gantry proxy~.\n" +
 			"The proxy exports ~rocketmq_proxy_up~, and its own clients and calls, with ~node_type~ ~proxy~ and its host name as ~node_id~."},
 	{"Replication", `^gantry_(replica|controller)_`,
-		"A master forgets a retired slave after ~cleanBrokerMetadata~ or, without a controller, at its next start."},
+		"A master forgets a slave after ~gantry cluster retire~."},
 	{"Archive", `^gantry_archive_`, ""},
 	{"Back-up", `^gantry_backup_`, ""},
 	{"Findings", `^gantry_doctor_`,
