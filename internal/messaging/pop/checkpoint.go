@@ -32,9 +32,12 @@ type checkPoint struct {
 	sharesID   bool                  // it replaced a Java checkpoint with the same popID; see storedPop
 
 	revive reviveQueue // gets the checkpoint's record and its acks
-	// isTimer says that the checkpoint's record is stored as a timer. Its acks are then stored as
-	// timers too, so that they reach the revive queue after the checkpoint.
+	// isTimer says that the checkpoint's newest record is stored as a timer.
 	isTimer bool
+	// hasTimer says that any of its records is. Its acks are then stored as timers too, so that they
+	// reach the revive queue after that record. A direct rewrite does not cancel the timer, and if the
+	// timer arrived after the acks, recovery would redeliver the acknowledged messages.
+	hasTimer bool
 	// neededFrom is the offset from which recovery must read the revive queue to find this
 	// checkpoint: that of a direct record, or the lowest at which the timer can have been
 	// delivered. Compact does not move the revive group's offset past it.
@@ -128,8 +131,8 @@ func (g *groupTopic) openCheckPoint(k *checkPoint, next message.QueueOffset) err
 	return nil
 }
 
-// writeCheckPoint stores the revive record of k, as a timer if due is not 0, and updates k.isTimer
-// and k.neededFrom. The store may put a timer into the revive queue at once.
+// writeCheckPoint stores the revive record of k, as a timer if due is not 0, and notes in k where
+// it is. The store may put a timer into the revive queue at once.
 func (g *groupTopic) writeCheckPoint(k *checkPoint, rec *reviveRecord, due int64) error {
 	var neededFrom message.QueueOffset
 	if due > 0 {
@@ -142,6 +145,7 @@ func (g *groupTopic) writeCheckPoint(k *checkPoint, rec *reviveRecord, due int64
 		return err
 	}
 	k.isTimer = res.Topic != k.revive.topic
+	k.hasTimer = k.hasTimer || k.isTimer
 	if !k.isTimer {
 		neededFrom = res.QueueOffset
 	}
@@ -225,7 +229,7 @@ func (g *groupTopic) writePending() error {
 	return nil
 }
 
-// writeAck stores an ack, or a batch ack, for messages of k. If k is stored as a timer, the ack is
+// writeAck stores an ack, or a batch ack, for messages of k. If k has a timer, the ack is
 // a timer that is due after k's.
 func (g *groupTopic) writeAck(k *checkPoint, offsets ...message.QueueOffset) error {
 	rec := reviveRecord{tag: tagAck, popID: k.popID, Broker: k.broker, AckedList: offsets}
@@ -233,7 +237,7 @@ func (g *groupTopic) writeAck(k *checkPoint, offsets ...message.QueueOffset) err
 		rec.tag = tagBatchAck
 	}
 	var due int64
-	if k.isTimer {
+	if k.hasTimer {
 		due = max(k.visibleAt(), g.tracker.env.Now()+checkPointLead)
 	}
 	g.assertServing()

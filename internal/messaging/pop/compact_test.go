@@ -76,3 +76,39 @@ func TestOverdueCheckPointMovesToTheEndOfTheLog(t *testing.T) {
 		r.pop(light, "a'")
 	})
 }
+
+// A checkpoint is written directly while its timer is pending, and is then acknowledged.
+func TestTimerOfRewrittenCheckPointUndoesNoAck(t *testing.T) {
+	for _, steps := range []string{"wait kill", "save kill", "save wait kill", "wait save kill", "kill wait kill"} {
+		t.Run(steps, func(t *testing.T) {
+			withRig(t, func(r *rig) {
+				r.send("a b")
+				handles := r.pop(Request{Max: 1}, "a")
+				r.save()
+				r.pass(7500 * time.Millisecond)
+				r.want(r.ack(r.pop(Request{}, "b")...), nil) // gives the revive queue a recent store time
+				r.put("Other", 0, strings.Repeat("x", 2*rewriteInterval))
+				r.pass(0)
+				_, end := r.store.Range()
+				r.env.RewriteBefore = func() message.PhysicalOffset { return end }
+				r.save()
+				if _, after := r.store.Range(); after == end {
+					r.t.Fatal("the checkpoint was not written again")
+				}
+				r.want(r.ack(handles...), nil)
+				for step := range strings.FieldsSeq(steps) {
+					switch step {
+					case "wait":
+						r.pass(2 * time.Second) // the timer of the checkpoint is delivered
+					case "save":
+						r.save()
+					case "kill":
+						r.kill()
+					}
+				}
+				r.pass(time.Minute)
+				r.pop(Request{}, "")
+			})
+		})
+	}
+}

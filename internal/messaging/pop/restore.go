@@ -152,7 +152,7 @@ func (r restorer) restoreCheckPoint(s *storedCheckPoint) {
 	k := g.newCheckPoint(q, s.Start, s.Time, s.Invisible)
 	k.broker, k.since, k.distances = cmp.Or(s.Broker, k.broker), s.Since, s.Distances
 	k.until, k.repeats, k.renewed, k.suspended = s.Until, s.Repeats, s.Renewed, s.Suspended
-	k.revive, k.isTimer, k.neededFrom = s.revive, s.isTimer, s.neededFrom
+	k.revive, k.isTimer, k.hasTimer, k.neededFrom = s.revive, s.isTimer, s.isTimer, s.neededFrom
 	k.sharesID = r.pops[k.popID].isOpenChange(s)
 	_, end := r.tracker.queueRange(q.topic, q.id)
 	for _, d := range k.distances {
