@@ -86,6 +86,9 @@ func (s *Store) query(ctx context.Context, topic, key string, opts QueryOptions,
 		switch {
 		case errors.Is(err, base.ErrNotFound):
 			continue // deleted with its file, or behind the end of a shortened log
+		case errors.Is(err, base.ErrCorrupt): // by the index, a record begins here
+			damage = append(damage, base.DamagedRecord{Err: fmt.Errorf("message at %d: %w", c.Phy, err)})
+			continue
 		case err != nil:
 			damage = append(damage, fmt.Errorf("message at %d: %w", c.Phy, err))
 			continue

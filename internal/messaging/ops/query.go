@@ -56,21 +56,31 @@ func (b *Broker) Query(ctx context.Context, topic, key string, opts store.QueryO
 		return nil
 	})
 	b.queries.Release() // the archive has its own limit
-	if err == nil && len(found) < opts.Max && (len(found) == 0 || !opts.UniqueKey) {
+	hasUnique := opts.UniqueKey && len(found) > 0
+	switch {
+	case err == nil, errors.Is(err, full):
+	case key == "" && errors.Is(err, store.ErrNotFound):
+		return nil, nil
+	case hasUnique, len(found) > 0 && isOnlyDamagedRecords(err):
+		b.env.Log.Error("query result is incomplete: a record cannot be read", "topic", topic, "err", err)
+	default:
+		return nil, err
+	}
+	if !errors.Is(err, full) && len(found) < opts.Max && !hasUnique {
 		if found, err = b.addArchived(ctx, found, topic, key, opts); err != nil {
 			return nil, err
 		}
 	}
 	slices.Reverse(found)
-	body := slices.Concat(found...)
-	switch {
-	case err == nil, errors.Is(err, full), errors.Is(err, store.ErrNotFound):
-	case len(body) > 0: // a record is damaged; return the messages that could be read
-		b.env.Log.Error("query result is incomplete: a record cannot be read", "topic", topic, "err", err)
-	default:
-		return nil, err
-	}
-	return body, nil
+	return slices.Concat(found...), nil
+}
+
+// isOnlyDamagedRecords reports whether a query of the store has missed nothing but damaged records,
+// which no consumer gets either. After any other error, such as that of an index on a full disk,
+// valid messages may be missing, and a client would take the rest for all.
+func isOnlyDamagedRecords(err error) bool {
+	joined, ok := err.(interface{ Unwrap() []error })
+	return ok && !slices.ContainsFunc(joined.Unwrap(), func(err error) bool { return !errors.As(err, new(base.DamagedRecord)) })
 }
 
 // addArchived adds the archive's records with a key to those that the log has given, newest first.
