@@ -60,6 +60,8 @@ type group struct {
 
 	hasNewLoss bool // see findSurvivors
 
+	isBeingCleaned atomic.Bool // by force, and the ledger has not been told yet
+
 	// cluster.mu guards these.
 	subjects  []*subject
 	purged    []purgedMessage

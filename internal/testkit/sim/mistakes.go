@@ -121,6 +121,7 @@ func (n *nemesis) cleanByForce(h *host) {
 	n.reports.countsSlaves = n.reports.countsSlaves || h != n.master
 	n.group.mu.Unlock()
 	cleaning := model.Cleaning{ArchivedTo: n.archivedTo(h), Taken: n.takenOffsets()}
+	n.isBeingCleaned.Store(true)
 	n.setAtRunTime(h, "cleanFileForciblyEnable=true")
 	undo := h.machine.FillDisk(88)
 	time.Sleep(3 * time.Second)
@@ -131,6 +132,7 @@ func (n *nemesis) cleanByForce(h *host) {
 	cleaning.LogStart = h.logStart()
 	n.note(h.name, "has its log from", cleaning.LogStart, "on, and had archived it up to", cleaning.ArchivedTo)
 	n.ledger.CleanedByForce(cleaning)
+	n.isBeingCleaned.Store(false)
 	n.endOutages()
 	n.startClients()
 }

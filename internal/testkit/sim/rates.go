@@ -106,6 +106,7 @@ func (g *group) pullAtLimit(ctx context.Context, c *client) {
 
 // replayAtLimit pulls the same messages again and again, so that it always has a backlog. It commits
 // nothing. Its limit must neither be exceeded nor starve it, and no pull may skip a message.
+// It runs with the producers, because the doctor would find its backlog in the last checks.
 func (g *group) replayAtLimit(ctx context.Context, c *client) {
 	const mostHunger = 5 * time.Second
 	var offsets [queues]int64
@@ -124,7 +125,11 @@ func (g *group) replayAtLimit(ctx context.Context, c *client) {
 			g.rest(ctx, 4)
 		default:
 			found, next, err := c.decodePull(resp, offsets[r.Queue])
-			g.fail(model.Delivery, cmp.Or(err, g.ledger.Pulled(r, offsets[r.Queue], next, foundOf(found))))
+			from := offsets[r.Queue]
+			if g.isBeingCleaned.Load() {
+				from = max(from, h.MinOffset) // the ledger has yet to learn what is removed
+			}
+			g.fail(model.Delivery, cmp.Or(err, g.ledger.Pulled(r, from, next, foundOf(found))))
 			offsets[r.Queue] = max(h.MinOffset, h.MaxOffset-32)
 			m.add(len(found))
 			if len(found) > 0 || offsets[r.Queue] == h.MaxOffset {
