@@ -8,7 +8,7 @@ import (
 
 // shortPercent of the plans have one workload and a few faults. Such a run costs a fraction of a
 // long one, and no other fault repairs or excuses what its faults have done.
-const shortPercent = 60
+const shortPercent = 85
 
 // commonFaults make a master or its successor rebuild its state, so they disturb every workload.
 const commonFaults = `killed killed terminated stopped isolated killed-at-write switched-off-at-write crashed crashed-at-write crashed-at-write
