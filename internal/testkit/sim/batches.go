@@ -23,7 +23,7 @@ func startBatches(g *group, c *crews) {
 	for _, r := range []reader{batched, innerBatched} {
 		c.producers.start(worker, func(ctx context.Context, c *client) {
 			for g.rest(ctx, 12) {
-				g.mustWork("a batch", g.sendBatch(c, r))
+				g.mustWork("a batch", g.sendBatch(c, c.master(), 1+rand.IntN(6), func(queue int) *model.Message { return g.newMessageIn(queue, r) }))
 			}
 		})
 		c.consumers.start(worker, g.consumeAll(r, g.accept))
@@ -46,18 +46,18 @@ func (g *group) sendBursts(ctx context.Context, c *client) {
 }
 
 // sendBatch sends some messages by one request. They must get consecutive offsets.
-func (g *group) sendBatch(c *client, r reader) (err error) {
+func (g *group) sendBatch(c *client, addr string, size int, newMessage func(queue int) *model.Message) (err error) {
 	g.delivering.RLock()
 	defer g.delivering.RUnlock()
-	addr, queue, batch := c.master(), rand.IntN(queues), make([]*model.Message, 1+rand.IntN(6))
-	h := remoting.SendMessageRequest{ProducerGroup: producerGroup, Topic: r.Topic, QueueID: int32(queue), Batch: true}
+	queue, batch := rand.IntN(queues), make([]*model.Message, size)
+	h := remoting.SendMessageRequest{ProducerGroup: producerGroup, QueueID: int32(queue), Batch: true}
 	var body []byte
 	for i := range batch {
-		m := g.newMessageIn(queue, r)
+		m := newMessage(queue)
 		item := message.BatchItem{Flag: markOf(m.ID), Body: []byte(m.ID + strings.Repeat(" ", rand.IntN(200)))}
 		sent := g.describe(m, property(message.PropKeys, m.ID)+property(message.PropUniqKey, m.ID), len(item.Body))
 		if i == 0 {
-			h.BornTimestamp = sent.born
+			h.Topic, h.BornTimestamp = m.Topic, sent.born
 		}
 		sent.born = h.BornTimestamp // a batch has one for all
 		g.contents.Store(m.ID, sent)
@@ -79,7 +79,7 @@ func (g *group) sendBatch(c *client, r reader) (err error) {
 		return err
 	}
 	ids := strings.Split(resp.MsgID, ",")
-	if r == batched && len(ids) != len(batch) {
+	if h.Topic != innerBatched.Topic && len(ids) != len(batch) {
 		g.fail(model.Offsets, fmt.Errorf("a batch of %d messages is acknowledged with the ids %s", len(batch), resp.MsgID))
 	}
 	for i, m := range batch {

@@ -76,7 +76,7 @@ func newCluster(w World, p *Plan, o Options) *cluster {
 	for i := range size.groups {
 		c.groups = append(c.groups, c.newGroup(fmt.Sprintf("broker-%c", 'a'+i), size))
 	}
-	if p.has(WithProxy) && p.works("relayed") {
+	if p.has(WithProxy) && (p.works("relayed") || p.works("rates")) {
 		c.openRelay()
 	}
 	return c

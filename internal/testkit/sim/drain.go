@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	gantry "github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
 	"github.com/gantrymq/gantry/message"
@@ -18,6 +19,7 @@ import (
 func (n *nemesis) drain(master *host) {
 	n.count(master)
 	n.awaitFirstReads()
+	held, release := n.prepareFlights()
 	began := time.Now()
 	n.setDrain(drainwire.Forced)
 	if err := n.sendToDraining(); call.Code(err) == remoting.CodeNoPermission && time.Since(began) < drainwire.Grace/2 {
@@ -39,13 +41,57 @@ func (n *nemesis) drain(master *host) {
 		}
 		return nil
 	})
-	n.must(draining, n.checkInventory(n.awaitInventory()))
+	flying, settle := n.takeFlights(held)
+	n.must(draining, n.checkInventory(n.awaitInventory(), flying))
+	settle()
 	n.setDrain(drainwire.Off)
 	n.wasDrained = true
 	n.eventually(draining, func() error { return n.checkRoutedPerm(remoting.PermRead | remoting.PermWrite) })
+	release()
 	n.stopClients()
 	n.startClients()
 	n.awaitHealth()
+}
+
+// prepareFlights makes a topic with one message, and two groups for it. A group of a workload has
+// a lag as well, for which an inventory names it even if it overlooks the messages in flight.
+func (n *nemesis) prepareFlights() (readers []reader, release func()) {
+	_, releaseLog := n.holdRetention()
+	name := fmt.Sprint("InFlight-", n.name, "-", n.lastID.Add(1))
+	readers = []reader{{Topic: name, Group: name}, {Topic: name, Group: name + "-inOrder"}}
+	n.eventually(tools, func() error {
+		c, addr := n.operator, n.operator.master()
+		h := remoting.SendMessageRequest{ProducerGroup: producerGroup, Topic: name, BornTimestamp: time.Now().UnixMilli()}
+		if err := c.updateTopic(addr, name, queues, ""); err != nil {
+			return err
+		}
+		return errors.Join(c.createGroup(addr, readers[0], remoting.GroupConfig{}), c.createGroup(addr, readers[1], remoting.GroupConfig{}),
+			c.ask(addr, remoting.ReqSendMessage, &h, name, nil))
+	})
+	return readers, func() {
+		for _, r := range readers {
+			n.deleteEverywhere(r)
+		}
+		releaseLog()
+	}
+}
+
+// takeFlights pops for each reader, for the second in order. It returns those that have got something.
+func (n *nemesis) takeFlights(readers []reader) (flying []reader, settle func()) {
+	var acks []*remoting.Command
+	addr := n.operator.master()
+	for i, r := range readers {
+		h := popRequest(r, time.Minute)
+		h.Order = i > 0
+		for _, f := range n.popWith(n.operator, addr, r, h) {
+			flying, acks = append(flying, r), append(acks, gantry.AckRequest(r.Group, r.Topic, f.Handle))
+		}
+	}
+	return flying, func() {
+		for _, ack := range acks {
+			_ = n.operator.exchange(addr, ack, nil) // the topic is deleted next
+		}
+	}
 }
 
 // sendWithOldRoute sends as a client does that has missed one look-up of its route. The margins are
@@ -103,13 +149,17 @@ func (g *group) awaitInventory() (all *drainwire.Inventory) {
 }
 
 // checkInventory returns an error if a reader lacks a message for which the drain would not wait.
-func (g *group) checkInventory(all *drainwire.Inventory) error {
+func (g *group) checkInventory(all *drainwire.Inventory, flying []reader) error {
 	if all == nil {
 		g.note(g.name, "has no settled inventory")
 		return nil
 	}
 	missed := g.unnamedFarTimers(all)
-	for r, count := range g.ledger.Unread() {
+	unread := g.ledger.Unread()
+	for _, r := range flying {
+		unread[r]++
+	}
+	for r, count := range unread {
 		if !slices.ContainsFunc(all.Items, func(i drainwire.Item) bool { return mayHold(i, r) }) {
 			missed = append(missed, fmt.Sprintf("%v lacks %d messages", r, count))
 		}

@@ -71,6 +71,7 @@ var plannedActions = []string{
 
 var faults = []fault{
 	{name: "killed", class: outage, weight: 3, targets: anyServer, cause: (*nemesis).kill},
+	{name: "slaves-killed", class: outage, weight: 1, targets: theMaster, cause: (*nemesis).killSlaves, needs: aGroup},
 	{name: "terminated", class: outage, weight: 3, targets: anyServer, cause: (*nemesis).terminate},
 	{name: "stopped", class: outage, weight: 2, targets: anyServer, cause: (*nemesis).freeze},
 	{name: "switched-off", class: outage, weight: 2, targets: anyServer, cause: (*nemesis).switchOff, virtual: true},
@@ -117,6 +118,8 @@ var faults = []fault{
 	{name: "topic-made-under-consumer", class: episode, weight: 2, targets: theMaster, cause: (*nemesis).remakeUnderConsumer, needs: spareTopicsWork},
 	{name: "power-cut", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).cutPower},
 	{name: "power-cut-at-write", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).cutPowerAtWrite, virtual: true},
+	{name: "power-cut-alone", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).cutPowerAlone, virtual: true, needs: unsyncedCopies},
+	{name: "replaced-while-cut-off", class: episode, weight: 2, targets: theMaster, cause: (*nemesis).replaceCutOff, virtual: true, needs: redundancy},
 	{name: "set-change-unheard", class: episode, weight: 2, targets: aSlave, cause: (*nemesis).rejoinUnheard, virtual: true, needs: controllers},
 	{name: "all-lose-power", class: episode, weight: 1, cause: (*nemesis).cutAllPower, virtual: true},
 	{name: "disk-lost", class: episode, weight: 2, targets: anyStore, cause: (*nemesis).loseDisk, needs: aGroup},
@@ -144,7 +147,7 @@ var faults = []fault{
 	{name: "drained-under-consumers", class: episode, weight: 3, cause: (*nemesis).drainUnderConsumers, virtual: true, needs: shape(TwoGroups)},
 	{name: "transactions-left-open", class: episode, weight: 1, cause: (*nemesis).leaveTransactionsOpen, virtual: true},
 	{name: "transactions-given-up", class: episode, weight: 4, targets: theMaster, cause: (*nemesis).giveUpTransactions, virtual: true, needs: forGivingUp},
-	{name: "static-topic-moved", class: episode, weight: 4, cause: (*nemesis).moveStaticTopic, virtual: true, needs: forMove},
+	{name: "static-topic-moved", class: episode, weight: 10, cause: (*nemesis).moveStaticTopic, virtual: true, needs: forMove},
 	{name: "topic-created-by-send", class: episode, weight: 3, targets: theMaster, cause: (*nemesis).createTopicBySend, virtual: true, needs: withoutAsync},
 	{name: "groups-sought", class: episode, weight: 4, targets: theMaster, cause: (*nemesis).seekGroups, virtual: true, needs: withoutAsync},
 	{name: "slip-undone", class: episode, weight: 3, targets: theMaster, cause: (*nemesis).undoSlip, virtual: true, needs: forUndo},

@@ -145,11 +145,41 @@ func (g *group) newUnplaced(r reader) *model.Message {
 
 func streamName(i int) string { return fmt.Sprint("stream", i) }
 
+// toGRPC returns what a producer sends for a message, and notes its content.
+func (g *group) toGRPC(m *model.Message, properties *pb.SystemProperties) *pb.Message {
+	properties.MessageId, properties.BornTimestamp, properties.Tag = m.ID, timestamppb.Now(), new(deliveryMark)
+	sent := &pb.Message{Topic: &pb.Resource{Name: m.Topic}, Body: []byte(m.ID), SystemProperties: properties}
+	g.describeGRPC(m, sent)
+	return sent
+}
+
+// sendPlainByGRPC sends some messages by one call, and tells the ledger.
+func (g *group) sendPlainByGRPC(c *grpcClient, r reader, count int) error {
+	g.delivering.RLock()
+	defer g.delivering.RUnlock()
+	req, batch := new(pb.SendMessageRequest), make([]*model.Message, count)
+	for i := range batch {
+		batch[i] = g.newUnordered(r)
+		req.Messages = append(req.Messages, g.toGRPC(batch[i], &pb.SystemProperties{MessageType: pb.MessageType_NORMAL}))
+		g.ledger.Sending(batch[i])
+	}
+	err := c.call(func(ctx context.Context, server pb.MessagingServiceClient) (*pb.Status, error) {
+		resp, err := server.SendMessage(ctx, req)
+		return resp.GetStatus(), err
+	})
+	for _, m := range batch {
+		if err != nil {
+			g.ledger.Failed(m)
+		} else {
+			g.fail("", g.ledger.Acknowledged(m, model.Place{}))
+		}
+	}
+	return err
+}
+
 // sendByGRPC sends a message once, and tells the ledger.
 func (g *group) sendByGRPC(call func(grpcCall) error, m *model.Message, properties *pb.SystemProperties) (receipt *pb.SendResultEntry, err error) {
-	properties.MessageId, properties.BornTimestamp, properties.Tag = m.ID, timestamppb.Now(), new(deliveryMark)
-	req := &pb.SendMessageRequest{Messages: []*pb.Message{{Topic: &pb.Resource{Name: m.Topic}, Body: []byte(m.ID), SystemProperties: properties}}}
-	g.describeGRPC(m, req.Messages[0])
+	req := &pb.SendMessageRequest{Messages: []*pb.Message{g.toGRPC(m, properties)}}
 	g.delivering.RLock()
 	defer g.delivering.RUnlock()
 	err = g.record(m, func() (model.Place, error) {

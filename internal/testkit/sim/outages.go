@@ -20,6 +20,13 @@ func (n *nemesis) takeDown(h *host, end func()) {
 func (n *nemesis) kill(h *host)      { n.takeDown(h, h.kill) }
 func (n *nemesis) terminate(h *host) { n.takeDown(h, h.stop) }
 
+// killSlaves leaves a master that refuses writes, also its own: commits, timers and retries.
+func (n *nemesis) killSlaves(master *host) {
+	for _, h := range n.slavesOf(master) {
+		n.kill(h)
+	}
+}
+
 // switchOff is a power cut that may overlap other outages, so it spares a broker that
 // acknowledges what is not synced.
 func (n *nemesis) switchOff(h *host) {

@@ -45,9 +45,11 @@ type flight struct {
 	decoded message.Ext
 }
 
-// pop acknowledges what it gets. It ignores some first deliveries, so those must come again.
+// pop acknowledges what it gets. It ignores some first deliveries, so those must come again. It takes
+// a few messages only when they count several tries, so a count that stands still keeps them away for ever.
 func (g *group) pop(r reader, paces int) work {
 	return func(ctx context.Context, c *client) {
+		tries := map[string]int32{} // of the messages that it has ignored
 		for g.rest(ctx, paces) {
 			addr := c.master()
 			flights := g.popOnce(c, addr, r, 2*time.Second)
@@ -55,12 +57,27 @@ func (g *group) pop(r reader, paces int) work {
 				g.fail(model.Order, checkPriorities(flights))
 			}
 			for _, f := range flights {
-				if (f.decoded.ReconsumeTimes > 0 || rand.IntN(5) > 0) && g.acknowledge(c, addr, r, f) != nil {
+				id, count := idOf(f.decoded), f.decoded.ReconsumeTimes
+				if before, ok := tries[id]; ok && count != before && g.isUndisturbed.Load() {
+					g.fail(contents, fmt.Errorf("without a fault, %s comes after %d tries, and counts %d", id, before, count))
+				}
+				delete(tries, id)
+				if count < leastTries(id) || count == 0 && rand.IntN(5) == 0 {
+					tries[id] = count + 1
+				} else if g.acknowledge(c, addr, r, f) != nil {
 					break
 				}
 			}
 		}
 	}
+}
+
+// leastTries returns how often a consumer that pops fails a message in any case.
+func leastTries(id string) int32 {
+	if markOf(id)%10 > 0 {
+		return 0
+	}
+	return 2 + markOf(id)/10%2
 }
 
 // checkPriorities returns an error unless the new messages of a pop have the highest priority first.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -17,6 +18,9 @@ const limits model.Promise = "limits"
 
 // The rates of the topic Limited and its groups, in messages a second.
 const sendRate, replayRate, pullRate, pausingRate = 3, 4, 5, 20
+
+// limitedBatch is the size of the batches of Limited. The last one of a burst may exceed that burst.
+const limitedBatch = 2
 
 var (
 	pausing   = reader{Topic: "Limited", Group: "pausing"}
@@ -72,7 +76,7 @@ func (m *meter) add(n int) {
 	}
 	m.count += n
 	took, bursts := time.Since(m.since), int64(len(m.g.machines))+m.g.starts.Load()-m.starts
-	if allowed := float64(m.rate)*took.Seconds() + float64(bursts)*float64(m.rate+1); float64(m.count) > allowed {
+	if allowed := float64(m.rate)*took.Seconds() + float64(bursts)*float64(m.rate+limitedBatch); float64(m.count) > allowed {
 		m.g.fail(limits, fmt.Errorf("%s %d messages in %v, at a rate of %d", m.what, m.count, took, m.rate))
 	}
 	if took > period {
@@ -80,17 +84,51 @@ func (m *meter) add(n int) {
 	}
 }
 
-// sendAtLimit tries to send at several times the rate, so most of its sends are held.
+// sendAtLimit tries to send at several times the rate, so most of its sends are held. It takes every
+// way into a broker in turn, each for so long that one without the limit exceeds all bursts.
 func (g *group) sendAtLimit(ctx context.Context, c *client) {
-	for m := g.newMeter("Limited has taken", sendRate); g.rest(ctx, 1); {
-		g.delivering.RLock()
-		err := g.send(c, c.master(), g.newMessage(pausing, throttled), "", 100)
-		g.delivering.RUnlock()
-		if err != nil {
-			g.rest(ctx, 4)
-			continue
+	const turn = 3 * time.Second
+	m := g.newMeter("Limited has taken", sendRate)
+	keepSending := func(ctx context.Context, count int, send func() error) {
+		for began := time.Now(); time.Since(began) < turn && g.rest(ctx, 1); {
+			if send() == nil {
+				m.add(count)
+			} else {
+				g.rest(ctx, 4)
+			}
 		}
-		m.add(1)
+	}
+	newMessage := func(queue int) *model.Message { return g.newMessageIn(queue, pausing, throttled) }
+	singly := func(ctx context.Context, c *client) {
+		keepSending(ctx, 1, func() error {
+			g.delivering.RLock()
+			defer g.delivering.RUnlock()
+			return g.send(c, c.master(), newMessage(rand.IntN(queues)), "", 100)
+		})
+	}
+	inBatches := func(ctx context.Context, c *client) {
+		keepSending(ctx, limitedBatch, func() error { return g.sendBatch(c, c.master(), limitedBatch, newMessage) })
+	}
+	byGRPC := func(count int, atMaster bool) work {
+		return func(ctx context.Context, c *client) {
+			producer := g.newGRPCClient("producer-" + pausing.Topic)
+			defer producer.close()
+			producer.current = rand.IntN(len(producer.endpoints))
+			if master := c.master(); atMaster {
+				producer.current = max(0, slices.IndexFunc(g.grpcServers(), func(h *host) bool { return h.Addr == master }))
+			}
+			keepSending(ctx, count, func() error { return g.sendPlainByGRPC(producer, pausing, count) })
+		}
+	}
+	ways := []work{singly, inBatches}
+	if len(g.groups) == 1 { // otherwise a server chooses the group
+		ways = append(ways, byGRPC(1, true), byGRPC(1, false), byGRPC(limitedBatch, true))
+	}
+	if g.plan.has(WithProxy) {
+		ways = append(ways, g.outside(nil, singly), g.outside(nil, inBatches))
+	}
+	for i := rand.IntN(len(ways)); ctx.Err() == nil; i++ {
+		ways[i%len(ways)](ctx, c)
 	}
 }
 

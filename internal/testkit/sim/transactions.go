@@ -4,7 +4,10 @@ import (
 	"context"
 	"math/rand/v2"
 	"strings"
+	"sync"
+	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -19,24 +22,38 @@ func startTransactions(g *group, c *crews) {
 	c.producers.start(worker, g.transact)
 	c.consumers.start(worker, g.consumeAll(transacted, g.accept))
 	// Some checks get no answer, so that transactions stay open across faults.
-	c.helpers.start(worker, g.asProducer(answerIf(func(string) bool { return rand.IntN(3) > 0 })))
+	c.helpers.start(worker, g.asProducer(answerIf(func(id string) bool { return g.undecidedFor(id) <= 0 && rand.IntN(3) > 0 })))
+}
+
+// undecidedFor returns for how long the producer's own transaction still runs. A third of them take
+// seconds, so their outcomes also reach a master that has begun to refuse writes, or its successor.
+func (g *group) undecidedFor(id string) time.Duration {
+	sent, ok := g.contentOf(id)
+	if !ok || markOf(id)%3 > 0 {
+		return 0
+	}
+	return time.Until(time.UnixMilli(sent.born + int64(markOf(id))))
 }
 
 // transact sends half messages, and ends some of them only when a broker asks.
 func (g *group) transact(ctx context.Context, c *client) {
+	var ending sync.WaitGroup
+	defer ending.Wait()
 	for g.rest(ctx, 4) {
 		m := g.newIndirect(transacted)
 		if rand.IntN(3) == 0 {
 			m.ID, m.Readers = model.Unwanted+m.ID, nil
 		}
 		g.delivering.RLock()
-		addr := c.master()
-		err := g.send(c, addr, m, halfMessage+property(message.PropUniqKey, m.ID), 0)
+		err := g.send(c, c.master(), m, halfMessage+property(message.PropUniqKey, m.ID), 0)
 		g.delivering.RUnlock()
 		g.mustWork("a half message", err)
 		if err == nil && rand.IntN(2) == 0 {
-			// If this request fails, the broker asks.
-			_ = c.ask(addr, remoting.ReqEndTransaction, outcome(m.ID, m.At, m.Offset, false), "", nil)
+			ending.Go(func() {
+				if base.Sleep(ctx, g.undecidedFor(m.ID)) { // without this request, or if it fails, the broker asks
+					_ = c.ask(c.master(), remoting.ReqEndTransaction, outcome(m.ID, m.At, m.Offset, false), "", nil)
+				}
+			})
 		}
 	}
 }

@@ -1,9 +1,6 @@
 package sim
 
-import (
-	"errors"
-	"time"
-)
+import "time"
 
 // loseControllerResponses makes a broker miss the responses to its changes, which do take effect:
 // those of the in-sync set, elections, and its registration.
@@ -56,12 +53,7 @@ func (n *nemesis) rejoinUnheard(slave *host) {
 		n.note(h.name, "is killed")
 		h.kill()
 	}
-	_ = n.poll(6*time.Second, func() error { // it may have left the set again
-		if n.glance(); n.master != slave {
-			return errors.New("the slave is not elected")
-		}
-		return nil
-	})
+	n.awaitElection(func() bool { return n.master == slave }) // it may have left the set again
 	n.recover()
 }
 

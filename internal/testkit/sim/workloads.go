@@ -32,7 +32,7 @@ type workload struct {
 
 var workloads = []workload{
 	{name: "pulls", percent: 70, aims: ofLog + ofMembers, start: startPulls},
-	{name: "timers", percent: 30, aims: ofTime, topics: topicsOf(timers, delayed), start: startTimers},
+	{name: "timers", percent: 30, aims: ofTime + "crashed crashed-at-write all-killed", topics: topicsOf(timers, delayed), start: startTimers},
 	{name: "far-timers", percent: 30, aims: ofLog + ofTime, virtual: true, topics: topicsOf(farTimers), start: startFarTimers},
 	{name: "pops", percent: 30, aims: ofLog + ofTime, topics: topicsOf(popped), prepare: keepRetries(popRetries(popped)), start: startPops},
 	{name: "invisible-times", percent: 25, aims: ofLog + ofTime, virtual: true, topics: topicsOf(hidden), prepare: keepRetries(popRetries(hidden)), start: startInvisible},
@@ -42,7 +42,7 @@ var workloads = []workload{
 	{name: "retries", percent: 25, aims: ofLog, topics: topicsOf(retried), prepare: prepareRetries, start: startRetries},
 	{name: "filter", percent: 15, aims: ofTables, topics: topicsOf(filtered), prepare: keepRetries(popRetries(filteredPops)), start: startFilter},
 	{name: "deployment", percent: 20, aims: ofTables, virtual: true, topics: topicsOf(deployedPulls), prepare: prepareDeployment, start: startDeployment},
-	{name: "transactions", percent: 45, aims: ofLog + "disk-slow", topics: topicsOf(transacted), start: startTransactions},
+	{name: "transactions", percent: 45, aims: ofLog + "disk-slow disk-full disk-nearly-full slaves-killed slaves-killed", topics: topicsOf(transacted), start: startTransactions},
 	{name: "idle-topic", percent: 40, aims: ofLog + "replaced-after-retention joined-from-last-file", topics: []topic{{name: idle.Topic}}, start: startIdle},
 	{name: "ordered-pops", percent: 25, aims: ofTime, topics: topicsOf(orderedPops), prepare: orderedGroup(orderedPops), start: startOrderedPops},
 	{name: "queue-locks", percent: 15, aims: "switched-by-election switched-by-signal", topics: topicsOf(locked), start: startLocks},
