@@ -98,10 +98,11 @@ func (l *Ledger) Acknowledging(group, member, id string) (answered func(error)) 
 		if !slices.Contains(m.ackedBy, group) {
 			m.ackedBy = append(m.ackedBy, group)
 		}
+		// A gRPC server repeats a send after a fail-over, so the latest response may have the message twice.
+		var latest *Response
 		for _, d := range slices.Backward(m.deliveries) {
-			if d.Group == group && d.Member == member {
-				d.ack = a
-				break
+			if d.Group == group && d.Member == member && (latest == nil || d.Response == latest) {
+				d.ack, latest = a, d.Response
 			}
 		}
 	}

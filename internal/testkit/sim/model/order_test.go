@@ -44,6 +44,7 @@ func TestOrderedGroups(t *testing.T) {
 		{"two members", Holding, all, func(h *history) { h.pop("x", "", "a b"); h.ack("x", "a"); h.pop("y", "", "b") }},
 		{"two pops of one member", Holding, all, func(h *history) { h.pop("x", "1", "a"); h.pop("x", "2", "a") }},
 		{"the same attempt", "", all, func(h *history) { h.pop("x", "1", "a"); h.pop("x", "1", "a") }},
+		{"a response has a message twice", "", all, func(h *history) { h.pop("x", "1", "a a"); h.ack("x", "a"); h.pop("y", "2", "b") }},
 		{"the invisible time is over", "", all, func(h *history) { h.pop("x", "", "a"); time.Sleep(9 * time.Second); h.pop("y", "", "a") }},
 		{"the member has ended", "", all, func(h *history) { h.pop("x", "1", "a"); h.Left("x"); h.pop("y", "2", "a") }},
 		{"a fail-over between them", "", all, func(h *history) { h.pop("x", "", "a"); h.failOver(); h.pop("y", "", "a") }},
