@@ -125,7 +125,7 @@ var faults = []fault{
 	{name: "disk-lost", class: episode, weight: 2, targets: anyStore, cause: (*nemesis).loseDisk, needs: aGroup},
 	{name: "record-damaged", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).damageRecord, needs: redundancy},
 	{name: "members-change", class: episode, weight: 1, cause: (*nemesis).changeMembers, needs: controllers},
-	{name: "spread-interrupted", class: episode, weight: 6, targets: theMaster, cause: (*nemesis).spreadTopic, virtual: true, needs: forSpread},
+	{name: "spread-interrupted", class: episode, weight: 9, targets: theMaster, cause: (*nemesis).spreadTopic, virtual: true, needs: forSpread},
 	{name: "subscribed-elsewhere", class: episode, weight: 3, targets: theMaster, cause: (*nemesis).subscribeElsewhere, virtual: true, needs: forSpread},
 	{name: "switched-by-election", class: episode, weight: 1, targets: aSlave, cause: (*nemesis).switchByElection, needs: controllers},
 	{name: "switched-by-signal", class: episode, weight: 1, targets: theMaster, cause: (*nemesis).switchBySignal},
