@@ -132,11 +132,12 @@ func (l *Ledger) Deleting(topic string) (confirmed func()) {
 }
 
 // ExcuseAwaited lets those of the messages be absent that a reader still awaits, and for which match is true.
+// That includes those which another excuse covers now, because that one may end.
 func (l *Ledger) ExcuseAwaited(e Excuse, match func(*Message) bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range l.messages {
-		if match(m) && slices.ContainsFunc(m.Readers, func(r Reader) bool { return l.awaitsLocked(r, m) }) {
+		if match(m) && l.isUnreadLocked(m) {
 			m.endedBy = cmp.Or(m.endedBy, e)
 		}
 	}
