@@ -59,6 +59,9 @@ func (n *Node) beginForks(mayHaveLost bool) {
 		return
 	}
 	forks := []Fork{{At: endOf(n.env.Log), Time: time.Now(), IsOwn: true}}
+	if start, ok := n.epochs.get().doubtfulTail(forks[0].At); ok {
+		forks = append(forks, Fork{At: start, Time: time.Now(), IsOwn: true})
+	}
 	known := n.version.current().Lineage.last().Epoch
 	for i, e := range n.epochs.get() {
 		if i > 0 && e.Number > known && e.Start < forks[0].At {
@@ -66,6 +69,19 @@ func (n *Node) beginForks(mayHaveLost bool) {
 		}
 	}
 	n.setForks(forks...)
+}
+
+// doubtfulTail returns the start of the epoch that wrote the end of a log, if the list lacks a later one.
+//
+// A master of the missing epoch may have begun before that end, while the replaced master still took
+// messages. Consumers then have offsets of its history that are below the end too, and a fork at the
+// end alone would let them skip the messages in between. Nothing says where that master began.
+func (l epochs) doubtfulTail(end offset) (start offset, ok bool) {
+	i := len(l.upTo(end-1)) - 1
+	if i < 0 {
+		return 0, false
+	}
+	return l[i].Start, int(l.last().Number-l[i].Number) > len(l[i+1:])
 }
 
 // mayHaveLostAsClassic reports whether a classic master may begin without messages that consumers have
