@@ -203,6 +203,15 @@ func withOrigin(m *message.Ext) message.Properties {
 	return p
 }
 
+// makeRetryWait lets a consumer's own copy of a message wait for the disk and the slaves. That copy has
+// the WAIT=false of an earlier retry. The consumer goes on past that retry, so a fail-over or a power
+// cut without the copy would lose the message.
+func makeRetryWait(m *message.Message) {
+	if IsRetryTopic(m.Topic) && !m.Properties.WaitStoreOK() {
+		m.Properties = m.Properties.Set(message.PropWait, "true")
+	}
+}
+
 // retryOrDeadLetter redirects a message that a client sends to a retry topic to the dead-letter
 // queue, if its retries are used up or the group consumes in order (has queue locks). A consumer
 // sends such a message when SendBack has failed, for every retry of a static topic, or when it

@@ -28,6 +28,7 @@ func (b *Broker) BeginSends(ctx context.Context, reqs []*SendRequest) *Sends {
 		case req == nil:
 			continue
 		case err == nil:
+			makeRetryWait(&req.Message)
 			o.awaitsReplicas = quorum != nil && !req.Oneway && req.Message.Properties.WaitStoreOK()
 			err = r.add(ctx, req, o)
 		}
