@@ -137,6 +137,64 @@ func TestForkOutlastsRestartAndFailOver(t *testing.T) {
 	}
 }
 
+func TestForkOutlastsFurtherStarts(t *testing.T) {
+	for name, failOver := range lossyFailOvers {
+		for how, end := range map[string]func(m *groupMember) *memfs.FS{
+			"a stop": (*groupMember).stop,
+			"a crash": func(m *groupMember) *memfs.FS {
+				time.Sleep(20 * time.Second)
+				defer m.stop()
+				return m.snapshot()
+			},
+		} {
+			runWithGroup(t, name+" and "+how, func(t *testing.T, g *replicaGroup) {
+				m, settings := failOver(g)
+				m.sendAll("c", "d", "e")
+				disk := end(m)
+				time.Sleep(48 * time.Hour) // or the clock is set right
+				m = g.start(disk, settings)
+				if settings == asControlled {
+					m.lead(2, 3)
+				}
+				wantTexts(t, consumeFrom(m.Peer, 4), "b", "c", "d", "e")
+			})
+		}
+	}
+}
+
+func TestMasterThatIsPromotedBackTrustsOnlyStoredOffsets(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		first, second := g.start(nil, asAsyncMaster), g.start(nil, asSlave)
+		first.storeUpToFork()
+		second.awaitOffset(1)
+		secondDisk := second.stop()
+		first.sendAll("c", "d")
+		firstDisk := first.stop()
+
+		second = g.start(secondDisk, asAsyncMaster)
+		second.sendAll("lost")
+		wantTexts(t, consumeFrom(second.Peer, 2), "lost")
+		second.stop()
+
+		first = g.start(g.start(firstDisk, asSlave).stop(), asAsyncMaster)
+		wantTexts(t, consumeFrom(first.Peer, 3), "b", "c", "d")
+	})
+}
+
+func TestWinnerThatHasMissedAnEpochTrustsOnlyStoredOffsets(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.controlledPair()
+		a.storeUpToFork()
+		b.awaitOffset(1)
+		b.stop()
+		a.agree(1)
+		a.sendAll("c", "d")
+		a = g.start(a.stop(), asControlled)
+		a.lead(1, 3) // the master of epoch 2 has served the consumer up to 3
+		wantTexts(t, consumeFrom(a.Peer, 3), "b", "c", "d")
+	})
+}
+
 func TestSeekAfterForkCounts(t *testing.T) {
 	for name, seek := range map[string]func(m *groupMember){
 		"at the broker": func(m *groupMember) {
@@ -215,7 +273,7 @@ func TestElectionWithinTheSetIsNoFork(t *testing.T) {
 		a.storeUpToFork()
 		b.awaitOffset(1)
 		b.must(b.b.replica.BecomeMaster(t.Context(), 2, 2, 200, []int64{1, 2}))
-		if forks := slices.Concat(a.b.replica.Forks(), b.b.replica.Forks()); len(forks) > 0 {
+		if forks := slices.Concat(a.b.replica.Forks().List, b.b.replica.Forks().List); len(forks) > 0 {
 			t.Fatalf("got the forks %v", forks)
 		}
 	})

@@ -23,6 +23,9 @@ type Epoch struct {
 	Start  offset
 }
 
+// firstEpoch is the number of a group's first master.
+const firstEpoch = 1
+
 // epochs is a list of epochs, oldest first, that is never changed in place. An epoch
 // without messages stays in the list, so neighbours may have the same Start.
 type epochs []Epoch

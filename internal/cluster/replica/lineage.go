@@ -22,9 +22,6 @@ type Step struct {
 	Process string `json:"process,omitempty"`
 	Epoch   int32  `json:"epoch,omitempty"`
 	Version int64  `json:"version"` // of the promotion or the last change
-	// IsFork marks a promotion that may have lost messages. The log then ended at Start; see Fork.
-	IsFork bool   `json:"fork,omitempty"`
-	Start  offset `json:"start,omitempty"`
 }
 
 // A Lineage lists the steps that led to a member's tables, oldest first. Slaves copy it with the

@@ -1,87 +1,96 @@
 package replica
 
 import (
-	"cmp"
+	"context"
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
+)
+
+const (
+	// forkLife is how long a master keeps the forks with which it has begun. It is limited, because a
+	// script that commits an offset of its own choice looks like a consumer that is ahead. The time
+	// starts anew with each master and restart, so no wrong clock can shorten it.
+	forkLife = 24 * time.Hour
+	maxForks = 64
 )
 
 // A Fork is a position in the log at which a master has begun that may have lacked messages which
 // consumers had read. Queue offsets after it may have been given twice.
 type Fork struct {
-	At   offset
-	Time time.Time
-	// IsOwn says that this broker has been the master ever since, and has not restarted.
-	IsOwn bool
+	At offset `json:"at"`
+	// MayBeEarlier says that the log had another master in between, which this one has never followed.
+	// Nothing says where that one began, so offsets before At may have been given twice too.
+	MayBeEarlier bool `json:"mayBeEarlier,omitempty"`
 }
 
-// Forks returns the forks of the log, ordered by position. The caller must not change them.
-func (n *Node) Forks() []Fork {
-	if forks := n.forks.Load(); forks != nil {
-		return *forks
-	}
-	return nil
+// Forks are the forks of a log, ordered by position. They are never changed in place.
+type Forks struct {
+	List []Fork
+	// Began is when the last one began, if this broker has been the master ever since and has not
+	// restarted. Otherwise it is the zero time.
+	Began time.Time
 }
 
-// setForks makes Forks return some new ones, those that the lineage records, and those of this
-// process's earlier roles. Of two at one position the first of these stays.
-func (n *Node) setForks(forks ...Fork) {
-	add := func(f Fork) {
-		if len(forks) < maxSteps && !slices.ContainsFunc(forks, func(other Fork) bool { return other.At == f.At }) {
-			forks = append(forks, f)
-		}
-	}
-	for _, s := range slices.Backward(n.version.current().Lineage) {
-		if s.IsFork {
-			add(Fork{At: s.Start, Time: time.UnixMilli(s.Version)})
-		}
-	}
-	for _, f := range slices.Backward(n.Forks()) {
-		if f.At <= endOf(n.env.Log) {
-			add(Fork{At: f.At, Time: f.Time})
-		}
-	}
-	slices.SortStableFunc(forks, func(a, b Fork) int { return cmp.Compare(a.At, b.At) })
-	n.forks.Store(&forks)
+// Forks returns the forks of the log. The pointer changes with them, and with the node's role.
+func (n *Node) Forks() *Forks { return n.forks.Load() }
+
+// publishForks makes Forks return those of the version file.
+func (n *Node) publishForks(began time.Time) {
+	n.forks.Store(&Forks{List: n.version.current().Forks, Began: began})
 }
 
-// beginForks is called before a promotion, when the log has all that it will get. If that is less
-// than consumers may have read, the promotion is a fork.
-//
-// A slave copies the lineage later than the log. So the epochs that its lineage lacks may have
-// begun with a fork too.
-func (n *Node) beginForks(mayHaveLost bool) {
-	n.version.forkAt(endOf(n.env.Log), mayHaveLost)
+// withFork returns the forks of a log that goes on at f. Those at or after its end give way to it.
+func withFork(forks []Fork, f Fork) []Fork {
+	kept := 0
+	for _, earlier := range forks {
+		if earlier.At < f.At {
+			kept++
+		} else if earlier.MayBeEarlier {
+			f.MayBeEarlier = true
+		}
+	}
+	if kept >= maxForks {
+		kept, f.MayBeEarlier = 0, true
+	}
+	return append(slices.Clone(forks[:kept]), f)
+}
+
+// beginForks is called before a promotion, when the log has all that it will get. If that may be less
+// than consumers have read, the promotion is a fork. A full disk must not prevent the promotion, so
+// the fork counts even if it is not saved.
+func (n *Node) beginForks(mayHaveLost, hasMissedMaster bool) {
 	if !mayHaveLost {
-		n.setForks()
+		n.publishForks(time.Time{})
 		return
 	}
-	forks := []Fork{{At: endOf(n.env.Log), Time: time.Now(), IsOwn: true}}
-	if start, ok := n.epochs.get().doubtfulTail(forks[0].At); ok {
-		forks = append(forks, Fork{At: start, Time: time.Now(), IsOwn: true})
+	f := Fork{At: endOf(n.env.Log), MayBeEarlier: hasMissedMaster}
+	if err := n.version.setForks(withFork(n.version.current().Forks, f)); err != nil {
+		n.env.Logger.Warn("cannot save where the log may have lost its end", "err", err)
 	}
-	known := n.version.current().Lineage.last().Epoch
-	for i, e := range n.epochs.get() {
-		if i > 0 && e.Number > known && e.Start < forks[0].At {
-			forks = append(forks, Fork{At: e.Start, Time: time.Now()})
-		}
-	}
-	n.setForks(forks...)
+	n.publishForks(time.Now())
 }
 
-// doubtfulTail returns the start of the epoch that wrote the end of a log, if the list lacks a later one.
-//
-// A master of the missing epoch may have begun before that end, while the replaced master still took
-// messages. Consumers then have offsets of its history that are below the end too, and a fork at the
-// end alone would let them skip the messages in between. Nothing says where that master began.
-func (l epochs) doubtfulTail(end offset) (start offset, ok bool) {
-	i := len(l.upTo(end-1)) - 1
-	if i < 0 {
-		return 0, false
+// copyForks gives a slave its master's forks before it copies the log. It may be promoted before it has
+// saved the tables, and must then know the forks of all that it has.
+func (n *Node) copyForks(master VersionResponse) error {
+	defer n.publishForks(time.Time{})
+	return n.version.setForks(master.Forks)
+}
+
+// expireForks ends a master's forks after their time. Slaves learn of it with the next version.
+func (n *Node) expireForks(ctx context.Context) {
+	if base.Sleep(ctx, forkLife) {
+		_ = n.version.setForks(nil) // if that is not saved, the next start has them for another day
+		n.publishForks(time.Time{})
 	}
-	return l[i].Start, int(l.last().Number-l[i].Number) > len(l[i+1:])
+}
+
+// hasMissedEpoch reports whether the list lacks the epoch before the one that is about to begin.
+func (l epochs) hasMissedEpoch(next int32) bool {
+	return next > firstEpoch && !slices.ContainsFunc(l, func(e Epoch) bool { return e.Number == next-1 })
 }
 
 // mayHaveLostAsClassic reports whether a classic master may begin without messages that consumers have
@@ -96,7 +105,6 @@ func (n *Node) mayHaveLostAsClassic() bool {
 // mayHaveLostInElection is mayHaveLostAsClassic for a broker that is elected with an in-sync set. A
 // controller leaves the winner alone in the set if it has crashed, or was not a member.
 func (n *Node) mayHaveLostInElection(epoch int32, set []int64) bool {
-	const firstEpoch = 1
 	isSafe := settings.AllAckInSyncStateSet.Of(n.env.Config().Settings) && len(set) > 1
 	return n.MayLack() || epoch > firstEpoch && !isSafe
 }

@@ -73,7 +73,7 @@ type Node struct {
 	claiming        atomic.Bool  // see Claims
 	diverged        atomic.Int64 // bytes moved to diverged/
 	confirmed       atomic.Int64 // see lastConfirmed
-	forks           atomic.Pointer[[]Fork]
+	forks           atomic.Pointer[Forks]
 	// openCut is a cut of the log that the broker's state and the epoch file have not followed yet, or nil.
 	openCut atomic.Pointer[openCut]
 	// diskCheck is when the running check of the disk began, or nil.
@@ -105,7 +105,7 @@ func New(env Env) (*Node, error) {
 		n.confirmed.Store(int64(min(saved, endOf(env.Log))))
 	}
 	n.version.load(&n.env)
-	n.setForks()
+	n.publishForks(time.Time{})
 	n.loadCrash()
 	n.updateCrashFile()
 	n.group, n.background = openGroup(&n.env), newTasks()
@@ -185,7 +185,7 @@ func (n *Node) StartMaster(ctx context.Context, askGroup bool) error {
 
 func (n *Node) becomeClassicMaster(ctx context.Context) error {
 	n.limitFile.set(n.firstReadLimit)
-	n.beginForks(n.mayHaveLostAsClassic())
+	n.beginForks(n.mayHaveLostAsClassic(), n.version.wasReplaced())
 	if err := n.env.Broker.Promote(ctx); err != nil {
 		n.env.Broker.Demote()
 		return err
@@ -266,6 +266,8 @@ func (n *Node) prepareEpoch(ctx context.Context, role Role, mayHaveLost bool) er
 	if err := n.env.Log.Flush(ctx); err != nil {
 		return err
 	}
+	// The fork is saved first: once the new epoch is, a later promotion no longer sees what was missed.
+	n.beginForks(mayHaveLost, n.epochs.get().hasMissedEpoch(role.Epoch))
 	first, start := n.env.Log.Range()
 	list := n.epochs.get().upTo(start).since(first)
 	if len(list) == 0 { // a log from before controller mode belongs to the first epoch
@@ -274,7 +276,6 @@ func (n *Node) prepareEpoch(ctx context.Context, role Role, mayHaveLost bool) er
 	if err := n.epochs.set(list.with(Epoch{role.Epoch, start})); err != nil {
 		return err
 	}
-	n.beginForks(mayHaveLost)
 	return n.env.Broker.Promote(ctx)
 }
 
@@ -290,7 +291,7 @@ func (n *Node) BecomeSlave(ctx context.Context, id int64, epoch int32, masterAdd
 	}
 	n.newest = epoch
 	n.fence()
-	n.setForks()
+	n.publishForks(time.Time{})
 	n.upstream.setMaster(masterAddr)
 	rs := n.enterRole(role, n.slaveQuorum())
 	n.env.Broker.RoleChanged(ctx)
@@ -309,6 +310,9 @@ func (n *Node) enterRole(role Role, q *Quorum) *roleState {
 	n.promotionErr.Store(nil)
 	if role.Master && !n.version.isPromoted() {
 		rs.tasks.run(func(ctx context.Context) { n.savePromotion(ctx, q) })
+	}
+	if role.Master && len(n.Forks().List) > 0 {
+		rs.tasks.run(n.expireForks)
 	}
 	return rs
 }

@@ -24,7 +24,10 @@ type versionContent struct {
 	Run     string  `json:"run,omitempty"` // this broker's own, if it has copied no tables since it was promoted
 	Lineage Lineage `json:"lineage,omitempty"`
 	// Demoted says that the broker has been a slave since Run began.
-	Demoted bool `json:"demoted,omitempty"`
+	Demoted bool   `json:"demoted,omitempty"`
+	Forks   []Fork `json:"forks,omitempty"`
+	// Alone says that the file has only Forks, because the broker has had neither a master nor a slave.
+	Alone bool `json:"alone,omitempty"`
 }
 
 // isPromoted reports whether the broker would go on with Run as a master, without a new promotion.
@@ -36,16 +39,16 @@ func (c versionContent) isPromoted() bool { return c.Run != "" && !c.Demoted }
 // least the time in ms, so it orders tables whose Lineage does not.
 //
 // The version is 0 under a master that has no versions. A broker that has had neither a
-// master nor a slave that acknowledges versions writes no file.
+// master nor a slave that acknowledges versions saves nothing but its forks.
 type versionFile struct {
 	fsys    vfs.FS
 	path    string
 	process string // see Step
 
-	mu        sync.Mutex // held while the file is written
-	now       versionContent
-	shared    bool // the file exists
-	promotion Step // has the fork for the step of the next promotion
+	mu              sync.Mutex // held while the file is written
+	now             versionContent
+	shared          bool // the file has the version
+	hasUnsavedForks bool
 }
 
 func (f *versionFile) load(env *Env) {
@@ -61,14 +64,15 @@ func (f *versionFile) load(env *Env) {
 	if err != nil {
 		env.Logger.Warn("the version of the tables is unknown", "file", f.path, "err", err)
 	}
-	f.now, f.shared = c, true
+	f.now, f.shared = c, !c.Alone
+	f.now.Alone = false
 }
 
-// current returns the version with its lineage.
+// current returns the version with its lineage and the forks.
 func (f *versionFile) current() VersionResponse {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return VersionResponse{Version: f.now.Version, Lineage: f.now.Lineage}
+	return VersionResponse{Version: f.now.Version, Lineage: f.now.Lineage, Forks: f.now.Forks}
 }
 
 // isAfter reports whether other tables are known to be older.
@@ -119,14 +123,26 @@ func (f *versionFile) isShared() bool {
 	return f.shared
 }
 
-// forkAt says whether the next promotion is a fork, and where.
-func (f *versionFile) forkAt(start offset, isFork bool) {
+// setForks replaces the forks. They count even if they cannot be saved.
+func (f *versionFile) setForks(forks []Fork) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.promotion = Step{}
-	if isFork {
-		f.promotion = Step{IsFork: true, Start: start}
+	if slices.Equal(forks, f.now.Forks) && !f.hasUnsavedForks {
+		return nil
 	}
+	f.now.Forks, f.hasUnsavedForks = forks, true
+	if f.shared {
+		return f.writeLocked(f.now)
+	}
+	return f.writeLocked(versionContent{Forks: forks, Alone: true})
+}
+
+// wasReplaced reports whether this former master has run as a classic slave, but has not saved the
+// tables of its successor.
+func (f *versionFile) wasReplaced() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.now.Demoted
 }
 
 // advance returns the next version, for a change or else for a promotion. The version counts even
@@ -155,7 +171,7 @@ func (f *versionFile) advanceLocked(epoch int32, isChange bool) (int64, error) {
 	next := f.now
 	if !next.isPromoted() {
 		next.Run, next.Demoted = rand.Text(), false
-		next.Lineage = next.Lineage.with(Step{Run: next.Run, Epoch: epoch, Version: next.Version, IsFork: f.promotion.IsFork, Start: f.promotion.Start})
+		next.Lineage = next.Lineage.with(Step{Run: next.Run, Epoch: epoch, Version: next.Version})
 	}
 	if isChange {
 		next.Lineage = next.Lineage.with(Step{Run: next.Run, Process: f.process, Epoch: epoch, Version: next.Version})
@@ -181,13 +197,21 @@ func (f *versionFile) share() error {
 func (f *versionFile) set(copied VersionResponse) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.shared && f.now.Version == copied.Version && f.now.Run == "" && slices.Equal(f.now.Lineage, copied.Lineage) {
+	if f.shared && f.now.Version == copied.Version && f.now.Run == "" && slices.Equal(f.now.Lineage, copied.Lineage) && slices.Equal(f.now.Forks, copied.Forks) {
 		return nil
 	}
-	return f.saveLocked(versionContent{Version: copied.Version, Lineage: copied.Lineage[max(len(copied.Lineage)-maxSteps, 0):]})
+	return f.saveLocked(versionContent{Version: copied.Version, Lineage: copied.Lineage[max(len(copied.Lineage)-maxSteps, 0):], Forks: copied.Forks})
 }
 
 func (f *versionFile) saveLocked(c versionContent) error {
+	if err := f.writeLocked(c); err != nil {
+		return err
+	}
+	f.now, f.shared = c, true
+	return nil
+}
+
+func (f *versionFile) writeLocked(c versionContent) error {
 	data, _ := json.Marshal(c) // numbers and texts cannot fail
 	if err := f.fsys.MkdirAll(filepath.Dir(f.path)); err != nil {
 		return err
@@ -195,7 +219,7 @@ func (f *versionFile) saveLocked(c versionContent) error {
 	if err := vfs.WriteFileAtomic(f.fsys, f.path, data); err != nil {
 		return err
 	}
-	f.now, f.shared = c, true
+	f.hasUnsavedForks = false
 	return nil
 }
 

@@ -28,6 +28,12 @@ func (n *Node) beginTableCopy(ctx context.Context, master remoteLog) (tableCopy,
 	if err != nil {
 		return tableCopy{}, err
 	}
+	if theirs.Version != 0 && theirs.Period == "" {
+		return tableCopy{}, fmt.Errorf("%s is not the master at present", master.Addr)
+	}
+	if err := n.copyForks(theirs); err != nil {
+		return tableCopy{}, err
+	}
 	if theirs.Version == 0 {
 		m := n.env.Broker.Mirror(master.Peer)
 		if err := n.version.set(VersionResponse{}); err != nil {
@@ -38,9 +44,6 @@ func (n *Node) beginTableCopy(ctx context.Context, master remoteLog) (tableCopy,
 			announce: func(context.Context) error { return nil },
 			run:      func(ctx context.Context) error { return n.keepMirroring(ctx, master.Peer, m) },
 		}, nil
-	}
-	if theirs.Period == "" {
-		return tableCopy{}, fmt.Errorf("%s is not the master at present", master.Addr)
 	}
 	m := n.env.Broker.ExactMirror(master.Peer)
 	_ = m.CopyChanges(ctx)
@@ -101,7 +104,7 @@ func (n *Node) copyVersion(ctx context.Context, master Peer, m ExactMirror, thei
 	if err := n.version.set(theirs); err != nil {
 		return err
 	}
-	n.setForks()
+	n.publishForks(time.Time{})
 	next.Saved = version
 	return nil
 }

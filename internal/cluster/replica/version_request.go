@@ -33,8 +33,9 @@ type VersionRequest struct {
 type VersionResponse struct {
 	Period  string `json:"period,omitempty"`
 	Version int64  `json:"version"`
-	// Lineage is left out for a slave that has saved the version.
+	// Lineage and Forks are left out for a slave that has saved the version.
 	Lineage Lineage `json:"lineage,omitempty"`
+	Forks   []Fork  `json:"forks,omitempty"`
 	// Unproven marks a classic master that confirms nothing without a slave, and has never had one
 	// that knows versions.
 	Unproven bool `json:"unproven,omitempty"`
@@ -85,7 +86,8 @@ func (n *Node) TablesVersion(ctx context.Context, req VersionRequest) (VersionRe
 	v, err := n.masterVersion(ctx, rs.quorum, req)
 	if err == nil && v.Version != req.Saved {
 		// The lineage may be ahead of the version. Its last change is in the tables all the same.
-		v.Lineage = n.version.current().Lineage
+		own := n.version.current()
+		v.Lineage, v.Forks = own.Lineage, own.Forks
 		v.Unproven = n.protocol == classic && n.env.Config().Replicas > 1 && !n.version.isShared()
 	}
 	return v, err

@@ -26,19 +26,14 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-const (
-	// absence is how long after a fork a consumer that is ahead may return. It is limited, because a
-	// script that commits an offset of its own choice looks like such a consumer.
-	absence = 24 * time.Hour
-	// overlap is how long after a fork one member of a group may still be ahead, although another has
-	// committed an offset of the new history.
-	overlap = 10 * time.Minute
-)
+// overlap is how long after a fork one member of a group may still be ahead, although another has
+// committed an offset of the new history.
+const overlap = 10 * time.Minute
 
 // Env is what a Guard needs from its broker.
 type Env struct {
 	// Forks is replica.Node.Forks.
-	Forks func() []replica.Fork
+	Forks func() *replica.Forks
 	// Stored returns the consumer offset of a group.
 	Stored func(reads.Queue) (offset message.QueueOffset, ok bool)
 	// EndAt returns where a queue ended when the log ended at a position. It is not final while
@@ -64,7 +59,7 @@ type Guard struct {
 	env Env
 
 	mu      sync.Mutex
-	forks   []replica.Fork // to which the following belong
+	forks   *replica.Forks // to which the following belong
 	ends    map[queueAt]message.QueueOffset
 	served  map[reads.Queue]message.QueueOffset
 	lookups lookups
@@ -80,15 +75,13 @@ type queueAt struct {
 // New returns a Guard.
 func New(env Env) *Guard { return &Guard{env: env} }
 
-// IsActive reports whether there is a recent fork. Without one, the other methods have no effect.
-func (g *Guard) IsActive() bool { return slices.ContainsFunc(g.env.Forks(), isRecent) }
-
-func isRecent(f replica.Fork) bool { return time.Since(f.Time) < absence }
+// IsActive reports whether there is a fork. Without one, the other methods have no effect.
+func (g *Guard) IsActive() bool { return len(g.env.Forks().List) > 0 }
 
 // lock takes g.mu, and forgets what was given out before the forks have changed.
 func (g *Guard) lock() {
 	g.mu.Lock()
-	if forks := g.env.Forks(); g.served == nil || !slices.Equal(forks, g.forks) {
+	if forks := g.env.Forks(); forks != g.forks {
 		g.forks, g.lookups = forks, lookups{}
 		g.ends, g.served = map[queueAt]message.QueueOffset{}, map[reads.Queue]message.QueueOffset{}
 	}
@@ -101,9 +94,12 @@ func (g *Guard) lock() {
 // messages begin, and those whose retries were lost. A higher one was checked when it was committed.
 func (g *Guard) Check(r Request) (to message.QueueOffset, isAhead bool) {
 	stored, hasStored := g.env.Stored(r.Queue)
-	fork, ok := g.forkOf(r.Queue, stored)
+	fork, mayBeEarlier, ok := g.forkOf(r.Queue, stored)
 	if !ok {
 		return 0, false
+	}
+	if mayBeEarlier && hasStored { // only the stored offset is known to be of this history
+		fork = min(fork, stored)
 	}
 	g.lock()
 	defer g.mu.Unlock()
@@ -125,20 +121,20 @@ func (g *Guard) Check(r Request) (to message.QueueOffset, isAhead bool) {
 	return stored, true
 }
 
-// forkOf returns the queue offset of the first fork that a group is not known to have passed.
+// forkOf returns the queue offset of the first fork that a group is not known to have passed, and
+// whether it or a later one may be earlier.
 //
 // Commits are checked, so a stored offset after a fork shows that the group has joined the history
 // after it. That holds across restarts and fail-overs, which forget what was served.
-func (g *Guard) forkOf(q reads.Queue, stored message.QueueOffset) (fork message.QueueOffset, ok bool) {
-	for _, f := range g.env.Forks() {
-		if !isRecent(f) {
-			continue
-		}
-		if end := g.endAt(queueAt{q.Topic, q.ID, f.At}); stored <= end || f.IsOwn && time.Since(f.Time) < overlap {
-			return end, true
+func (g *Guard) forkOf(q reads.Queue, stored message.QueueOffset) (fork message.QueueOffset, mayBeEarlier, ok bool) {
+	forks := g.env.Forks()
+	for i, f := range forks.List {
+		overlaps := i == len(forks.List)-1 && time.Since(forks.Began) < overlap
+		if end := g.endAt(queueAt{q.Topic, q.ID, f.At}); stored <= end || overlaps {
+			return end, slices.ContainsFunc(forks.List[i:], func(f replica.Fork) bool { return f.MayBeEarlier }), true
 		}
 	}
-	return 0, false
+	return 0, false, false
 }
 
 // endAt is Env.EndAt, which reads the disk, with a cache.
@@ -164,7 +160,7 @@ func (g *Guard) endAt(q queueAt) message.QueueOffset {
 // the group's requests are still checked, so that it should not read at another replica.
 func (g *Guard) Served(q reads.Queue, next message.QueueOffset) (isChecked bool) {
 	stored, _ := g.env.Stored(q)
-	if _, ok := g.forkOf(q, stored); !ok {
+	if _, _, ok := g.forkOf(q, stored); !ok {
 		return false
 	}
 	g.lock()

@@ -25,18 +25,22 @@ var (
 type rig struct {
 	*Guard
 	t            *testing.T
-	forks        []replica.Fork
+	forks        *replica.Forks
 	stored       offset
 	dispatchedTo message.PhysicalOffset
+}
+
+func begun(forks ...replica.Fork) *replica.Forks {
+	return &replica.Forks{List: forks, Began: time.Now()}
 }
 
 // run gives test a guard whose broker has just been promoted at 10, with the stored offset 7.
 func run(t *testing.T, name string, test func(*rig)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			r := &rig{t: t, forks: []replica.Fork{{At: 10, Time: time.Now(), IsOwn: true}}, stored: 7, dispatchedTo: 1000}
+			r := &rig{t: t, forks: begun(replica.Fork{At: 10}), stored: 7, dispatchedTo: 1000}
 			r.Guard = New(Env{
-				Forks:  func() []replica.Fork { return r.forks },
+				Forks:  func() *replica.Forks { return r.forks },
 				Stored: func(reads.Queue) (offset, bool) { return max(r.stored, 0), r.stored != none },
 				EndAt: func(_ string, _ int32, at message.PhysicalOffset) (offset, bool) {
 					return offset(min(at, r.dispatchedTo)), at <= r.dispatchedTo
@@ -82,7 +86,7 @@ func TestGuard(t *testing.T) {
 	})
 	run(t, "a further fork forgets what was served", func(r *rig) {
 		r.Served(queue, 20)
-		r.forks = []replica.Fork{{At: 10, Time: time.Now()}, {At: 15, Time: time.Now(), IsOwn: true}}
+		r.forks = begun(replica.Fork{At: 10}, replica.Fork{At: 15})
 		r.want(12, 7)
 		r.stored = 11
 		r.want(15, 15)
@@ -94,14 +98,20 @@ func TestGuard(t *testing.T) {
 		time.Sleep(overlap)
 		r.want(13, 13)
 	})
-	run(t, "a group that stays away is checked for a day", func(r *rig) {
-		time.Sleep(absence - time.Second)
-		r.want(11, 7)
-		time.Sleep(time.Second)
-		r.want(11, 11)
-		if r.IsActive() {
-			r.t.Fatal("the guard is still active")
-		}
+	run(t, "before a fork that may be earlier, only the stored offset and what was served count", func(r *rig) {
+		r.forks = begun(replica.Fork{At: 10}, replica.Fork{At: 15, MayBeEarlier: true})
+		time.Sleep(overlap)
+		r.want(7, 7)
+		r.want(8, 7)
+		r.Served(queue, 9)
+		r.want(9, 9)
+		r.stored = 12
+		r.want(13, 12)
+		r.stored = 16
+		r.want(17, 17)
+		r.stored = none // a new group is not sent to the beginning
+		r.want(10, 10)
+		r.want(11, 10)
 	})
 	run(t, "a lookup counts for its client and offset", func(r *rig) {
 		r.LookedUp(stranger, "T", 0, 20)

@@ -24,7 +24,8 @@ func newForkGuard(b *Broker) *forks.Guard {
 		},
 	}
 	if env.Forks == nil {
-		env.Forks = func() []replica.Fork { return nil }
+		none := new(replica.Forks)
+		env.Forks = func() *replica.Forks { return none }
 	}
 	return forks.New(env)
 }

@@ -87,7 +87,7 @@ type Env struct {
 	MarkChanges       func() func(context.Context) bool
 	Replicated        func(context.Context) message.PhysicalOffset
 	Slaves            func(context.Context) int
-	Forks             func() []replica.Fork
+	Forks             func() *replica.Forks
 
 	// OtherBrokers may be nil. Otherwise the caller runs AskOtherBrokers.
 	OtherBrokers OtherBrokers

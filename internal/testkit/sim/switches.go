@@ -141,9 +141,8 @@ func (n *nemesis) promoteWhileDiscarding(slave *host) {
 
 // promoteBack promotes the slave, and then the former master before that has copied anything.
 func (n *nemesis) promoteBack(slave *host) {
-	former, lostFrom := n.master, slave.logEnd()-largestRecord
+	former := n.master
 	n.promote(slave)
-	replaced := time.Now()
 	former.kill()
 	n.pause(time.Second)
 	thaw := slave.machine.Freeze()
@@ -152,9 +151,7 @@ func (n *nemesis) promoteBack(slave *host) {
 	thaw()
 	n.isFragile = false
 	n.promote(former)
-	// What the first takeover has lost is back, but consumers have read other messages at those offsets.
 	n.recover()
-	n.ledger.ExcuseAwaited(model.AsyncFailOver, func(m *model.Message) bool { return m.At >= lostFrom && m.Answered.Before(replaced) })
 }
 
 // holdDown kills a server, and leaves its next start to the caller.
