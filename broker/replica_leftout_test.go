@@ -108,6 +108,25 @@ func TestMasterThatLacksMessagesLetsNoReaderSkipThem(t *testing.T) {
 	})
 }
 
+// Some clients drop a retry when they hear that its message is gone.
+func TestLeftOutMessageThatIsSentBackIsNotCalledGone(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		late, _ := g.lateMaster(nil)
+		isGone := func() bool {
+			remark := late.Refused(remoting.CodeSystemError, remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "CG", MaxReconsumeTimes: -1}, nil)
+			return strings.HasPrefix(remark, "look message by offset failed")
+		}
+		if isGone() {
+			t.Error("the message is called gone while another member has it")
+		}
+		_, err := late.b.ops.GiveUpArchive(t.Context(), "T", false, false)
+		late.must(err)
+		if !isGone() {
+			t.Error("the message is not called gone after it was given up")
+		}
+	})
+}
+
 func TestSearchThatReachesLeftOutMessagesFails(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		began := time.Now().UnixMilli()

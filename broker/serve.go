@@ -3,17 +3,20 @@ package broker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net"
 	"os"
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/api/remotingapi"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/registrar"
 	"github.com/gantrymq/gantry/internal/messaging/stats"
 	"github.com/gantrymq/gantry/internal/messaging/stats/exporter"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -49,7 +52,7 @@ func (b *Broker) serve(listeners ...net.Listener) (err error) {
 	opts := b.serverOptions()
 	opts.Mux, opts.Inline, opts.OnClose, opts.Observe = b.api.Mux(), b.api.Inline, b.api.ConnectionClosed, requests.Observe
 	opts.Runs = b.api // it checks the rights itself
-	opts.Admit = b.api.Recording(b.access.Admit(b.ops.MessageAt))
+	opts.Admit = b.api.Recording(b.access.Admit(b.messageAt))
 	opts.GRPC, opts.Malformed = b.newGRPC(), &b.malformed
 	if b.server, err = remoting.NewServer(opts); err != nil {
 		b.stopGRPC(context.Background())
@@ -65,6 +68,15 @@ func (b *Broker) serve(listeners ...net.Listener) (err error) {
 		b.serveInBackground(func() error { return b.server.Serve(l) })
 	}
 	return nil
+}
+
+// messageAt is the access.MessageAt of this broker.
+func (b *Broker) messageAt(at message.PhysicalOffset) (message.Ext, error) {
+	m, err := b.ops.MessageAt(at)
+	if b.ops.MayBeElsewhere(at, err) {
+		err = errors.Join(err, access.ErrElsewhere)
+	}
+	return m, err
 }
 
 // zoneEnv is the environment variable that gives the default of Options.Zone.

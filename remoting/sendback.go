@@ -11,6 +11,8 @@ import (
 //
 // Closing the connection would end in the same timeout, since these clients do not fail their
 // waiting requests at a close. It would also stall their pulls and take them out of their groups.
+// The Go client up to 2.1.0 commits past the message even after the timeout, and has it only in its
+// memory. It would drop the message with its queue.
 
 // ignoresSendBackCode reports whether the sender of req may be rocketmq-client-go up to 2.1.2 or
 // NewLife's client. Later commits of the Go client have the same version; after the timeout they
@@ -26,12 +28,13 @@ func lacksMessage(resp *Command) bool {
 		(strings.HasPrefix(resp.Remark, "look message by offset failed") || strings.HasPrefix(resp.Remark, "can not find message by the offset"))
 }
 
-// withholds reports whether the peer must not get resp. It does get a refusal that can never pass,
-// or a message that has expired would hold up its queue for ever. A relay or a slave gets every
-// response, and decides for its own client.
+// withholds reports whether the peer must not get resp. It does get the refusal of a message that is
+// gone, which would hold up its queue for ever, and of a header that cannot be read. Any other refusal
+// may pass, also one that is marked as malformed: a relay needs no broker's name once a second broker
+// has left. A relay or a slave gets every response, and decides for its own client.
 func (c *Conn) withholds(req, resp *Command) bool {
 	return req.Code == ReqConsumerSendMsgBack && resp != nil && resp.Code != CodeSuccess && ignoresSendBackCode(req) &&
-		resp.fault == nil && !lacksMessage(resp) && !c.Forwarded() && !c.relayed.Load()
+		!lacksMessage(resp) && !c.Forwarded() && !c.relayed.Load() && DecodeHeader(req.Ext, new(SendBackRequest)) == nil
 }
 
 // noteWithheld logs a refusal of which the client sees only a timeout.

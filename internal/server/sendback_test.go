@@ -59,3 +59,48 @@ func TestRefusalOfASendBackIsWithheldFromClientsThatIgnoreIt(t *testing.T) {
 		})
 	}
 }
+
+// sendBackAsGo returns the response to a send-back of the Go client, or nil after its timeout.
+func (s *site) sendBackAsGo(conn *remoting.Conn, user access.Credentials, h remoting.Header) *remoting.Command {
+	req := remoting.NewRequest(remoting.ReqConsumerSendMsgBack, h)
+	req.Language, req.Version = remoting.LanguageGo, 317
+	ctx, cancel := context.WithTimeout(s.t.Context(), 3*time.Second)
+	defer cancel()
+	resp, err := conn.Invoke(ctx, user.Sign(req))
+	if !errors.Is(err, context.DeadlineExceeded) {
+		s.must(err)
+	}
+	return resp
+}
+
+// A consumer may hold a message from the time when the relay had only one broker.
+func TestRelayWithholdsTheRefusalOfASendBackThatNamesNoBroker(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.twoBrokers("10.0.0.3")
+		conn := s.connect(nil)
+		if resp := s.sendBackAsGo(conn, ann, &remoting.SendBackRequest{Group: "G"}); resp != nil {
+			t.Errorf("got %v, want no response", resp)
+		}
+		if resp := s.sendBackAsGo(conn, ann, nil); resp == nil || resp.Code == remoting.CodeSuccess {
+			t.Errorf("without a header: got %v, want a refusal", resp)
+		}
+	})
+}
+
+// Access control reads the message before the request is forwarded. The consumer's route may still
+// name a former master that has come back with an empty disk.
+func TestSlaveThatLacksAMessageDoesNotCallItGone(t *testing.T) {
+	withSite(t, func(s *site) {
+		o := s.brokerOptions("10.0.0.3", "a", "brokerId=1", "brokerRole=SLAVE")
+		o.Access = s.accountsWithBob()
+		s.start("10.0.0.3", o)
+		conn := s.dial("10.0.0.98", "10.0.0.3:10911")
+		if resp := s.sendBackAsGo(conn, bob, &remoting.SendBackRequest{Group: "G"}); resp != nil {
+			t.Errorf("got %v, want no response", resp)
+		}
+		view := remoting.NewRequest(remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{})
+		if resp, err := conn.Invoke(s.t.Context(), bob.Sign(view)); err != nil || resp.Code != remoting.CodeSystemError {
+			t.Errorf("a look-up got %v, %v; want to hear that this member lacks the message", resp, err)
+		}
+	})
+}

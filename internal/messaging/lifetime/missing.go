@@ -184,6 +184,12 @@ func (k *Keeper) CheckSearch(topic string, from int64) error {
 		topic, time.UnixMilli(p.Stored).Format(time.RFC3339), ErrMissing)
 }
 
+// IsMissing reports whether a position of the log may be that of a missing message for which a reader waits.
+func (k *Keeper) IsMissing(at message.PhysicalOffset) bool {
+	p := k.LeftOut()
+	return p != nil && p.From <= at && at < p.To && len(k.MissingTopics()) > 0
+}
+
 // missingOf returns the missing offsets of a topic and its lite topics.
 func (k *Keeper) missingOf(p *LeftOut, topic string) (ranges []store.Expiry) {
 	for _, q := range slices.Concat(k.env.Store.TopicQueues(topic), k.env.Store.LightQueues(message.LiteQueue(topic, ""))) {

@@ -48,6 +48,14 @@ func (b *Broker) orArchived(at message.PhysicalOffset, topic string, read func(m
 	return m, nil, err
 }
 
+// MayBeElsewhere reports whether another member may have the message that a read of a position has
+// not found here, and failed with err. A slave may lag or have lost its disk, and a master may have
+// joined its group after the message.
+func (b *Broker) MayBeElsewhere(at message.PhysicalOffset, err error) bool {
+	isAbsent := errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrPurged) || errors.Is(err, store.ErrCorrupt)
+	return isAbsent && (b.checkMaster() != nil || b.keeper.IsMissing(at))
+}
+
 // namedRecord is namedMessage for the bytes of the record.
 //
 // The offset cannot be trusted. A producer can send a body that looks like a record of its own
