@@ -122,7 +122,7 @@ func (c *grpcClient) call(f grpcCall) error {
 // streams is how many message groups or lite topics a producer sends to.
 const streams = 5
 
-// produceByGRPC sends to streams in turn. Each counts as a producer, whose offsets rise only if
+// produceByGRPC sends a few messages to each stream in turn. Each counts as a producer, whose offsets rise only if
 // the stream keeps its queue. A message that has failed is not awaited.
 func (g *group) produceByGRPC(r reader, properties func(stream *string) *pb.SystemProperties) work {
 	return func(ctx context.Context, _ *client) {
@@ -130,7 +130,7 @@ func (g *group) produceByGRPC(r reader, properties func(stream *string) *pb.Syst
 		defer c.close()
 		for n := 0; g.rest(ctx, 3); n++ {
 			m := g.newUnplaced(r)
-			m.Producer = streamName(n % streams)
+			m.Producer = streamName(n / 3 % streams)
 			_, _ = g.sendByGRPC(c.call, m, properties(&m.Producer))
 		}
 	}
@@ -197,8 +197,8 @@ func (g *group) sendByGRPC(call func(grpcCall) error, m *model.Message, properti
 
 // consumeByGRPC is a simple consumer of an ordered group. After an error it receives with the same
 // attempt id, as Apache's clients do, so that it need not wait for the invisible time. Now and
-// then it treats the last messages of a receive like a response that was lost. isReady is called
-// before each receive.
+// then it treats the last messages of a receive like a response that was lost, or acknowledges all
+// but one. isReady is called before each receive.
 func (g *group) consumeByGRPC(ctx context.Context, c *grpcClient, r reader, isReady func() bool) {
 	defer g.ledger.Left(c.id)
 	// A receive that has failed may still be served, and then takes the messages from its repeat.
@@ -227,9 +227,33 @@ func (g *group) consumeByGRPC(ctx context.Context, c *grpcClient, r reader, isRe
 		for _, m := range handled {
 			g.receive(r, string(m.Body))
 		}
-		if c.call(g.ackCall(r, c.id, handled...)) == nil && len(handled) == len(found) {
+		isSettled := len(handled) == len(found)
+		if len(handled) > 1 && rand.IntN(4) == 0 {
+			i := rand.IntN(len(handled) - 1)
+			isSettled = isSettled && rand.IntN(2) == 0 && c.call(g.changeCall(r, c.id, handled[i], time.Second)) == nil
+			handled = slices.Delete(handled, i, i+1)
+		}
+		if rand.IntN(2) == 0 {
+			handled = shuffled(handled)
+		}
+		if c.call(g.ackCall(r, c.id, handled...)) == nil && isSettled {
 			attempt, hasFailed = g.newID("attempt"), false
 		}
+	}
+}
+
+// changeCall changes the invisible time of a message, and tells the ledger.
+func (g *group) changeCall(r reader, member string, m *pb.Message, to time.Duration) grpcCall {
+	p := m.SystemProperties
+	req := &pb.ChangeInvisibleDurationRequest{
+		Group: &pb.Resource{Name: r.Group}, Topic: &pb.Resource{Name: r.Topic}, MessageId: p.MessageId, ReceiptHandle: p.GetReceiptHandle(),
+		InvisibleDuration: durationpb.New(to), LiteTopic: p.LiteTopic,
+	}
+	return func(ctx context.Context, server pb.MessagingServiceClient) (*pb.Status, error) {
+		answered := g.ledger.ChangingInvisible(r.Group, member, string(m.Body), to)
+		resp, err := server.ChangeInvisibleDuration(ctx, req)
+		answered(errorOf(resp.GetStatus(), err))
+		return resp.GetStatus(), err
 	}
 }
 

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"encoding/base64"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -162,15 +161,6 @@ func (h *hider) ack(addr string, handle popwire.Handle) error {
 		return err
 	}
 	return gantry.DecodeAck(resp)
-}
-
-func batchAck(r reader, h popwire.Handle) string {
-	bits := make([]byte, (h.Offset-h.Start)/8+1)
-	bits[len(bits)-1] = 1 << ((h.Offset - h.Start) % 8)
-	return encode(&remoting.BatchAcks{BrokerName: h.Broker, Acks: []remoting.BatchAck{{
-		ConsumerGroup: r.Group, Topic: r.Topic, Retry: fmt.Sprint(h.Retry), QueueID: h.QueueID, ReviveQid: h.ReviveQueue,
-		StartOffset: int64(h.Start), PopTime: h.PopTime, InvisibleTime: h.Invisible, Bits: base64.StdEncoding.EncodeToString(bits),
-	}}})
 }
 
 // takeAgain acknowledges a redelivery. first is nil if the first delivery was lost. A master that

@@ -3,8 +3,12 @@ package sim
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
+	gantry "github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -38,21 +42,67 @@ func (c *client) createGroup(addr string, r reader, config remoting.GroupConfig)
 }
 
 func startOrderedPops(g *group, c *crews) {
-	c.producers.start(worker, g.sendTo(orderedPops))
+	c.producers.start(worker, g.sendInBursts(orderedPops))
 	c.consumers.start(worker, g.popInOrder, g.popInOrder)
 }
 
-// popInOrder is one of several members of a group. Now and then it drops the rest of what it has
-// popped. No member may then get a later message before those.
-func (g *group) popInOrder(ctx context.Context, c *client) {
-	for g.rest(ctx, 8) {
-		addr := c.master()
-		for _, f := range g.popOnce(c, addr, orderedPops, time.Second) {
-			if f.Repeats == 0 && rand.IntN(30) == 0 || g.acknowledge(c, addr, orderedPops, f) != nil {
-				break
+// sendInBursts returns a producer after which a pop finds several messages in one queue.
+func (g *group) sendInBursts(r reader) work {
+	return func(ctx context.Context, c *client) {
+		for g.rest(ctx, 10) {
+			queue := rand.IntN(queues)
+			for range 1 + rand.IntN(4) {
+				g.sendBesideFaults(c, g.newMessageIn(queue, r), "")
 			}
 		}
 	}
+}
+
+// popInOrder is one of several members of a group. Now and then it drops the rest of what it has
+// popped, or acknowledges all but one message. No member may then get a later message before those.
+func (g *group) popInOrder(ctx context.Context, c *client) {
+	const invisible = time.Second
+	for g.rest(ctx, 8) {
+		addr := c.master()
+		flights := g.popOnce(c, addr, orderedPops, invisible)
+		if len(flights) == 0 {
+			continue
+		}
+		i := rand.IntN(len(flights))
+		switch lot := rand.IntN(20); {
+		case flights[i].Repeats > 0: // the group must get on
+		case lot == 0:
+			flights = flights[:i]
+		case lot == 1: // the work on one message takes longer than the pop allows
+			flights[i].Handle = g.changeOrdered(c, addr, flights[i], 3*invisible)
+			base.Sleep(ctx, 2*invisible)
+		case lot < 6:
+			for _, f := range flights {
+				g.receive(orderedPops, idOf(f.decoded))
+			}
+			if lot < 4 { // otherwise its ack is lost
+				g.changeOrdered(c, addr, flights[i], invisible/4+rand.N(2*invisible))
+			}
+			flights = slices.Delete(flights, i, i+1)
+		}
+		_ = g.acknowledgeAll(c, addr, orderedPops, flights) // the messages come again
+	}
+}
+
+// changeOrdered changes the invisible time of a message of an ordered pop. It returns the handle to go on with.
+func (g *group) changeOrdered(c *client, addr string, f flight, to time.Duration) popwire.Handle {
+	answered := g.ledger.ChangingInvisible(orderedPops.Group, c.name, idOf(f.decoded), to)
+	var changed popwire.Handle
+	resp, err := c.invokeWithin(requestTimeout, addr, gantry.ChangeRequest(orderedPops.Group, orderedPops.Topic, f.Handle, to))
+	if err == nil {
+		changed, err = gantry.DecodeChange(resp, f.Handle)
+	}
+	answered(err)
+	g.mustWork("a change of the invisible time in an ordered pop", err)
+	if err != nil {
+		return f.Handle
+	}
+	return changed
 }
 
 func startLocks(g *group, c *crews) {

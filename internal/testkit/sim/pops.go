@@ -50,24 +50,30 @@ type flight struct {
 func (g *group) pop(r reader, paces int) work {
 	return func(ctx context.Context, c *client) {
 		tries := map[string]int32{} // of the messages that it has ignored
+		isAcked := map[string]bool{}
 		for g.rest(ctx, paces) {
 			addr := c.master()
 			flights := g.popOnce(c, addr, r, 2*time.Second)
 			if r == jobs {
 				g.fail(model.Order, checkPriorities(flights))
 			}
+			var done []flight
 			for _, f := range flights {
 				id, count := idOf(f.decoded), f.decoded.ReconsumeTimes
 				if before, ok := tries[id]; ok && count != before && g.isUndisturbed.Load() {
 					g.fail(contents, fmt.Errorf("without a fault, %s comes after %d tries, and counts %d", id, before, count))
 				}
+				if isAcked[id] && g.isUndisturbed.Load() {
+					g.fail(hiding, fmt.Errorf("without a fault, %s has come again after its ack", id))
+				}
 				delete(tries, id)
 				if count < leastTries(id) || count == 0 && rand.IntN(5) == 0 {
 					tries[id] = count + 1
-				} else if g.acknowledge(c, addr, r, f) != nil {
-					break
+				} else {
+					done, isAcked[id] = append(done, f), true
 				}
 			}
+			g.mustWork("an ack of "+r.Group, g.acknowledgeAll(c, addr, r, done))
 		}
 	}
 }

@@ -27,6 +27,8 @@ type delivery struct {
 	offset  int64
 	arrived time.Time
 	ack     *ack // nil until the member sends one
+	// heldFor is how long after Asked the member can rely on having the message alone.
+	heldFor time.Duration
 }
 
 // An ack is an acknowledgement, or the commit of a later offset.
@@ -56,7 +58,7 @@ func (l *Ledger) deliveredLocked(r *Response) (all []*delivery, err error) {
 		if len(m.deliveries) == keptDeliveries {
 			m.deliveries = slices.Delete(m.deliveries, keptDeliveries/2, keptDeliveries/2+1)
 		}
-		d := &delivery{Response: r, message: m, offset: f.Offset, arrived: time.Now()}
+		d := &delivery{Response: r, message: m, offset: f.Offset, arrived: time.Now(), heldFor: r.Invisible}
 		m.deliveries, all = append(m.deliveries, d), append(all, d)
 	}
 	if r.InOrder {
@@ -98,12 +100,8 @@ func (l *Ledger) Acknowledging(group, member, id string) (answered func(error)) 
 		if !slices.Contains(m.ackedBy, group) {
 			m.ackedBy = append(m.ackedBy, group)
 		}
-		// A gRPC server repeats a send after a fail-over, so the latest response may have the message twice.
-		var latest *Response
-		for _, d := range slices.Backward(m.deliveries) {
-			if d.Group == group && d.Member == member && (latest == nil || d.Response == latest) {
-				d.ack, latest = a, d.Response
-			}
+		for _, d := range m.latestTo(group, member) {
+			d.ack = a
 		}
 	}
 	return func(err error) {
@@ -111,6 +109,17 @@ func (l *Ledger) Acknowledging(group, member, id string) (answered func(error)) 
 		defer l.mu.Unlock()
 		a.answered, a.err = time.Now(), err
 	}
+}
+
+// latestTo returns the deliveries in the last response that has given a member the message. A gRPC
+// server repeats a send after a fail-over, so that response may have the message twice.
+func (m *Message) latestTo(group, member string) (all []*delivery) {
+	for _, d := range slices.Backward(m.deliveries) {
+		if d.Group == group && d.Member == member && (all == nil || d.Response == all[0].Response) {
+			all = append(all, d)
+		}
+	}
+	return all
 }
 
 // An Event is something that has happened to a message.

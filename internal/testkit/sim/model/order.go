@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -94,8 +95,30 @@ func lasts(since time.Time, d time.Duration) bool {
 }
 
 // isHeld reports whether the member can rely on having the message alone. The broker's invisible
-// time has begun after the request was sent, and only an ack ends it early.
-func (d *delivery) isHeld() bool { return d.ack == nil && lasts(d.Asked, d.Invisible) }
+// time has begun after the request was sent, and only an ack or a change ends it early.
+func (d *delivery) isHeld() bool { return d.ack == nil && lasts(d.Asked, d.heldFor) }
+
+// ChangingInvisible notes that a member asks for another invisible time, from now. Call answered with
+// the result. A shorter time may take effect although the request fails, and a longer one may not.
+func (l *Ledger) ChangingInvisible(group, member, id string, to time.Duration) (answered func(error)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var latest []*delivery
+	if m := l.byID[id]; m != nil {
+		latest = m.latestTo(group, member)
+	}
+	asked := time.Now()
+	for _, d := range latest {
+		d.heldFor = min(d.heldFor, asked.Sub(d.Asked)+to)
+	}
+	return func(err error) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if err == nil && len(latest) == 1 && latest[0].Invisible > 0 {
+			latest[0].heldFor = asked.Sub(latest[0].Asked) + to
+		}
+	}
+}
 
 // mustComeLocked reports whether a group is among the readers of a message, and nothing lets it skip that.
 func (l *Ledger) mustComeLocked(group string, m *Message) bool {
@@ -105,22 +128,39 @@ func (l *Ledger) mustComeLocked(group string, m *Message) bool {
 // checkOrderedLocked checks the deliveries of one ordered pop.
 func (l *Ledger) checkOrderedLocked(all []*delivery) error {
 	for i, d := range all {
-		if err := l.checkNotHeldLocked(d); err != nil {
+		if err := cmp.Or(l.checkNotHeldLocked(d), l.checkEarlierLocked(all, i)); err != nil {
 			return err
-		}
-		before := d.message.previous
-		if before == nil || !l.mustComeLocked(d.Group, before) {
-			continue
-		}
-		switch at := slices.IndexFunc(all, func(d *delivery) bool { return d.message == before }); {
-		case at > i:
-			return violationOfTwo(Order, d.message, before, "a response to %s of %s has %s only after", d.Member, d.Group, before.ID)
-		case at < 0 && !slices.Contains(before.ackedBy, d.Group):
-			return violationOfTwo(Order, d.message, before, "no member of %s has acknowledged %s, and %s gets the later", d.Group, before.ID, d.Member)
 		}
 	}
 	for _, d := range all {
 		l.popped[d.stream()] = append(l.popped[d.stream()], d)
+	}
+	return nil
+}
+
+// checkEarlierLocked checks the producer's messages before the i-th delivery of a pop. Each needs an
+// ack, or must come earlier in that pop. An ack is final only when all earlier messages have one, so
+// the pop may also skip none between two of its own. That is not checked for gRPC messages, whose
+// repeated sends may be stored late.
+func (l *Ledger) checkEarlierLocked(all []*delivery, i int) error {
+	const largestPop = 32 // what lies further back was checked with an earlier pop
+	d := all[i]
+	for before, n := d.message.previous, 0; before != nil && n < largestPop; before, n = before.previous, n+1 {
+		at := slices.IndexFunc(all, func(d *delivery) bool { return d.message == before })
+		switch skipped := d.message.previous; {
+		case at < 0 && slices.Contains(before.ackedBy, d.Group):
+			continue
+		case !l.mustComeLocked(d.Group, before):
+		case at < 0:
+			return violationOfTwo(Order, d.message, before, "no member of %s has acknowledged %s, and %s gets the later", d.Group, before.ID, d.Member)
+		case before != skipped:
+			if !d.message.Indirect && l.mustComeLocked(d.Group, skipped) {
+				return violationOfTwo(Order, d.message, skipped, "a response to %s of %s repeats %s, but lacks %s before", d.Member, d.Group, before.ID, skipped.ID)
+			}
+		case at > i:
+			return violationOfTwo(Order, d.message, before, "a response to %s of %s has %s only after", d.Member, d.Group, before.ID)
+		}
+		break
 	}
 	return nil
 }
@@ -140,7 +180,7 @@ func (l *Ledger) checkNotHeldLocked(d *delivery) error {
 	}
 	for _, held := range l.popped[s] {
 		if !l.excusesOverlapLocked(earlier(held.Asked, d.Asked), d.Attempt != "") {
-			return violationOfTwo(Holding, d.message, held.message, "%s of %s has %s for %v, and %s gets of the same queue", held.Member, d.Group, held.message.ID, held.Invisible, d.Member)
+			return violationOfTwo(Holding, d.message, held.message, "%s of %s has %s for %v, and %s gets of the same queue", held.Member, d.Group, held.message.ID, held.heldFor, d.Member)
 		}
 	}
 	return nil

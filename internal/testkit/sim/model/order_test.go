@@ -21,6 +21,19 @@ func (h *history) pop(member, attempt, ids string) {
 
 func (h *history) ack(member, id string) { h.Acknowledging(ordered.Group, member, id)(nil) }
 
+func (h *history) change(member, id string, to time.Duration, err error) {
+	h.ChangingInvisible(ordered.Group, member, id, to)(err)
+	time.Sleep(15 * time.Second)
+}
+
+// acknowledgeSecond leaves the first of three messages without an ack.
+func (h *history) acknowledgeSecond() {
+	h.send("c", "", 2, ordered)
+	h.pop("x", "", "a b")
+	h.ack("x", "b")
+	time.Sleep(time.Minute)
+}
+
 func (h *history) lock(member, from string) {
 	h.note(h.Locked(ordered, member, from, time.Now()))
 	time.Sleep(time.Second)
@@ -40,7 +53,21 @@ func TestOrderedGroups(t *testing.T) {
 		{"a later one without an ack", Order, all, func(h *history) { h.pop("x", "", "a"); time.Sleep(time.Minute); h.pop("x", "", "b") }},
 		{"also after a fail-over", Order, all, func(h *history) { h.pop("x", "", "a"); h.failOver(); h.pop("y", "", "b") }},
 		{"the earlier one is purged", "", all, func(h *history) { h.pop("x", "", "a"); h.Purging("T", All); h.pop("y", "", "b") }},
+		{"a later ack is not final", "", all, func(h *history) { h.acknowledgeSecond(); h.pop("y", "", "a b c") }},
+		{"a later ack counts for an earlier one", Order, all, func(h *history) { h.acknowledgeSecond(); h.pop("y", "", "c") }},
+		{"a repeat skips what has an ack", Order, all, func(h *history) { h.acknowledgeSecond(); h.pop("y", "", "a c") }},
 
+		{"a longer time", Holding, all, func(h *history) { h.pop("x", "", "a"); h.change("x", "a", time.Minute, nil); h.pop("y", "", "a") }},
+		{"a longer time is refused", "", all, func(h *history) {
+			h.pop("x", "", "a")
+			h.change("x", "a", time.Minute, errors.New("refused"))
+			h.pop("y", "", "a")
+		}},
+		{"a shorter time has no response", "", all, func(h *history) {
+			h.pop("x", "", "a")
+			h.ChangingInvisible(ordered.Group, "x", "a", 0)
+			h.pop("y", "", "a")
+		}},
 		{"two members", Holding, all, func(h *history) { h.pop("x", "", "a b"); h.ack("x", "a"); h.pop("y", "", "b") }},
 		{"two pops of one member", Holding, all, func(h *history) { h.pop("x", "1", "a"); h.pop("x", "2", "a") }},
 		{"the same attempt", "", all, func(h *history) { h.pop("x", "1", "a"); h.pop("x", "1", "a") }},
