@@ -206,7 +206,7 @@ func (c *client) committedOffset(addr string, r reader) (int64, error) {
 func property(name string, value any) string { return fmt.Sprintf("%s\x01%v\x02", name, value) }
 
 // idOf returns the id that a message has as its body.
-func idOf(m message.Ext) string { return strings.TrimSpace(string(m.Body)) }
+func idOf(m message.Ext) string { return strings.TrimSpace(string(plainBody(m))) }
 
 // pull reads from an offset. Like a client, the caller goes on where the broker says.
 func (c *client) pull(addr string, r reader, offset int64) (found []message.Ext, next int64, err error) {

@@ -115,7 +115,7 @@ func (g *group) checkContent(m message.Ext, isInOwnTopic bool) {
 	case !sent.byGRPC && m.BornTimestamp != sent.born:
 		g.fail(contents, fmt.Errorf("%s was born at %d, and claims %d", id, sent.born, m.BornTimestamp))
 	default:
-		g.fail(contents, sent.compare(id, len(m.Body), m.Properties))
+		g.fail(contents, sent.compare(id, len(plainBody(m)), m.Properties))
 		g.fail(timing, g.checkDue(id, sent))
 	}
 }

@@ -150,6 +150,9 @@ func (g *group) toGRPC(m *model.Message, properties *pb.SystemProperties) *pb.Me
 	properties.MessageId, properties.BornTimestamp, properties.Tag = m.ID, timestamppb.Now(), new(deliveryMark)
 	sent := &pb.Message{Topic: &pb.Resource{Name: m.Topic}, Body: []byte(m.ID), SystemProperties: properties}
 	g.describeGRPC(m, sent)
+	if rand.IntN(20) == 0 {
+		compress(sent)
+	}
 	return sent
 }
 
@@ -289,7 +292,7 @@ func receiveCall(req *pb.ReceiveMessageRequest, found *[]*pb.Message) grpcCall {
 			resp, err = stream.Recv()
 			status = cmp.Or(status, resp.GetStatus())
 			if m := resp.GetMessage(); m != nil {
-				*found = append(*found, m)
+				*found = append(*found, decompress(m))
 			}
 		}
 		if errors.Is(err, io.EOF) {

@@ -113,6 +113,7 @@ func (a *application) keepTelemetry() {
 				a.settings.Store(settings)
 			}
 			if check := cmd.GetRecoverOrphanedTransactionCommand(); check != nil && a.onCheck != nil {
+				decompress(check.Message)
 				a.running.Go(func() { a.onCheck(check) })
 			}
 		}
