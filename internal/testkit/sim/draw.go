@@ -64,10 +64,10 @@ var (
 		// Members have tables of different ages.
 		{[]Shape{Pair, Pair, TwoBrokers}, []Trait{Users}, "changes spare-topics", "users-lost snapshot-put-back disk-lost topic-made-again promoted elected"},
 		// The cluster grows and shrinks.
-		{[]Shape{TwoGroups}, []Trait{"-" + Async}, "-changes", "spread-interrupted subscribed-elsewhere static-topic-moved drained drained-under-consumers pause crashed"},
+		{[]Shape{TwoGroups}, []Trait{"-" + Async}, "-changes", "spread-interrupted keys-without-master subscribed-elsewhere static-topic-moved drained drained-under-consumers pause crashed"},
 		// The set-up that the manual recommends has one election after the other.
 		{[]Shape{ThreeBrokers}, []Trait{"-" + Async}, "pulls", `killed stopped isolated partitioned killed-at-write controller-unheard
-			pause elected crashed-at-write power-cut-at-write set-change-unheard disk-lost members-change`},
+			pause elected crashed-at-write power-cut-at-write set-change-unheard lagging-slave-left power-cut-alone disk-lost members-change`},
 	}
 )
 

@@ -1,13 +1,11 @@
 package sim
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -148,15 +146,7 @@ func (n *nemesis) otherGroup() *group { return n.groups[1-slices.Index(n.groups,
 // spread gives the topic to the group of the step.
 func (t *trial) spread() {
 	n := t.n
-	a, done := n.admin()
-	defer done()
-	n.eventually(tools, func() error {
-		p, err := a.PlanSpread(context.Background(), admin.Spread{Broker: n.name, Topics: []string{t.topic}})
-		if err != nil {
-			return err
-		}
-		return a.CarryOutSpread(context.Background(), p)
-	})
+	n.eventually(tools, func() error { return n.spread(t.topic) })
 	n.note(n.name, "gets", t.topic, "by a spread")
 	t.homes = n.groups
 }

@@ -36,7 +36,7 @@ type trial struct {
 // An expected is an acknowledged message of a trial.
 type expected struct {
 	id    string
-	queue string // with its broker; "" if a server has chosen it
+	queue string // with its broker, or its message group; "" if a server has chosen any queue
 }
 
 // A watcher follows one consumer group of a trial. trial.mu guards its maps.

@@ -37,6 +37,7 @@ func (n *nemesis) spreadTopic(master *host) {
 		}
 		return err
 	})
+	keyed := source.createKeyedTopics(name)
 
 	const requests = 4 // create, give offsets, read, open
 	var seen atomic.Int32
@@ -48,13 +49,7 @@ func (n *nemesis) spreadTopic(master *host) {
 		return nil
 	})
 	defer closeAdmin()
-	spread := func() error {
-		p, err := a.PlanSpread(context.Background(), admin.Spread{Broker: n.name, Topics: []string{r.Topic}})
-		if err != nil {
-			return err
-		}
-		return a.CarryOutSpread(context.Background(), p)
-	}
+	spread := func() error { return n.spreadBy(a, r.Topic, keyed.pattern) }
 	ended := make(chan error, 1)
 	go func() {
 		ended <- spread()
@@ -70,7 +65,23 @@ func (n *nemesis) spreadTopic(master *host) {
 	n.checkSpread(r, first == nil)
 	n.eventually(tools, spread)
 	n.checkSpread(r, true)
+	n.checkKeyedTopics(keyed)
 	n.deleteEverywhere(r)
+}
+
+// spread gives some topics of the other group to the group of the step.
+func (n *nemesis) spread(topics ...string) error {
+	a, done := n.admin()
+	defer done()
+	return n.spreadBy(a, topics...)
+}
+
+func (n *nemesis) spreadBy(a *admin.Admin, topics ...string) error {
+	p, err := a.PlanSpread(context.Background(), admin.Spread{Broker: n.name, Topics: topics})
+	if err != nil {
+		return err
+	}
+	return a.CarryOutSpread(context.Background(), p)
 }
 
 // deleteEverywhere deletes the topic and the group of a reader.

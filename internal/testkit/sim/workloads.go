@@ -9,7 +9,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 type reader = model.Reader
@@ -144,7 +143,7 @@ func (g *group) prepare() {
 		errs := []error{g.createWorker(addr)}
 		for _, t := range g.topics() {
 			// An earlier attempt may have made it, and a compaction topic cannot be made twice.
-			if g.operator.ask(addr, remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: t.name}, "", nil) != nil {
+			if g.operator.hasTopic(addr, t.name) != nil {
 				errs = append(errs, g.operator.updateTopic(addr, t.name, queues, g.declare(t)))
 			}
 		}
