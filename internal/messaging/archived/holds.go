@@ -29,6 +29,17 @@ func (s *Store) Holds() (holds []lifetime.Hold) {
 	return holds
 }
 
+// UncopiedFrom returns the position of the first message of a queue that the archive may lack. It is
+// lifetime.Unknown for a topic without an archive.
+func (s *Store) UncopiedFrom(topic string, queueID int32) message.PhysicalOffset {
+	t := s.topicOf(topic)
+	if t == nil {
+		return lifetime.Unknown
+	}
+	q := t.queue(queueID)
+	return q.keepFrom(q.view.Load())
+}
+
 // NoteMaster tells a slave what its master is. A Java master never begins an archive, so its slave
 // does not wait for one. Any other slave does: it may become the master before the first copy.
 func (s *Store) NoteMaster(isJava bool) { s.masterIsJava.Store(isJava) }

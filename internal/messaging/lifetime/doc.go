@@ -5,7 +5,7 @@
 // Who still needs the commit log? Each such part of the broker has a [Hold]. The store's retention
 // gets the oldest one from [Keeper.KeepFrom], and the metrics, the doctor and the console get them
 // by name from [Keeper.Holds]. A part that cannot tell what it needs says [Unknown], which keeps
-// the whole log. Only a full disk overrules a hold.
+// the whole log. Only a full disk overrules a hold, and not those of [Keeper.RetryHolds].
 //
 // May this be deleted now? [Keeper.MayDelete] asks the role, the replicas and the clock.
 //

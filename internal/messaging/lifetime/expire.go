@@ -21,9 +21,10 @@ const leftOutInterval = 5 * time.Second
 // Run ends the messages that are older than their topic's reserve.time while the broker is the
 // master, until ctx ends. Slaves repeat these purges, and never go by their own clocks.
 func (k *Keeper) Run(ctx context.Context) {
-	var missing sync.WaitGroup
-	defer missing.Wait()
-	missing.Go(func() {
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	loops.Go(func() { k.archiveRetries(ctx) })
+	loops.Go(func() {
 		var failures base.RefusalLog
 		for base.Sleep(ctx, leftOutInterval) {
 			if err := k.expireLeftOut(); err != nil {

@@ -74,7 +74,11 @@ func (k *Keeper) describeHolds() (shown []Hold) {
 
 // partsHolds returns all holds but those of the store.
 func (k *Keeper) partsHolds() []Hold {
-	holds := slices.Concat(k.unreadHolds(), k.masterHolds(), k.env.InFlight())
+	retries := slices.DeleteFunc(k.RetryHolds(), func(h Hold) bool { // the archive has its own hold for those that it copies
+		config, ok := k.env.Topics.Get(h.Topic)
+		return ok && k.env.IsCopied(config)
+	})
+	holds := slices.Concat(k.unreadHolds(), retries, k.masterHolds(), k.env.InFlight())
 	for _, source := range k.env.Sources {
 		holds = append(holds, source()...)
 	}

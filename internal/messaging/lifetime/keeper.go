@@ -43,6 +43,10 @@ type Env struct {
 	FirstInFlight func(group, topic string, queueID int32) (message.QueueOffset, bool)
 	// IsCopied reports whether a topic is copied into the archive.
 	IsCopied func(*remoting.TopicConfig) bool
+	// UsesArchive reports whether any topic has an archive or needs one.
+	UsesArchive func() bool
+	// UncopiedFrom returns the first record of a queue that the archive may lack. It is Unknown for a topic without one.
+	UncopiedFrom func(topic string, queueID int32) message.PhysicalOffset
 	// HasArchive reports whether the readers of a topic get its older messages from the archive.
 	HasArchive func(topic string) bool
 	// Expired is told of missing messages that have ended; see LeftOut.
@@ -60,9 +64,11 @@ type Keeper struct {
 
 	leftOut   leftOutState
 	report    report
-	forSlaves struct{ unread, inFlight atomic.Pointer[keptForSlaves] }
+	forSlaves struct{ unread, inFlight, retries atomic.Pointer[keptForSlaves] }
 	// ofMaster is what KeepForMaster was last given, and nil before its first call.
 	ofMaster atomic.Pointer[message.PhysicalOffset]
+	// retriesOfMaster is the same for KeepRetriesForMaster.
+	retriesOfMaster atomic.Pointer[message.PhysicalOffset]
 
 	warning struct {
 		sync.Mutex

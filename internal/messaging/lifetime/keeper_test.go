@@ -72,10 +72,12 @@ func withRig(t *testing.T, test func(*rig)) {
 				first, ok := r.inFlight[group]
 				return first, ok
 			},
-			HasArchive: func(topic string) bool { return topic == r.archived },
-			Expired:    func([]store.Expiry) {},
-			IsCopied:   func(topic *remoting.TopicConfig) bool { return topic.TopicName == r.archived },
-			CountedAs:  func(topic string) string { return topic },
+			UsesArchive:  func() bool { return r.archived != "" },
+			UncopiedFrom: func(string, int32) message.PhysicalOffset { return Unknown },
+			HasArchive:   func(topic string) bool { return topic == r.archived },
+			Expired:      func([]store.Expiry) {},
+			IsCopied:     func(topic *remoting.TopicConfig) bool { return topic.TopicName == r.archived },
+			CountedAs:    func(topic string) string { return topic },
 			FirstOffset: func(topic string, queueID int32) message.QueueOffset {
 				if topic == r.archived {
 					return 0

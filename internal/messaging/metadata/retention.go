@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,6 +46,23 @@ func markReserveTime(c *remoting.TopicConfig, wasSetHere bool) {
 func hasReserveTime(c *remoting.TopicConfig) bool {
 	hours, err := strconv.ParseInt(c.Attributes[AttrReserveTime], 10, 64)
 	return err == nil && hours > 0
+}
+
+// ReplaceReserveTime sets a topic's reserve.time if that still is old, and reports whether it was.
+func (t *Topics) ReplaceReserveTime(name, old string, hours int64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e, ok := t.table.get(name)
+	if !ok || e.config.Attributes[AttrReserveTime] != old {
+		return false
+	}
+	t.putLocked(e.with(func(c *remoting.TopicConfig) {
+		c.Attributes = make(map[string]string)
+		maps.Copy(c.Attributes, e.config.Attributes)
+		c.Attributes[AttrReserveTime] = strconv.FormatInt(hours, 10)
+		markReserveTime(c, true)
+	}))
+	return true
 }
 
 // KeepingUnread returns the groups for which expiry waits, each with the topics to which it

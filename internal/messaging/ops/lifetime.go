@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -37,9 +38,11 @@ func newKeeper(b *Broker) *lifetime.Keeper {
 			popped := b.pops.InFlight(group, topic, queueID)
 			return popped.First, popped.Count > 0
 		},
-		HasArchive: func(topic string) bool { return b.queues.Covers(topic) },
-		Expired:    b.reportUnread,
-		IsCopied:   func(topic *remoting.TopicConfig) bool { return b.queues.Copies(topic) },
+		HasArchive:   func(topic string) bool { return b.queues.Covers(topic) },
+		Expired:      b.reportUnread,
+		IsCopied:     func(topic *remoting.TopicConfig) bool { return b.queues.Copies(topic) },
+		UsesArchive:  b.HasArchive,
+		UncopiedFrom: func(topic string, queueID int32) message.PhysicalOffset { return b.queues.UncopiedFrom(topic, queueID) },
 		FirstOffset: func(topic string, queueID int32) message.QueueOffset {
 			first, _ := b.QueueRange(topic, queueID)
 			return first
@@ -75,7 +78,8 @@ func (b *Broker) popHolds() []lifetime.Hold {
 	return nil
 }
 
-// SpareFrom implements store.Options.SpareFrom. It keeps the revive records that recovery would read.
+// SpareFrom implements store.Options.SpareFrom. It keeps the revive records that recovery would read,
+// and the retries of archived messages.
 //
 // An archived message outlasts the log, and its group's offset has passed it. Without its POP
 // checkpoint, nothing would redeliver it after a crash or a fail-over. Those records are at the end
@@ -88,11 +92,23 @@ func (b *Broker) SpareFrom() message.PhysicalOffset {
 	if isServing {
 		_ = b.compactReviveLog() // after an error more is spared, and the next Save reports it
 	}
-	from := lifetime.Oldest(b.pops.RecordHolds())
-	if !isServing && b.isStuckBehind(from) {
-		return lifetime.Nothing
+	from := lifetime.Nothing
+	for _, at := range [...]message.PhysicalOffset{lifetime.Oldest(b.pops.RecordHolds()), lifetime.Oldest(b.keeper.RetryHolds()), b.delayedRetriesFrom()} {
+		if at < from && (isServing || !b.isStuckBehind(at)) {
+			from = at
+		}
 	}
 	return from
+}
+
+// delayedRetriesFrom returns the oldest record that may be the retry of an archived message, and waits for
+// its delay level. There is none at a broker with timers; see delayByTimerIfArchived.
+func (b *Broker) delayedRetriesFrom() message.PhysicalOffset {
+	if settings.TimerWheel.Of(b.env.Settings()) || !b.keeper.HasRetriesOfArchived() {
+		return lifetime.Nothing
+	}
+	needs, _ := b.env.Store.Needs() // an error concerns only the timers
+	return needs.Delayed
 }
 
 // A slave that keeps up needs the revive records of fewer log files, or of a shorter time.

@@ -152,6 +152,7 @@ func (b *Broker) retryOf(ctx context.Context, req SendBackRequest, g *remoting.G
 	if req.DelayLevel == 0 && level > 0 {
 		b.applyRetryPolicy(&m, g, old.ReconsumeTimes)
 	}
+	b.delayByTimerIfArchived(&m, g)
 	m.Topic, m.QueueID = topic.TopicName, anyQueue(topic)
 	m.StoreHost = b.env.StoreHost
 	m.ReconsumeTimes = max(pop.NextAttempt(old.ReconsumeTimes), req.Tries)
@@ -179,6 +180,17 @@ func (b *Broker) applyRetryPolicy(m *message.Message, g *remoting.GroupConfig, r
 		return
 	}
 	m.Properties = timer.RetryAfter(m.Properties, min(delay, b.timerMaxDelay.Milliseconds()))
+}
+
+// delayByTimerIfArchived lets the retry of an archived message wait as a timer in place of its delay
+// level. Forced cleaning takes what waits for a level, but copies a timer to the end of the log.
+func (b *Broker) delayByTimerIfArchived(m *message.Message, g *remoting.GroupConfig) {
+	origin, _ := m.Properties.Get(propRetryTopic)
+	origin, _ = popwire.Origin(g.GroupName, origin) // RocketMQ's proxy names the POP retry topic
+	level, _ := m.DelayLevel()
+	if level > 0 && b.IsArchived(origin) && settings.TimerWheel.Of(b.env.Settings()) {
+		m.Properties = timer.RetryAfter(m.Properties, min(b.delayLevels.Delay(level), b.timerMaxDelay.Milliseconds()))
+	}
 }
 
 // nearestLevel returns the level whose delay is nearest to ms.
@@ -229,6 +241,7 @@ func (b *Broker) retryOrDeadLetter(ctx context.Context, m *message.Message, maxR
 		if level, _ := m.DelayLevel(); retries >= 0 && int64(level) == firstRetryLevel+int64(retries) {
 			b.applyRetryPolicy(m, g, retries)
 		}
+		b.delayByTimerIfArchived(m, g)
 		return nil
 	}
 	topic, err := b.createDLQ(ctx, g)

@@ -92,6 +92,8 @@ type Changes struct {
 	NextPurge *Removal                          `json:"nextPurge,omitempty"`
 	// KeepFrom is the master's lifetime.Keeper.KeepForSlaves.
 	KeepFrom *message.PhysicalOffset `json:"keepFrom,omitempty"`
+	// RetriesFrom is the master's lifetime.Keeper.RetriesForSlaves. Earlier releases do not send it.
+	RetriesFrom *message.PhysicalOffset `json:"retriesFrom,omitempty"`
 	// LogStart is where the master's log begins. It comes in the response to CopyTimers.
 	LogStart message.PhysicalOffset `json:"logStart,omitempty"`
 	// WaitingFrom is the master's lifetime.Keeper.WaitingFrom. Earlier releases send neither it nor LeftOut.
@@ -125,6 +127,7 @@ func (r *Roles) Changes(ctx context.Context, caller access.Caller, req ChangesRe
 	}
 	if req.OfMaster {
 		c.KeepFrom = r.Ops.Lifetime().KeepForSlaves()
+		c.RetriesFrom = r.Ops.Lifetime().RetriesForSlaves()
 		if t := req.CopyTimers; t != nil {
 			r.Store.Replication().CopyTimers(t.From, t.To)
 			c.LogStart, _ = r.Store.Range()

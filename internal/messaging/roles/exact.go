@@ -76,6 +76,7 @@ func (m *exactMirror) copy(ctx context.Context, all bool) error {
 	m.resets = c.Resets
 	if m.ofMaster {
 		m.Ops.Lifetime().KeepForMaster(c.KeepFrom)
+		m.Ops.Lifetime().KeepRetriesForMaster(c.RetriesFrom)
 	}
 	if c.Handover != nil {
 		m.handover, m.handedAt = c.Handover, time.Now()

@@ -36,6 +36,7 @@ func (r *Roles) Mirror(master replica.Peer) replica.Mirror {
 	r.pendingResets = nil
 	r.usersFrom.Store(new(""))
 	r.Ops.Lifetime().KeepForMaster(nil)
+	r.Ops.Lifetime().KeepRetriesForMaster(nil)
 	r.Ops.ArchiveLedger().NoteMaster(true)
 	return &mirror{Roles: r, master: master, deleted: make(map[string]message.PhysicalOffset)}
 }

@@ -44,6 +44,14 @@ func sourceOfDeadLetters(r reader) reader {
 	return r
 }
 
+// deadLetterQueueOf returns the topic in which a message is to end, or "".
+func deadLetterQueueOf(m *model.Message) string {
+	if !strings.HasPrefix(m.ID, poison) || len(m.Readers) == 0 {
+		return ""
+	}
+	return deadLetters(m.Readers[0]).Topic
+}
+
 // isOfPoison reports whether a finding tells the truth about a group that makes dead letters on purpose.
 func isOfPoison(f doctor.Finding) bool {
 	return f.Cause == doctor.DeadLettersGrow && slices.ContainsFunc(poisoned, func(r reader) bool { return r.Group == f.Group })
@@ -52,7 +60,11 @@ func isOfPoison(f doctor.Finding) bool {
 // prepareDeadLetters creates the dead-letter queue of a reader, and the group that reads that.
 func (g *group) prepareDeadLetters(addr string, source reader) error {
 	r := deadLetters(source)
-	return errors.Join(g.operator.updateTopic(addr, r.Topic, 1, ""), keepRetries(r.Topic)(g, addr),
+	attributes := ""
+	if g.plan.archives() { // the log expires also under readers that an archive serves
+		attributes = forEver
+	}
+	return errors.Join(g.operator.updateTopic(addr, r.Topic, 1, attributes),
 		g.operator.updateGroup(addr, remoting.NewGroupConfig(r.Group)), g.operator.resetOffset(addr, r, 0))
 }
 
@@ -83,7 +95,7 @@ func (g *group) bury(source reader) work {
 }
 
 func prepareRejecting(g *group, addr string) error {
-	return errors.Join(keepRetries(popRetries(rejected))(g, addr), g.prepareDeadLetters(addr, rejected))
+	return g.prepareDeadLetters(addr, rejected)
 }
 
 // startRejecting pops, and moves poison to the dead letters as a gRPC server does: from its own

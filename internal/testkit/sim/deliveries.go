@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -131,7 +130,7 @@ func startFilter(g *group, c *crews) {
 }
 
 func prepareRetries(g *group, addr string) error {
-	return errors.Join(keepRetries(retries.Topic)(g, addr), g.prepareDeadLetters(addr, retried))
+	return g.prepareDeadLetters(addr, retried)
 }
 
 func startRetries(g *group, c *crews) {

@@ -24,7 +24,7 @@ var (
 const oldTags, newTags = "a", "a || b"
 
 func prepareDeployment(g *group, addr string) error {
-	errs := []error{keepRetries(popRetries(deployedPops))(g, addr)}
+	var errs []error
 	for _, r := range []reader{deployedPulls, deployedPops} {
 		errs = append(errs, g.operator.updateGroup(addr, waitingGroup(r.Group)))
 	}

@@ -164,7 +164,7 @@ var (
 
 func preparePush(g *group, addr string) error {
 	return errors.Join(
-		g.operator.createGroup(addr, pushed, remoting.GroupConfig{RetryMaxTimes: 1}), keepRetries(popRetries(pushed))(g, addr),
+		g.operator.createGroup(addr, pushed, remoting.GroupConfig{RetryMaxTimes: 1}),
 		orderedGroup(pushedInOrder)(g, addr), g.prepareDeadLetters(addr, pushed), g.prepareDeadLetters(addr, pushedInOrder),
 	)
 }

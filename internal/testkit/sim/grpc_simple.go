@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -96,7 +95,7 @@ var polled = reader{Topic: "Polled", Group: "polling"}
 // poppingGroup creates a group without an order, which makes no dead letters.
 func poppingGroup(r reader) func(*group, string) error {
 	return func(g *group, addr string) error {
-		return errors.Join(g.operator.createGroup(addr, r, remoting.GroupConfig{RetryMaxTimes: endlessRetries}), keepRetries(popRetries(r))(g, addr))
+		return g.operator.createGroup(addr, r, remoting.GroupConfig{RetryMaxTimes: endlessRetries})
 	}
 }
 

@@ -120,7 +120,7 @@ func (n *nemesis) cleanByForce(h *host) {
 	n.group.mu.Lock()
 	n.reports.countsSlaves = n.reports.countsSlaves || h != n.master
 	n.group.mu.Unlock()
-	cleaning := model.Cleaning{ArchivedTo: n.archivedTo(h), Taken: n.takenOffsets()}
+	cleaning := model.Cleaning{ArchivedTo: n.archivedTo(h), DeadLetterQueue: deadLetterQueueOf}
 	n.isBeingCleaned.Store(true)
 	n.setAtRunTime(h, "cleanFileForciblyEnable=true")
 	undo := h.machine.FillDisk(88)

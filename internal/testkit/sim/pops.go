@@ -23,8 +23,6 @@ var (
 	jobsTopic = topic{name: jobs.Topic, attributes: "+message.type=PRIORITY"}
 )
 
-func popRetries(r reader) string { return popwire.RetryTopics(r.Group, r.Topic)[0] }
-
 func startPops(g *group, c *crews) {
 	c.producers.start(worker, g.sendTo(popped))
 	c.consumers.start(worker, g.pop(popped, 4))

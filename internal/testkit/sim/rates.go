@@ -34,7 +34,6 @@ func prepareRates(g *group, master string) error {
 		g.operator.limitGroup(master, replaying, "consume.rate", replayRate),
 		g.operator.limitGroup(master, throttled, "consume.rate", pullRate),
 		g.operator.limitGroup(master, pausing, "consume.rate", pausingRate),
-		keepRetries(popRetries(pausing))(g, master),
 	)
 }
 

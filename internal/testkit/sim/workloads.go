@@ -33,13 +33,13 @@ var workloads = []workload{
 	{name: "pulls", percent: 70, aims: ofLog + ofMembers, start: startPulls},
 	{name: "timers", percent: 30, aims: ofTime + "crashed crashed-at-write all-killed", topics: topicsOf(timers, delayed), start: startTimers},
 	{name: "far-timers", percent: 30, aims: ofLog + ofTime, virtual: true, topics: topicsOf(farTimers), start: startFarTimers},
-	{name: "pops", percent: 30, aims: ofLog + ofTime, topics: topicsOf(popped), prepare: keepRetries(popRetries(popped)), start: startPops},
-	{name: "invisible-times", percent: 25, aims: ofLog + ofTime, virtual: true, topics: topicsOf(hidden), prepare: keepRetries(popRetries(hidden)), start: startInvisible},
+	{name: "pops", percent: 30, aims: ofLog + ofTime, topics: topicsOf(popped), start: startPops},
+	{name: "invisible-times", percent: 25, aims: ofLog + ofTime, virtual: true, topics: topicsOf(hidden), start: startInvisible},
 	{name: "dead-letters", percent: 15, aims: ofLog, virtual: true, topics: topicsOf(rejected), prepare: prepareRejecting, start: startRejecting},
 	{name: "batches", percent: 20, aims: ofLog + ofMembers, virtual: true, topics: batchTopics, start: startBatches},
 	{name: "queries", percent: 20, aims: ofLog + ofArchive, virtual: true, topics: []topic{{name: indexedTopic, followsPlan: true}}, start: startQueries},
 	{name: "retries", percent: 25, aims: ofLog, topics: topicsOf(retried), prepare: prepareRetries, start: startRetries},
-	{name: "filter", percent: 15, aims: ofTables, topics: topicsOf(filtered), prepare: keepRetries(popRetries(filteredPops)), start: startFilter},
+	{name: "filter", percent: 15, aims: ofTables, topics: topicsOf(filtered), start: startFilter},
 	{name: "deployment", percent: 20, aims: ofTables, virtual: true, topics: topicsOf(deployedPulls), prepare: prepareDeployment, start: startDeployment},
 	{name: "transactions", percent: 45, aims: ofLog + "disk-slow disk-full disk-nearly-full slaves-killed slaves-killed", topics: topicsOf(transacted), start: startTransactions},
 	{name: "idle-topic", percent: 40, aims: ofLog + "replaced-after-retention joined-from-last-file", topics: []topic{{name: idle.Topic}}, start: startIdle},
@@ -55,7 +55,7 @@ var workloads = []workload{
 	{name: "long-reserve-time", percent: 55, aims: ofArchive, needs: anArchive, topics: []topic{longTopic}, start: startBrowsed(longTopic)},
 	{name: "short-reserve-time", percent: 40, aims: ofLog + ofTime, needs: with(ByAge), topics: []topic{shortTopic}, start: startBrowsed(shortTopic)},
 	{name: "keep-unread", percent: 25, aims: ofLog, virtual: true, topics: []topic{keptTopic}, prepare: prepareKeeper, start: startKeeper},
-	{name: "purges", percent: 30, aims: ofArchive, topics: topicsOf(purgedPulls), prepare: keepRetries(popRetries(purgedPops)), start: startPurges},
+	{name: "purges", percent: 30, aims: ofArchive, topics: topicsOf(purgedPulls), start: startPurges},
 	{name: "rates", percent: 25, virtual: true, topics: topicsOf(pausing), prepare: prepareRates, start: startRates},
 	{name: "newcomers", percent: 25, aims: ofTables, virtual: true, topics: []topic{{name: newcomersTopic, followsPlan: true}}, prepare: prepareNewcomers, start: startNewcomers},
 	{name: "relayed", percent: 60, aims: ofLinks, needs: with(WithProxy), virtual: true, topics: topicsOf(relayed, relayedTransacted), start: startRelayed},
@@ -80,17 +80,6 @@ func topicsOf(readers ...reader) (topics []topic) {
 		topics = append(topics, topic{name: r.Topic, followsPlan: true})
 	}
 	return topics
-}
-
-// keepRetries archives a retry topic if the plan has an archive. A message that waits there
-// would otherwise expire with the log, although its own topic is kept for ever.
-func keepRetries(topic string) func(*group, string) error {
-	return func(g *group, master string) error {
-		if !g.plan.archives() {
-			return nil
-		}
-		return g.operator.updateTopic(master, topic, 1, forEver)
-	}
 }
 
 // declare tells the ledger the rules of a topic, and returns its attributes.

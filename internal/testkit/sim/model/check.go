@@ -49,12 +49,12 @@ func (l *Ledger) checkPlaceLocked(q *queue, f Found) error {
 // awaitsLocked reports whether a reader has yet to get a message. One that is not among the
 // message's readers must get it for as long as it has not ended.
 func (l *Ledger) awaitsLocked(r Reader, m *Message) bool {
-	return l.isOwedLocked(r, m) && !l.isTakenByForceLocked(r, m)
+	return l.isOwedLocked(r, m) && !l.isTakenByForceLocked(m)
 }
 
 // maySkipLocked reports whether a reader may do without a message, whether or not it has got it.
 func (l *Ledger) maySkipLocked(r Reader, m *Message) bool {
-	return m.recall != nil || l.mayHaveEndedLocked(r.Group, m) || slices.Contains(m.excused, r) || l.isTakenByForceLocked(r, m)
+	return m.recall != nil || l.mayHaveEndedLocked(r.Group, m) || slices.Contains(m.excused, r) || l.isTakenByForceLocked(m)
 }
 
 // isOwedLocked is awaitsLocked without the excuse of forced cleaning.

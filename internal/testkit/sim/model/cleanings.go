@@ -14,17 +14,16 @@ type Cleaning struct {
 	ArchivedTo int64
 	// LogStart is where its log begins afterwards.
 	LogStart int64
-	// Taken has, for readers that get a message again only by a record in the log, the offset before
-	// which they may wait for that.
-	Taken map[Reader]int64
+	// DeadLetterQueue, unless nil, returns the topic in which a message is to end, or "".
+	DeadLetterQueue func(*Message) string
 }
 
 // cleaned is what cleanings may have done to a message.
 type cleaned struct {
-	isRemoved    bool     // its record was in a removed file
-	isUnarchived bool     // and the archive may have lacked it then
-	isWarnedOf   bool     // a broker has warned of a removed file in which it may have waited
-	takenBy      []Reader // their POP checkpoint or retry may have been in such a file
+	isRemoved    bool   // its record was in a removed file
+	isUnarchived bool   // and the archive may have lacked it then
+	isWarnedOf   bool   // a broker has warned of a removed file in which it may have waited
+	buriedIn     string // its dead letter in this topic may have been in such a file
 }
 
 // A lostRange is offsets of a queue that a broker has reported as lost, because its archive lacks them.
@@ -44,10 +43,8 @@ func (l *Ledger) CleanedByForce(c Cleaning) {
 		}
 		m.isRemoved = true
 		m.isUnarchived = m.isUnarchived || m.At == 0 || m.At >= c.ArchivedTo
-		for _, r := range m.Readers {
-			if m.Offset < c.Taken[r] && !l.hasReceivedLocked(r, m) {
-				m.takenBy = append(m.takenBy, r)
-			}
+		if c.DeadLetterQueue != nil && l.isUnreadLocked(m) {
+			m.buriedIn = c.DeadLetterQueue(m)
 		}
 	}
 }
@@ -82,16 +79,20 @@ func (l *Ledger) isLostByForceLocked(m *Message) bool {
 	})
 }
 
-// isTakenByForceLocked reports whether a cleaning lets a reader do without a message.
-func (l *Ledger) isTakenByForceLocked(r Reader, m *Message) bool {
-	return l.isLostByForceLocked(m) || slices.Contains(m.takenBy, r)
+// isTakenByForceLocked reports whether a cleaning lets the readers do without a message. Of an archived
+// message it takes no retry and no POP checkpoint. But a dead letter is a message of another topic, and
+// may be among those that a broker has reported as lost there.
+func (l *Ledger) isTakenByForceLocked(m *Message) bool {
+	return l.isLostByForceLocked(m) || m.buriedIn != "" && slices.ContainsFunc(l.queueLocked(m.buriedIn, 0).lost, func(r lostRange) bool {
+		return !r.reported.Before(m.Sent)
+	})
 }
 
 // TakenByForce counts the acknowledged messages that each reader has not got, and that only a cleaning excuses.
 func (l *Ledger) TakenByForce() map[Reader]int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.countLocked(func(r Reader, m *Message) bool { return l.isTakenByForceLocked(r, m) && l.isOwedLocked(r, m) })
+	return l.countLocked(func(r Reader, m *Message) bool { return l.isTakenByForceLocked(m) && l.isOwedLocked(r, m) })
 }
 
 // TakenWithWarning counts those among the messages of TakenByForce that WarnedOfFile covers.
@@ -99,6 +100,6 @@ func (l *Ledger) TakenWithWarning() map[Reader]int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.countLocked(func(r Reader, m *Message) bool {
-		return m.isWarnedOf && l.isTakenByForceLocked(r, m) && l.isOwedLocked(r, m)
+		return m.isWarnedOf && l.isTakenByForceLocked(m) && l.isOwedLocked(r, m)
 	})
 }

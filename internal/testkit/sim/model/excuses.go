@@ -109,7 +109,7 @@ func (l *Ledger) excuseLocked(m *Message) Excuse {
 		return AsyncFailOver
 	case len(m.excused) > 0 || m.Delay == 0 && l.isLeftOutLocked(m):
 		return LeftOut
-	case len(m.takenBy) > 0 || l.isLostByForceLocked(m):
+	case l.isTakenByForceLocked(m):
 		return ForcedCleaning
 	case m.Delay == 0 && (l.mayHaveEndedEarlyLocked("", m) || !l.rules[m.Topic].Archived && l.mayHaveLeftLogEarlyLocked(m)):
 		return ClockAhead

@@ -135,9 +135,11 @@ func TestEarliestKnowsWhenAClockWasWrong(t *testing.T) {
 }
 
 // cleanArchived removes the log before a position, which the archive had up to another.
-func (h *history) cleanArchived(archivedTo, logStart int64, taken map[Reader]int64) {
+func (h *history) cleanArchived(archivedTo, logStart int64) {
 	h.SetRules("T", Rules{Archived: true})
-	h.CleanedByForce(Cleaning{ArchivedTo: archivedTo, LogStart: logStart, Taken: taken})
+	h.CleanedByForce(Cleaning{ArchivedTo: archivedTo, LogStart: logStart, DeadLetterQueue: func(m *Message) string {
+		return map[string]string{"a": "dead"}[m.ID]
+	}})
 	time.Sleep(time.Second)
 }
 
@@ -165,33 +167,31 @@ func TestForcedCleaningExcusesOnlyWhatItRemoves(t *testing.T) {
 		}},
 
 		{"not archived and reported", "", []Reader{puller}, func(h *history) {
-			h.cleanArchived(100, 200, nil)
+			h.cleanArchived(100, 200)
 			h.ReportedLost("T", 0, 1, 2)
 			h.stored("a")
 			h.receive(puller, "a")
 		}},
-		{"not reported", Keeping, nil, func(h *history) { h.cleanArchived(0, 200, nil); h.ReportedLost("T", 0, 0, 1); h.stored("") }},
-		{"reported of another queue", Keeping, nil, func(h *history) { h.cleanArchived(0, 200, nil); h.ReportedLost("T", 1, 0, 2); h.stored("") }},
-		{"archived before", Keeping, nil, func(h *history) { h.cleanArchived(101, 200, nil); h.ReportedLost("T", 0, 1, 2); h.stored("a") }},
-		{"reported and not removed", Keeping, nil, func(h *history) { h.cleanArchived(0, 100, nil); h.ReportedLost("T", 0, 0, 2); h.stored("") }},
+		{"not reported", Keeping, nil, func(h *history) { h.cleanArchived(0, 200); h.ReportedLost("T", 0, 0, 1); h.stored("") }},
+		{"reported of another queue", Keeping, nil, func(h *history) { h.cleanArchived(0, 200); h.ReportedLost("T", 1, 0, 2); h.stored("") }},
+		{"archived before", Keeping, nil, func(h *history) { h.cleanArchived(101, 200); h.ReportedLost("T", 0, 1, 2); h.stored("a") }},
+		{"reported and not removed", Keeping, nil, func(h *history) { h.cleanArchived(0, 100); h.ReportedLost("T", 0, 0, 2); h.stored("") }},
 		{"reported without a cleaning", Keeping, nil, func(h *history) { h.SetRules("T", Rules{Archived: true}); h.ReportedLost("T", 0, 0, 2); h.stored("") }},
 		{"a report of an offset that is given again", Keeping, nil, func(h *history) {
 			h.ReportedLost("T", 0, 2, 3)
 			time.Sleep(time.Second)
 			h.send("c", "", 2)
-			h.cleanArchived(0, 300, nil)
+			h.cleanArchived(0, 300)
 			h.stored("a,b")
 		}},
-		{"a reader skips the archive", Delivery, nil, func(h *history) { h.cleanArchived(200, 200, nil); h.skip(puller, 0, 2) }},
-		{"a restored log lacks archived messages", "", nil, func(h *history) { h.cleanArchived(200, 200, nil); h.restored(time.Now(), ",") }},
+		{"a reader skips the archive", Delivery, nil, func(h *history) { h.cleanArchived(200, 200); h.skip(puller, 0, 2) }},
+		{"a restored log lacks archived messages", "", nil, func(h *history) { h.cleanArchived(200, 200); h.restored(time.Now(), ",") }},
 
-		{"a message in flight", "", []Reader{puller}, func(h *history) { h.cleanArchived(200, 200, map[Reader]int64{puller: 1}); h.receive(puller, "b") }},
-		{"a message in flight is kept", Keeping, nil, func(h *history) { h.cleanArchived(200, 200, map[Reader]int64{puller: 2}); h.stored("") }},
-		{"a message that is not popped yet", Delivery, []Reader{puller}, func(h *history) {
-			h.cleanArchived(200, 200, map[Reader]int64{puller: 1})
-			h.receive(puller, "a")
-		}},
-		{"a message that waits", "", nil, func(h *history) { h.sendTimer(0); h.cleanArchived(300, 300, nil); h.receive(puller, "") }},
+		{"a message in flight or in a retry", Delivery, []Reader{puller}, func(h *history) { h.cleanArchived(200, 200); h.receive(puller, "a") }},
+		{"a dead letter that is reported", "", []Reader{puller}, func(h *history) { h.cleanArchived(200, 200); h.ReportedLost("dead", 0, 0, 1); h.receive(puller, "b") }},
+		{"a dead letter that is not", Delivery, []Reader{puller}, func(h *history) { h.cleanArchived(200, 200); h.receive(puller, "b") }},
+		{"the original of a dead letter is kept", Keeping, nil, func(h *history) { h.cleanArchived(200, 200); h.ReportedLost("dead", 0, 0, 1); h.stored(",b") }},
+		{"a message that waits", "", nil, func(h *history) { h.sendTimer(0); h.cleanArchived(300, 300); h.receive(puller, "") }},
 		{"a message that waits in a file that stays", Delivery, nil, func(h *history) { h.sendTimer(0); clean(h, 200); h.receive(puller, "") }},
 		{"a pending timer stays", Delivery, nil, func(h *history) { h.sendTimer(day); clean(h, 300); time.Sleep(day); h.receive(puller, "") }},
 		{"a timer that a wrong clock has delivered", "", nil, func(h *history) {
