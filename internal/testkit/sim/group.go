@@ -60,8 +60,6 @@ type group struct {
 
 	hasNewLoss bool // see findSurvivors
 
-	isBeingCleaned atomic.Bool // by force, and the ledger has not been told yet
-
 	// cluster.mu guards these.
 	subjects  []*subject
 	purged    []purgedMessage

@@ -121,7 +121,7 @@ func (n *nemesis) cleanByForce(h *host) {
 	n.reports.countsSlaves = n.reports.countsSlaves || h != n.master
 	n.group.mu.Unlock()
 	cleaning := model.Cleaning{ArchivedTo: n.archivedTo(h), DeadLetterQueue: deadLetterQueueOf}
-	n.isBeingCleaned.Store(true)
+	n.ledger.CleaningByForce()
 	n.setAtRunTime(h, "cleanFileForciblyEnable=true")
 	undo := h.machine.FillDisk(88)
 	time.Sleep(3 * time.Second)
@@ -131,8 +131,7 @@ func (n *nemesis) cleanByForce(h *host) {
 	time.Sleep(time.Second) // a pass that has begun still removes its files
 	cleaning.LogStart = h.logStart()
 	n.note(h.name, "has its log from", cleaning.LogStart, "on, and had archived it up to", cleaning.ArchivedTo)
-	n.ledger.CleanedByForce(cleaning)
-	n.isBeingCleaned.Store(false)
+	n.must("", n.ledger.CleanedByForce(cleaning))
 	n.endOutages()
 	n.startClients()
 }

@@ -162,11 +162,7 @@ func (g *group) replayAtLimit(ctx context.Context, c *client) {
 			g.rest(ctx, 4)
 		default:
 			found, next, err := c.decodePull(resp, offsets[r.Queue])
-			from := offsets[r.Queue]
-			if g.isBeingCleaned.Load() {
-				from = max(from, h.MinOffset) // the ledger has yet to learn what is removed
-			}
-			g.fail(model.Delivery, cmp.Or(err, g.ledger.Pulled(r, from, next, foundOf(found))))
+			g.fail(model.Delivery, cmp.Or(err, g.ledger.Pulled(r, offsets[r.Queue], next, foundOf(found))))
 			offsets[r.Queue] = max(h.MinOffset, h.MaxOffset-32)
 			m.add(len(found))
 			if len(found) > 0 || offsets[r.Queue] == h.MaxOffset {

@@ -25,9 +25,15 @@ func (l *Ledger) Pulled(r Reader, from, next int64, found []Found) error {
 		return nil
 	}
 	for offset := from; offset < next; offset++ {
-		if m := q.acknowledged[offset]; m != nil && !got[offset] && l.awaitsLocked(r, m) {
-			return violation(Delivery, m, "%v is sent from offset %d to %d without an error, and skips", r, from, next)
+		m := q.acknowledged[offset]
+		if m == nil || got[offset] || !l.awaitsLocked(r, m) {
+			continue
 		}
+		err := violation(Delivery, m, "%v is sent from offset %d to %d without an error, and skips", r, from, next)
+		if !l.isBeingCleaned {
+			return err
+		}
+		l.skips = append(l.skips, skip{r, m, err})
 	}
 	return nil
 }

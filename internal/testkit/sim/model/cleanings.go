@@ -32,8 +32,24 @@ type lostRange struct {
 	reported time.Time
 }
 
-// CleanedByForce notes a cleaning that has ended. No reader may have run during it.
-func (l *Ledger) CleanedByForce(c Cleaning) {
+// A skip is a message that a pull has passed over during a cleaning.
+type skip struct {
+	reader  Reader
+	message *Message
+	err     error // unless the cleaning turns out to have taken the message
+}
+
+// CleaningByForce notes that a cleaning begins. What it removes is known only afterwards, so
+// CleanedByForce judges the messages that pulls skip until then.
+func (l *Ledger) CleaningByForce() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.isBeingCleaned = true
+}
+
+// CleanedByForce notes a cleaning that has ended. It returns an error if a pull has skipped a
+// message that the cleaning does not excuse.
+func (l *Ledger) CleanedByForce(c Cleaning) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range l.messages {
@@ -47,6 +63,14 @@ func (l *Ledger) CleanedByForce(c Cleaning) {
 			m.buriedIn = c.DeadLetterQueue(m)
 		}
 	}
+	skips := l.skips
+	l.isBeingCleaned, l.skips = false, nil
+	for _, s := range skips {
+		if !l.maySkipLocked(s.reader, s.message) {
+			return s.err
+		}
+	}
+	return nil
 }
 
 // ReportedLost notes that a broker has reported offsets as lost which the archive lacks. That

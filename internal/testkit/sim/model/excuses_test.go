@@ -151,9 +151,12 @@ func (h *history) sendTimer(delay time.Duration) {
 }
 
 func TestForcedCleaningExcusesOnlyWhatItRemoves(t *testing.T) {
-	clean := func(h *history, logStart int64) { h.CleanedByForce(Cleaning{LogStart: logStart}) }
+	clean := func(h *history, logStart int64) { h.note(h.CleanedByForce(Cleaning{LogStart: logStart})) }
 	runCases(t, func(*history) {}, []ledgerCase{
 		{"a removed file", "", []Reader{keeper}, func(h *history) { clean(h, 100); h.stored(",b"); h.receive(keeper, "b") }},
+		{"a pull skips what is being removed", "", nil, func(h *history) { h.CleaningByForce(); h.skip(puller, 0, 1); clean(h, 100) }},
+		{"a pull skips more meanwhile", Delivery, nil, func(h *history) { h.CleaningByForce(); h.skip(puller, 0, 2); clean(h, 100) }},
+		{"a pull skips more afterwards", Delivery, nil, func(h *history) { h.CleaningByForce(); clean(h, 100); h.skip(puller, 0, 2) }},
 		{"a file that stays is kept", Keeping, nil, func(h *history) { clean(h, 100); h.stored("") }},
 		{"a file that stays is delivered", Delivery, []Reader{puller}, func(h *history) { clean(h, 100); h.receive(puller, "") }},
 		{"a file that stays is restored", Restoring, nil, func(h *history) { clean(h, 100); h.restored(time.Now(), ",") }},

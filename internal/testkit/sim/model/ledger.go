@@ -25,6 +25,9 @@ type Ledger struct {
 	uncommitted map[Reader][]*delivery    // what pulls have delivered
 	used        map[Excuse]bool           // see Use
 
+	isBeingCleaned bool   // see CleaningByForce
+	skips          []skip // during that cleaning
+
 	holds
 	endings
 	clocks
