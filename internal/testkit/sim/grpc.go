@@ -136,7 +136,7 @@ func (g *group) produceByGRPC(r reader, properties func(stream *string) *pb.Syst
 	}
 }
 
-// newUnplaced returns a message whose queue a server chooses. The ledger has it in queue 0.
+// newUnplaced returns a message whose queue a server chooses. The ledger has its readers in queue 0.
 func (g *group) newUnplaced(r reader) *model.Message {
 	m := g.newMessageIn(0, r)
 	m.Indirect = true
@@ -166,15 +166,21 @@ func (g *group) sendPlainByGRPC(c *grpcClient, r reader, count int) error {
 		req.Messages = append(req.Messages, g.toGRPC(batch[i], &pb.SystemProperties{MessageType: pb.MessageType_NORMAL}))
 		g.ledger.Sending(batch[i])
 	}
+	var receipts []*pb.SendResultEntry
 	err := c.call(func(ctx context.Context, server pb.MessagingServiceClient) (*pb.Status, error) {
 		resp, err := server.SendMessage(ctx, req)
+		receipts = resp.GetEntries()
 		return resp.GetStatus(), err
 	})
-	for _, m := range batch {
+	if err == nil && len(receipts) != count {
+		err = fmt.Errorf("a send of %d messages has succeeded with %d receipts", count, len(receipts))
+		g.fail(contents, err)
+	}
+	for i, m := range batch {
 		if err != nil {
 			g.ledger.Failed(m)
 		} else {
-			g.fail("", g.ledger.Acknowledged(m, model.Place{}))
+			g.acknowledgedByGRPC(m, receipts[i].GetOffset())
 		}
 	}
 	return err
@@ -185,16 +191,19 @@ func (g *group) sendByGRPC(call func(grpcCall) error, m *model.Message, properti
 	req := &pb.SendMessageRequest{Messages: []*pb.Message{g.toGRPC(m, properties)}}
 	g.delivering.RLock()
 	defer g.delivering.RUnlock()
-	err = g.record(m, func() (model.Place, error) {
-		err := call(func(ctx context.Context, server pb.MessagingServiceClient) (*pb.Status, error) {
-			resp, err := server.SendMessage(ctx, req)
-			for _, entry := range resp.GetEntries() {
-				receipt = entry
-			}
-			return resp.GetStatus(), err
-		})
-		return model.Place{Offset: receipt.GetOffset()}, err
+	g.ledger.Sending(m)
+	err = call(func(ctx context.Context, server pb.MessagingServiceClient) (*pb.Status, error) {
+		resp, err := server.SendMessage(ctx, req)
+		for _, entry := range resp.GetEntries() {
+			receipt = entry
+		}
+		return resp.GetStatus(), err
 	})
+	if err != nil {
+		g.ledger.Failed(m)
+	} else {
+		g.acknowledgedByGRPC(m, receipt.GetOffset())
+	}
 	return receipt, err
 }
 

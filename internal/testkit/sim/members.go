@@ -116,12 +116,13 @@ func (n *nemesis) awaitOlderMessagesArchived() {
 }
 
 // takenOffsets returns how far the readers have come that get a message again by a record in the log:
-// a POP checkpoint or a retry. An ordered pop needs none, because its offset stays at such a message.
+// a POP checkpoint, a retry or a dead letter. An ordered pop needs no checkpoint, because its offset stays at such a message.
 func (g *group) takenOffsets() map[reader]int64 {
 	taken := map[reader]int64{}
 	for q := range queues {
 		taken[inQueue(retried, q)], taken[inQueue(jobs, q)] = math.MaxInt64, math.MaxInt64 // one offset does not tell for these
-		for _, r := range []reader{popped, hidden, rejected, filteredPops, deployedPops, purgedPops, pausing} {
+		taken[inQueue(lite, q)] = math.MaxInt64                                            // it has its offsets in the lite topics
+		for _, r := range []reader{popped, hidden, rejected, filteredPops, deployedPops, purgedPops, pausing, pushed, pushedInOrder, polled} {
 			if !slices.ContainsFunc(g.topics(), func(t topic) bool { return t.name == r.Topic }) {
 				continue
 			}

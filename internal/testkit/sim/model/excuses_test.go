@@ -169,6 +169,13 @@ func TestForcedCleaningExcusesOnlyWhatItRemoves(t *testing.T) {
 			h.receive(puller, "")
 		}},
 
+		{"a message whose queue a server has chosen", Delivery, nil, func(h *history) {
+			m := &Message{ID: "c", Topic: "T", Producer: "grpc", Readers: []Reader{puller}, Indirect: true}
+			h.Sending(m)
+			h.note(h.AcknowledgedIn(m, 1, Place{Offset: 0, At: 200}))
+			h.cleanArchived(300, 300)
+			h.receive(puller, "")
+		}},
 		{"not archived and reported", "", []Reader{puller}, func(h *history) {
 			h.cleanArchived(100, 200)
 			h.ReportedLost("T", 0, 1, 2)

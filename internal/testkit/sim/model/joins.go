@@ -31,7 +31,7 @@ func (l *Ledger) Joined(logStart int64, taken map[Reader]int64) {
 			m.endedBy = cmp.Or(m.endedBy, LeftOut)
 		}
 		for _, r := range m.Readers {
-			if !l.hasReceivedLocked(r, m) && (m.Offset < taken[r] || l.isLeftOutLocked(m) && len(l.receipts[r]) == 0) {
+			if !l.hasReceivedLocked(r, m) && (m.Offset < taken[Reader{r.Topic, r.Group, m.Queue}] || l.isLeftOutLocked(m) && len(l.receipts[r]) == 0) {
 				m.excused = append(m.excused, r)
 			}
 		}

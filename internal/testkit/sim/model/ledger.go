@@ -95,6 +95,19 @@ func (l *Ledger) Failed(m *Message) {
 func (l *Ledger) Acknowledged(m *Message, at Place) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return l.acknowledgedLocked(m, at)
+}
+
+// AcknowledgedIn is Acknowledged for a message whose queue the server has chosen. It is Indirect no
+// longer, and its Readers stay as they are.
+func (l *Ledger) AcknowledgedIn(m *Message, queueID int, at Place) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	m.Queue, m.Indirect = queueID, false
+	return l.acknowledgedLocked(m, at)
+}
+
+func (l *Ledger) acknowledgedLocked(m *Message, at Place) error {
 	m.Place, m.Acknowledged, m.Answered = at, true, time.Now()
 	l.confirmed = max(l.confirmed, at.At)
 	producer := producerName{m.Topic, m.Producer}
