@@ -91,9 +91,13 @@ func (g *group) replaceForeignBackup() bool {
 	g.mu.Lock()
 	isRefused := g.reports.foreignBackup == g.backup
 	g.mu.Unlock()
-	if !isRefused || !g.hasLost {
+	if !isRefused {
 		return false
 	}
+	if newest, err := g.openBackup(g.backup).Newest(context.Background()); err != nil || !g.mayHaveLostEndOf(newest) {
+		return false
+	}
+	g.use(model.BackupBreak)
 	g.note(g.name, "gets a new location for its back-up")
 	g.setBackup(g.newBackupLocation())
 	for _, h := range g.brokers {
@@ -108,17 +112,12 @@ func (g *group) newBackupLocation() string {
 }
 
 // moments returns some times in ms, in order, to which the back-up's last series can be restored.
-// The last is that of the newest copy. Only confirmed messages are copied and retention waits, so
-// nothing but a loss may leave a break, or a master that has never had the log before it.
+// The last is that of the newest copy. It also checks the breaks between the series.
 func (g *group) moments(r *rand.Rand, count int) (moments []int64) {
 	series, err := g.openBackup(g.backup).List(context.Background())
 	g.must(model.Restoring, err)
-	for _, s := range series[1:] {
-		lacksLog := g.hasCleanedByForce() || slices.Contains(g.ledger.Joins(), s.First.LogStart)
-		g.use(model.BackupBreak)
-		if !g.hasLost && (s.First.Break != backup.Gap || !lacksLog) {
-			g.must(model.Restoring, fmt.Errorf("the back-up has a break (%s) before copy %d, whose log begins at %d", s.First.Break, s.First.Number, s.First.LogStart))
-		}
+	for i, s := range series[1:] {
+		g.must(model.Restoring, g.checkBreak(series[i].Last, s.First))
 	}
 	first, last := series[len(series)-1].First.Moment(), series[len(series)-1].Last.Moment()
 	acknowledged := g.ledger.Acknowledgements(faultsTopic)

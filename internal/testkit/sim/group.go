@@ -45,12 +45,13 @@ type group struct {
 	copiedAt   time.Time  // all members have had what was acknowledged before
 	// isFragile says that a member may have lost data since the group was last healthy.
 	isFragile              bool
-	hasLost                bool // the operator has accepted a loss
-	wasPutBack             bool // by a snapshot or a restore
-	hasRestoredTopic       bool // longTopic, whose restored messages only the archive serves
-	wasErasedByCopy        bool // the archive of longTopic
-	wasDrained             bool // and that drain has ended
-	forcedCleanings        int
+	hasLost                bool         // the operator has accepted a loss
+	wasPutBack             bool         // by a snapshot or a restore
+	hasRestoredTopic       bool         // longTopic, whose restored messages only the archive serves
+	wasErasedByCopy        bool         // the archive of longTopic
+	wasDrained             bool         // and that drain has ended
+	removedLogs            []removedLog // by each forced cleaning
+	lostEnds               []lostEnd
 	givenUp                []string // the topics that the operator has given up for a lost object
 	hasGivenUpTransactions bool     // in the step of that name
 	sharesArchive          bool     // it was restored with --share-archive
@@ -122,7 +123,7 @@ func (g *group) countMembers() {
 	g.ledger.SetAlone(g.plan.Shape == Pair && g.plan.isRedundant() && len(up) < 2)
 }
 
-func (g *group) hasCleanedByForce() bool { return g.forcedCleanings > 0 }
+func (g *group) hasCleanedByForce() bool { return len(g.removedLogs) > 0 }
 
 func (g *group) newID(topic string) string { return fmt.Sprint(topic, "#", g.lastID.Add(1)) }
 
@@ -134,7 +135,7 @@ func (g *group) acceptLoss(e model.Excuse, since time.Time, keptTo int64) {
 		_, isSentBack := g.sentBackIDs.Load(m.ID)
 		return isSentBack
 	})
-	g.ledger.AcceptLoss(e, since, keptTo)
+	g.noteLostEnd(g.ledger.AcceptLoss(e, since, keptTo))
 	g.hasLost, g.hasNewLoss = true, true
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -116,7 +116,7 @@ func (n *nemesis) cleanByForce(h *host) {
 	}
 	n.pause(time.Second)
 	_, _ = n.sendBallast(2) // without it there is less to clean
-	n.forcedCleanings++
+	from := h.logStart()
 	n.group.mu.Lock()
 	n.reports.countsSlaves = n.reports.countsSlaves || h != n.master
 	n.group.mu.Unlock()
@@ -130,6 +130,7 @@ func (n *nemesis) cleanByForce(h *host) {
 	n.stopClients()
 	time.Sleep(time.Second) // a pass that has begun still removes its files
 	cleaning.LogStart = h.logStart()
+	n.removedLogs = append(n.removedLogs, removedLog{from, cleaning.LogStart})
 	n.note(h.name, "has its log from", cleaning.LogStart, "on, and had archived it up to", cleaning.ArchivedTo)
 	n.must("", n.ledger.CleanedByForce(cleaning))
 	n.endOutages()

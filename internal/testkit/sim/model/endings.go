@@ -160,8 +160,9 @@ func (l *Ledger) updateRiskLocked() {
 
 // AcceptLoss says that the group may have gone back to a time. What was acknowledged since may
 // be lost, purges since may be undone, and offsets and positions may be given again. Messages that
-// begin before the position keptTo are known to be there still.
-func (l *Ledger) AcceptLoss(e Excuse, since time.Time, keptTo int64) {
+// begin before the position keptTo are known to be there still. It returns the position of the
+// last message that cannot be lost.
+func (l *Ledger) AcceptLoss(e Excuse, since time.Time, keptTo int64) (lastKept int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range l.messages {
@@ -169,6 +170,9 @@ func (l *Ledger) AcceptLoss(e Excuse, since time.Time, keptTo int64) {
 		isLater := m.Answered.IsZero() || m.Answered.UnixMilli() >= since.UnixMilli()
 		if isLater && (!m.Acknowledged || m.Indirect || m.At >= keptTo) {
 			m.lostBy = cmp.Or(m.lostBy, e)
+		}
+		if m.Acknowledged && m.lostBy == "" {
+			lastKept = max(lastKept, m.At)
 		}
 		if l.isLeftOutLocked(m) { // the group may have gone back to a log that does not know of it
 			m.endedBy = cmp.Or(m.endedBy, LeftOut)
@@ -185,6 +189,7 @@ func (l *Ledger) AcceptLoss(e Excuse, since time.Time, keptTo int64) {
 	}
 	l.confirmed, l.expiredTo = 0, 0
 	l.undoClockRemediesLocked(since)
+	return lastKept
 }
 
 // Survived ends the excuse of an accepted loss for the messages whose records are still in the log of
