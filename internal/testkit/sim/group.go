@@ -69,7 +69,7 @@ type group struct {
 }
 
 func (c *cluster) newGroup(name string, size size) *group {
-	g := &group{cluster: c, name: name, ledger: model.New(), reports: reports{unread: map[reader]int{}, unsafeBeginnings: map[string]bool{}}}
+	g := &group{cluster: c, name: name, ledger: model.New(), reports: reports{unread: map[reader]int{}, unsafeBeginnings: map[string]time.Time{}}}
 	g.machines = c.newHosts(size.brokers+min(size.controllers, 1), Broker, name, 10911)
 	g.brokers, g.operator = slices.Clone(g.machines[:size.brokers]), g.newClient(root, nil)
 	g.logKept.Store(keptBytes)

@@ -81,6 +81,9 @@ func (n *nemesis) play() {
 		if f.class == episode {
 			n.awaitOlderMessagesArchived()
 		}
+		for _, g := range n.groups {
+			g.findSavedBeginnings()
+		}
 		f.cause(n, n.target(s.Target))
 		if f.class == outage {
 			n.pause(pick(n.random, 50*time.Millisecond, 50*time.Millisecond, time.Second))

@@ -4,12 +4,15 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -61,12 +64,52 @@ func (c *client) pullAtEnd(r reader) (int64, error) {
 	return end.Offset, nil
 }
 
-// hasBegunUnsafely reports whether a broker has warned that its disk or its slaves were missing when a
+// noteUnsafeBeginningLocked is for a broker's warning that its disk or its slaves were missing when a
 // consumer group began. Consuming goes on without them, as the manual says.
-func (g *group) hasBegunUnsafely(consumers string) bool {
+func (g *group) noteUnsafeBeginningLocked(consumers string) {
+	if !g.isUndisturbed.Load() { // otherwise nothing is missing
+		g.reports.unsafeBeginnings[consumers] = time.Now()
+	}
+}
+
+// unsafeSince returns when a consumer group began unsafely, unless its offset has become durable.
+func (g *group) unsafeSince(consumers string) (warned time.Time, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.reports.unsafeBeginnings[consumers]
+	warned, ok = g.reports.unsafeBeginnings[consumers]
+	return warned, ok
+}
+
+// findSavedBeginnings ends the excuse of the newcomers whose group and offset every member has saved.
+// It comes before each step.
+func (g *group) findSavedBeginnings() {
+	g.mu.Lock()
+	saved := slices.DeleteFunc(slices.Clone(g.newcomers), func(n newcomer) bool { return g.reports.unsafeBeginnings[n.group].IsZero() })
+	g.mu.Unlock()
+	for _, h := range g.brokers {
+		if len(saved) == 0 || h.impaired[disk] || h.impaired[process] { // it may have renamed a file, and not synced that
+			return
+		}
+		groups, offsets := h.configFile("subscriptionGroup.json"), h.configFile("consumerOffset.json")
+		saved = slices.DeleteFunc(saved, func(n newcomer) bool {
+			return !strings.Contains(groups, `"`+n.group+`"`) || !strings.Contains(offsets, `"`+newcomersTopic+"@"+n.group+`"`)
+		})
+	}
+	if len(saved) > 0 {
+		time.Sleep(100 * time.Millisecond) // for the sync of a file that was renamed just now
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, n := range saved {
+		delete(g.reports.unsafeBeginnings, n.group)
+	}
+}
+
+// configFile returns the content of a file in config/. A missing file has none.
+func (h *host) configFile(name string) string {
+	fsys, dir := h.machine.Disk()
+	data, _ := vfs.ReadFile(fsys, filepath.Join(dir, "config", name), 64<<20)
+	return string(data)
 }
 
 // checkNewcomers returns an error if the master lacks a newcomer or its offset. A lower offset only
@@ -89,9 +132,10 @@ func (g *group) checkNewcomers() error {
 	for _, n := range newcomers {
 		_, exists := groups.Groups[n.group]
 		offset, hasOffset := offsets[newcomersTopic+"@"+n.group][0]
+		warned, isUnsafe := g.unsafeSince(n.group)
 		switch {
 		case exists && hasOffset && offset <= n.offset:
-		case g.hasBegunUnsafely(n.group):
+		case isUnsafe && !g.ledger.HasOneMaster(warned.Add(-requestTimeout)): // only a restart or a fail-over loses what a master has in memory
 			g.ledger.Use(model.UnsafeBegin)
 		default:
 			return fmt.Errorf("the first pull of %s at offset %d was answered at %s, but %s has the group: %t, and its offset: %t (%d)",

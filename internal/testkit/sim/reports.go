@@ -24,8 +24,8 @@ type reports struct {
 	unread     map[reader]int // by topic and group, with queue 0
 	unarchived []unarchived
 	lostHalves int // half messages that a check has not found
-	// unsafeBeginnings has the consumer groups that have begun a queue while the disk or the slaves were missing.
-	unsafeBeginnings map[string]bool
+	// unsafeBeginnings says when a consumer group has begun a queue while the disk or the slaves were missing.
+	unsafeBeginnings map[string]time.Time
 	// countsSlaves says that a slave's disk was filled. Until then only a master's reports count.
 	countsSlaves bool
 	// foreignBackup is the last location that a master has refused, because it has another log.
@@ -79,7 +79,7 @@ func (g *group) reported(text string, attrs attributes) {
 			g.reports.foreignBackup = attrs["backup"].String()
 		}
 	case ops.UnsafeBeginning:
-		g.reports.unsafeBeginnings[attrs["group"].String()] = true
+		g.noteUnsafeBeginningLocked(attrs["group"].String())
 	case "topic deleted": // its offsets begin again
 		g.reports.unarchived = slices.DeleteFunc(g.reports.unarchived, func(u unarchived) bool { return u.topic == topic })
 	case "messages have left the log before they were known to be in the archive":
