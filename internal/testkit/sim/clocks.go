@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/tools/backup"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -113,6 +114,7 @@ func (g *group) restoreTo(b *backup.Backup, o backup.RestoreOptions) (backup.Res
 	result, err := b.Restore(context.Background(), o)
 	if errors.Is(err, backup.ErrNotCovered) && strings.Contains(err.Error(), "clock") && g.ledger.ClockError() > 0 {
 		g.note("the operator restores the newest copy, since", err)
+		g.use(model.WrongClock)
 		o.Time = 0
 		return b.Restore(context.Background(), o)
 	}

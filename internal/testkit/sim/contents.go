@@ -151,6 +151,7 @@ func (g *group) checkDue(id string, sent content) error {
 	}
 	clockError := g.ledger.ClockError()
 	if level, _ := sent.properties.DelayLevel(); early <= clockError || level > 0 && clockError > 0 {
+		g.use(model.WrongClock)
 		return nil
 	}
 	return fmt.Errorf("%s has come %v before its time", id, early)

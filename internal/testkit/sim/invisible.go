@@ -173,8 +173,7 @@ func (h *hider) takeAgain(addr string, f flight, first *delivery, arrived time.T
 		return
 	}
 	h.forget(&delivery{flight: f})
-	isKept := first.isDurable && !g.plan.has(Async) && len(g.ledger.Joins()) == 0 && g.ledger.MustKeep(id)
-	if !isKept && !g.isUndisturbed.Load() {
+	if !first.isDurable && !g.isUndisturbed.Load() { // no broker has promised anything
 		return
 	}
 	var err error
@@ -190,7 +189,9 @@ func (h *hider) takeAgain(addr string, f flight, first *delivery, arrived time.T
 	if err == nil {
 		return
 	}
-	if _, notMaster := h.masterStatus(addr); notMaster == nil {
+	if mayBeLost := g.plan.has(Async) || len(g.ledger.Joins()) > 0 || !g.ledger.MustKeep(id); mayBeLost && !g.isUndisturbed.Load() {
+		g.use(model.LostAck)
+	} else if _, notMaster := h.masterStatus(addr); notMaster == nil {
 		g.fail(hiding, err)
 	}
 }

@@ -57,12 +57,7 @@ func (g *group) reported(text string, attrs attributes) {
 		if text == endedAtSlave && !g.reports.countsSlaves {
 			break
 		}
-		r := reader{Topic: topic, Group: attrs["group"].String()}
-		r.Topic = strings.TrimPrefix(topic, message.RetryPrefix+r.Group+"_") // a retry of a pop counts for its topic
-		if r == retries {
-			r = retried
-		}
-		r = sourceOfDeadLetters(r)
+		r := readerOfOriginals(reader{Topic: topic, Group: attrs["group"].String()})
 		g.reports.unread[r] += max(int(number("messages")), 1)
 	case "removed a file with messages that still waited for delivery":
 		g.ledger.WarnedOfFile(attrs.fileStart() + LogFileSize)
@@ -89,6 +84,15 @@ func (g *group) reported(text string, attrs attributes) {
 		g.ledger.ReportedLost(u.topic, u.queue, u.first, u.end)
 		g.tellLocked(time.Now(), fmt.Sprintf("%s reports as lost the offsets from %d to before %d of %s/%d", g.name, u.first, u.end, u.topic, u.queue))
 	}
+}
+
+// readerOfOriginals returns the reader whose retries or dead letters another one reads, or else that one.
+func readerOfOriginals(r reader) reader {
+	if r == retries {
+		return retried
+	}
+	r.Topic = strings.TrimPrefix(r.Topic, message.RetryPrefix+r.Group+"_")
+	return sourceOfDeadLetters(r)
 }
 
 // checkNotReported returns an error if a broker serves a message that was reported as lost.
@@ -208,9 +212,13 @@ func (c *cluster) checkDoctor() {
 		}
 		report, err := doctor.Examine(context.Background(), a, doctor.Options{Window: time.Second})
 		for _, f := range report.Findings {
-			if f.Severity == doctor.Critical && !slices.ContainsFunc(c.groups, func(g *group) bool { return g.explains(f) }) {
+			if f.Severity != doctor.Critical || isOfPoison(f) {
+				continue
+			}
+			if !slices.ContainsFunc(c.groups, func(g *group) bool { return g.explains(f) }) {
 				return fmt.Errorf("the doctor finds %s", describeFinding(f))
 			}
+			c.use(model.TrueFinding)
 		}
 		return err
 	})
@@ -220,9 +228,8 @@ func (c *cluster) checkDoctor() {
 func (g *group) explains(f doctor.Finding) bool {
 	switch f.Cause {
 	case doctor.ExpiredUnread:
-		return g.ledger.MayHaveEnded(f.Topic, f.Group) || strings.HasPrefix(f.Topic, message.RetryPrefix) || strings.HasPrefix(f.Topic, message.DLQPrefix)
-	case doctor.DeadLettersGrow: // their listeners refuse every message that is poison
-		return isOfPoison(f)
+		r := readerOfOriginals(reader{Topic: f.Topic, Group: f.Group})
+		return g.ledger.MayHaveEnded(r.Topic, r.Group)
 	case doctor.LostUnarchived:
 		return g.hasCleanedByForce() || g.hasGivenUp
 	case doctor.ArchiveErased:

@@ -35,6 +35,9 @@ const (
 	DamageAtStart Excuse = "damage-at-start"
 	FullAtStart   Excuse = "full-at-start"
 	BackupBreak   Excuse = "backup-break"
+	WrongClock    Excuse = "wrong-clock"
+	LostAck       Excuse = "lost-ack"
+	TrueFinding   Excuse = "true-finding"
 	UnknownFork   Excuse = "unknown-fork"
 	UnsafeBegin   Excuse = "unsafe-begin"
 	SharedArchive Excuse = "shared-archive"
@@ -60,6 +63,9 @@ var Excuses = map[Excuse]string{
 	FullAtStart:    "internals/crash-safety.md",
 	BackupBreak:    "operating/backup.md#breaks",
 	SharedArchive:  "trust.md#results",
+	WrongClock:     "operating/clocks.md",
+	LostAck:        "reference/pop.md#after-a-fail-over",
+	TrueFinding:    "operating/doctor.md",
 	UnknownFork:    "reference/replication.md#a-slave-has-set-messages-aside",
 	UnsafeBegin:    "reference/losses.md#consuming",
 	OtherMaster:    "reference/pop.md#after-a-fail-over",
