@@ -94,14 +94,9 @@ func (g *group) checkQueue(b *host, topic string, queue int) error {
 	return nil
 }
 
-// checkCompacted waits until every member has only the newest value of each key. A broker that was
-// restored with --share-archive does not change its original's generations.
+// checkCompacted waits until every member has only the newest value of each key.
 func (g *group) checkCompacted() {
 	if !g.works("compaction") {
-		return
-	}
-	if g.sharesArchive {
-		g.use(model.SharedArchive)
 		return
 	}
 	for _, b := range g.brokers {

@@ -260,7 +260,6 @@ func (n *nemesis) restore(h *host, by int64) (since time.Time) {
 	b.Archive = n.sharedArchive()
 	o := backup.RestoreOptions{Out: own.dir, Time: by, ShareArchive: b.Archive != nil && n.chance(3), Store: store.Options{FS: own.fs}}
 	n.count(h, "to", time.UnixMilli(by).Format(model.Clock), map[bool]string{true: "with --share-archive"}[o.ShareArchive])
-	n.sharesArchive = n.sharesArchive || o.ShareArchive
 	n.must(tools, vfs.RemoveAll(own.fs, own.dir))
 	result, err := n.restoreTo(b, o)
 	n.must(model.Restoring, err)

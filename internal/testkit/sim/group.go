@@ -54,7 +54,6 @@ type group struct {
 	lostEnds               []lostEnd
 	givenUp                []string // the topics that the operator has given up for a lost object
 	hasGivenUpTransactions bool     // in the step of that name
-	sharesArchive          bool     // it was restored with --share-archive
 	hasGivenUp             bool
 	undone                 []string // the topics in which an accepted loss may have undone a purge
 	hasSkippedIndex        bool     // a member has run without an index, so the indexes may differ

@@ -40,7 +40,6 @@ const (
 	TrueFinding   Excuse = "true-finding"
 	UnknownFork   Excuse = "unknown-fork"
 	UnsafeBegin   Excuse = "unsafe-begin"
-	SharedArchive Excuse = "shared-archive"
 )
 
 // Excuses has the place in the manual, below docs/, whose rule allows each excuse.
@@ -62,7 +61,6 @@ var Excuses = map[Excuse]string{
 	DamageAtStart:  "reference/replication.md#damaged-records",
 	FullAtStart:    "internals/crash-safety.md",
 	BackupBreak:    "operating/backup.md#breaks",
-	SharedArchive:  "trust.md#results",
 	WrongClock:     "operating/clocks.md",
 	LostAck:        "reference/pop.md#after-a-fail-over",
 	TrueFinding:    "operating/doctor.md",
