@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
-	"sync"
 
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
@@ -13,40 +12,28 @@ import (
 )
 
 var (
-	batched = reader{Topic: "Batched", Group: steady}
+	batched    = reader{Topic: "Batched", Group: steady}
+	committing = reader{Topic: batched.Topic, Group: "committing"}
 	// A batch of this topic is stored as one record, which consumers unpack.
 	innerBatched = reader{Topic: "InnerBatched", Group: steady}
 	batchTopics  = append(topicsOf(batched), topic{name: innerBatched.Topic, attributes: "+queue.type=BatchCQ"})
 )
 
 func startBatches(g *group, c *crews) {
-	for _, r := range []reader{batched, innerBatched} {
+	plain, inner := g.sourceFor(batched, committing), g.sourceFor(innerBatched)
+	for _, from := range []source{plain, inner} {
 		c.producers.start(worker, func(ctx context.Context, c *client) {
-			for g.rest(ctx, 12) {
-				g.mustWork("a batch", g.sendBatch(c, c.master(), 1+rand.IntN(6), func(queue int) *model.Message { return g.newMessageIn(queue, r) }))
+			for g.rest(ctx, 16) {
+				g.mustWork("a batch", g.sendBatch(c, c.master(), 1+rand.IntN(6), from))
 			}
 		})
-		c.consumers.start(worker, g.consumeAll(r, g.accept))
 	}
-	c.producers.start(worker, g.sendBursts)
-}
-
-// sendBursts is an asynchronous producer. A broker stores the sends of one read together, and each
-// must get its own response.
-func (g *group) sendBursts(ctx context.Context, c *client) {
-	for g.rest(ctx, 20) {
-		var sending sync.WaitGroup
-		for i := range 2 + rand.IntN(6) {
-			m := g.newMessage(batched)
-			m.Producer += fmt.Sprint("-burst", i)
-			sending.Go(func() { g.sendBesideFaults(c, m, "") })
-		}
-		sending.Wait()
-	}
+	c.producers.start(worker, g.sendBursts(20, plain, plain, inner, g.faultsSource))
+	c.consumers.start(worker, g.consumeAll(batched, g.accept), g.consumeAll(innerBatched, g.accept), g.commitTogether(committing))
 }
 
 // sendBatch sends some messages by one request. They must get consecutive offsets.
-func (g *group) sendBatch(c *client, addr string, size int, newMessage func(queue int) *model.Message) (err error) {
+func (g *group) sendBatch(c *client, addr string, size int, newMessage source) (err error) {
 	g.delivering.RLock()
 	defer g.delivering.RUnlock()
 	queue, batch := rand.IntN(queues), make([]*model.Message, size)
@@ -54,7 +41,7 @@ func (g *group) sendBatch(c *client, addr string, size int, newMessage func(queu
 	var body []byte
 	for i := range batch {
 		m := newMessage(queue)
-		item := message.BatchItem{Flag: markOf(m.ID), Body: []byte(m.ID + strings.Repeat(" ", rand.IntN(200)))}
+		item := message.BatchItem{Flag: markOf(m.ID), Body: []byte(m.ID + strings.Repeat(" ", min(drawSpaces(m), 2<<10)))}
 		sent := g.describe(m, property(message.PropKeys, m.ID)+property(message.PropUniqKey, m.ID), len(item.Body))
 		if i == 0 {
 			h.Topic, h.BornTimestamp = m.Topic, sent.born

@@ -228,7 +228,10 @@ func (c *client) pullBy(addr string, req *remoting.Command) (found []message.Ext
 		return nil, 0, resp.Err()
 	}
 	offset, _ := strconv.ParseInt(req.Ext.Value("queueOffset"), 10, 64) // pullRequest has written it
-	return c.decodePull(resp, offset)
+	if found, next, err = c.decodePull(resp, offset); err == nil {
+		c.group.fail(limits, checkPullLimits(req, resp.Body))
+	}
+	return found, next, err
 }
 
 // decodePull compares the messages in a normal response with what was sent.
@@ -257,9 +260,10 @@ func (c *client) decodePull(resp *remoting.Command, offset int64) (found []messa
 // the broker that it asks, and forbids forwarding.
 func pullRequest(r reader, offset int64, atMaster bool) *remoting.Command {
 	h := remoting.PullMessageRequest{
-		ConsumerGroup: r.Group, Topic: r.Topic, QueueID: int32(r.Queue), QueueOffset: offset, CommitOffset: offset, MaxMsgNums: 256,
+		ConsumerGroup: r.Group, Topic: r.Topic, QueueID: int32(r.Queue), QueueOffset: offset, CommitOffset: offset,
 		SysFlag: remoting.PullSubscription | remoting.PullCommitOffset | remoting.PullSuspend, Subscription: "*", SuspendTimeoutMillis: 1000,
 	}
+	h.MaxMsgNums, h.MaxMsgBytes = drawPullLimits()
 	switch {
 	case r.Group == filtered.Group: // the broker has the filter from the heartbeats
 		h.SysFlag, h.Subscription, h.ExpressionType = remoting.PullCommitOffset, "", remoting.ExpressionSQL92
@@ -267,7 +271,7 @@ func pullRequest(r reader, offset int64, atMaster bool) *remoting.Command {
 		h.Subscription, h.ExpressionType = wantedTags, remoting.ExpressionTag
 	case r.Group == deployedPulls.Group:
 		h.SysFlag, h.Subscription, h.SubVersion = remoting.PullCommitOffset, "", 1
-	case r.Group == inspector, r.Group == steady && !atMaster:
+	case r.Group == inspector, r.Group == committing.Group, r.Group == steady && !atMaster:
 		h.SysFlag = remoting.PullSubscription
 	}
 	req := remoting.NewRequest(remoting.ReqPullMessage, &h)

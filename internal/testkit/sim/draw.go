@@ -19,6 +19,7 @@ var variations = []string{
 	"haTransferBatchSize=512|4096",
 	"keepDelayLevel=true|false",
 	"longPollingEnable=true|false",
+	"maxTransferBytesOnMessageInMemory=3000|20000",
 	"maxTransferCountOnMessageInMemory=4|1024",
 	"memoryLimit=67108864|268435456",
 	"messageIndexEnable=true|false",

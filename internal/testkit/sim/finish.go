@@ -32,6 +32,7 @@ func (n *nemesis) finish() {
 		g.awaitDelivery()
 		g.eventually(model.Reports, g.checkForcedLossesReported)
 		g.eventually(beginning, g.checkNewcomers)
+		g.sendLastBursts()
 		g.checkQueues()
 		if n.plan.has(Archive) {
 			g.eventually(model.Keeping, g.checkGenerations)

@@ -60,6 +60,8 @@ type group struct {
 
 	hasNewLoss bool // see findSurvivors
 
+	isAwaitingDelivery atomic.Bool // in a check between two steps
+
 	// cluster.mu guards these.
 	subjects  []*subject
 	purged    []purgedMessage

@@ -149,8 +149,11 @@ func streamName(i int) string { return fmt.Sprint("stream", i) }
 func (g *group) toGRPC(m *model.Message, properties *pb.SystemProperties) *pb.Message {
 	properties.MessageId, properties.BornTimestamp, properties.Tag = m.ID, timestamppb.Now(), new(deliveryMark)
 	sent := &pb.Message{Topic: &pb.Resource{Name: m.Topic}, Body: []byte(m.ID), SystemProperties: properties}
+	if m.Topic == limitedInBytes.Topic { // gRPC consumers take the whole body for the id, and none reads this topic
+		sent.Body = append(sent.Body, strings.Repeat(" ", limitedBody)...)
+	}
 	g.describeGRPC(m, sent)
-	if rand.IntN(20) == 0 {
+	if rand.IntN(20) == 0 && m.Topic != limitedInBytes.Topic { // a limit counts the compressed bytes
 		compress(sent)
 	}
 	return sent

@@ -54,6 +54,8 @@ func (g *group) awaitDeliveryOf(before time.Time) {
 func (g *group) awaitDeliveryOrFailOver(before time.Time) (hasFailedOver bool) {
 	g.delivering.Lock()
 	defer g.delivering.Unlock()
+	g.isAwaitingDelivery.Store(true)
+	defer g.isAwaitingDelivery.Store(false)
 	g.eventually(model.Delivery, func() error {
 		_, info, err := g.view(glanceTimeout)
 		if hasFailedOver = err == nil && info.MasterEpoch != g.epoch; hasFailedOver {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -16,12 +17,16 @@ var (
 	keyedTopic = topic{name: "Keyed", attributes: "+cleanup.policy=COMPACTION", rules: model.Rules{Archived: true, Compacted: true}}
 	longTopic  = topic{name: "Long", attributes: "+reserve.time=4", rules: model.Rules{Archived: true, Hours: 4}}
 	shortTopic = topic{name: "Short", attributes: "+reserve.time=1", rules: model.Rules{Hours: 1}}
-	keptTopic  = topic{name: "Kept"}
+	keptTopics = []topic{{name: keeper.Topic}, {name: shortKeeper.Topic, attributes: shortTopic.attributes, rules: shortTopic.rules, onlyByAge: true}}
 
 	keyedInOrder = reader{Topic: keyedTopic.name, Group: "followingKeys"}
-	keeper       = reader{Topic: keptTopic.name, Group: "keeping"}
 	purgedPulls  = reader{Topic: "Purged", Group: "pullingPurged"}
 	purgedPops   = reader{Topic: "Purged", Group: "poppingPurged"}
+
+	// Two groups with keep.unread share a topic, and one of them has a second.
+	keeper      = reader{Topic: "Kept", Group: "keeping"}
+	otherKeeper = reader{Topic: keeper.Topic, Group: "keepingToo"}
+	shortKeeper = reader{Topic: "KeptShort", Group: keeper.Group}
 )
 
 // startCompaction writes two queues. The first has many keys and leaves each alone for long, so
@@ -78,20 +83,53 @@ func (g *group) browse(topic string) work {
 	}
 }
 
-func prepareKeeper(g *group, addr string) error {
-	return g.operator.updateGroup(addr, remoting.GroupConfig{GroupName: keeper.Group, Attributes: map[string]string{"+keep.unread.topics": keeper.Topic}})
+func prepareKeepers(g *group, addr string) error {
+	keep := func(group, topics string) error {
+		return g.operator.updateGroup(addr, remoting.GroupConfig{GroupName: group, Attributes: map[string]string{"+keep.unread.topics": topics}})
+	}
+	return errors.Join(keep(keeper.Group, keeper.Topic+":"+shortKeeper.Topic), keep(otherKeeper.Group, otherKeeper.Topic))
 }
 
-// startKeeper has a consumer that is away for long. Only the brokers keep its messages meanwhile.
-func startKeeper(g *group, c *crews) {
-	c.producers.start(worker, g.sendTo(keeper))
-	c.consumers.start(worker, func(ctx context.Context, c *client) {
-		for g.rest(ctx, 120) {
-			awake, sleep := context.WithTimeout(ctx, 30*g.Pace)
-			g.consumeAll(keeper, g.accept)(awake, c)
-			sleep()
+// startKeepers has consumers that are away for long. Only the brokers keep their messages meanwhile.
+// Each queue is left alone for another time, and the log grows quickly at first. So the first unread
+// messages of the queues, the topics and the groups lie in different files, and expiry reaches them.
+func startKeepers(g *group, c *crews) {
+	c.producers.start(worker, g.sendTo(keeper, otherKeeper), g.sendEvery(8, func() (*model.Message, string) { return g.newMessage(shortKeeper), "" }), g.growLog)
+	producing := c.producers.ctx
+	for _, r := range []reader{keeper, otherKeeper, shortKeeper} {
+		absences := []int{20, 120, 400}
+		turn := rand.IntN(len(absences))
+		c.consumers.start(worker, onAllQueues(r, func(r reader) work {
+			return func(ctx context.Context, c *client) {
+				for ctx.Err() == nil {
+					g.stayAway(producing, absences[(turn+r.Queue)%len(absences)])
+					awake, sleep := context.WithTimeout(ctx, 30*g.Pace)
+					g.consume(r, g.accept)(awake, c)
+					sleep()
+				}
+			}
+		}))
+	}
+}
+
+// stayAway is rest for a consumer that returns early when a check waits for it. Waiting costs CPU.
+func (g *group) stayAway(ctx context.Context, paces int) {
+	const step = 10
+	for left := paces/2 + rand.IntN(paces); left > 0 && g.rest(ctx, step) && !g.isAwaitingDelivery.Load(); {
+		left -= step
+	}
+}
+
+// growLog fills a log file each second, and after the first 30 only now and then.
+func (g *group) growLog(ctx context.Context, c *client) {
+	for paces := 7; g.rest(ctx, paces); {
+		g.delivering.RLock()
+		m, err := g.sendThirdOfFile(c)
+		g.delivering.RUnlock()
+		if err == nil && m.At > 30*LogFileSize {
+			paces = 40
 		}
-	})
+	}
 }
 
 // startPurges purges a topic while it is pulled and popped.

@@ -46,7 +46,7 @@ type flight struct {
 // pop acknowledges what it gets. It ignores some first deliveries, so those must come again. It takes
 // a few messages only when they count several tries, so a count that stands still keeps them away for ever.
 func (g *group) pop(r reader, paces int) work {
-	return func(ctx context.Context, c *client) {
+	return g.gathering(func(ctx context.Context, c *client) {
 		tries := map[string]int32{} // of the messages that it has ignored
 		isAcked := map[string]bool{}
 		for g.rest(ctx, paces) {
@@ -71,9 +71,9 @@ func (g *group) pop(r reader, paces int) work {
 					done, isAcked[id] = append(done, f), true
 				}
 			}
-			g.mustWork("an ack of "+r.Group, g.acknowledgeAll(c, addr, r, done))
+			g.mustWork("an ack of "+r.Group, anyOf(g.acknowledgeAll, g.acknowledgeAtOnce)(c, addr, r, done))
 		}
-	}
+	})
 }
 
 // leastTries returns how often a consumer that pops fails a message in any case.
@@ -99,7 +99,7 @@ func checkPriorities(flights []flight) error {
 // a pop for outdated, so the pop claims a later time.
 func popRequest(r reader, invisible time.Duration) *remoting.PopMessageRequest {
 	h := &remoting.PopMessageRequest{
-		ConsumerGroup: r.Group, Topic: r.Topic, QueueID: -1, MaxMsgNums: 32, InvisibleTime: invisible.Milliseconds(),
+		ConsumerGroup: r.Group, Topic: r.Topic, QueueID: -1, MaxMsgNums: drawPopLimit(), InvisibleTime: invisible.Milliseconds(),
 		BornTime: time.Now().Add(farDelay).UnixMilli(), ExpType: remoting.ExpressionTag, Exp: "*", Order: slices.Contains(inOrder, r),
 	}
 	switch r {

@@ -52,6 +52,7 @@ func startPulls(g *group, c *crews) {
 	for i, b := range g.machines {
 		c.producers.start(worker, g.produce(i%queues, b.Addr, 4))
 	}
+	c.producers.start(worker, g.sendBursts(40, g.faultsSource))
 	for _, r := range faultsReaders(-1) {
 		c.consumers.start(worker, g.consume(r, g.accept))
 	}
@@ -71,7 +72,7 @@ func (g *group) produce(queue int, fixed string, paces int) work {
 				addr = c.master()
 			}
 			m := g.newFaultsMessage(queue, fmt.Sprint("p", queue, "@", fixed))
-			if g.send(c, addr, m, property(message.PropKeys, m.ID), rand.IntN(1000)) != nil {
+			if g.send(c, addr, m, property(message.PropKeys, m.ID), drawSpaces(m)+rand.IntN(500)) != nil {
 				g.rest(ctx, paces)
 			}
 		}
@@ -109,16 +110,21 @@ func sendRequest(h remoting.SendMessageRequest) *remoting.Command {
 	return remoting.NewRequest(remoting.ReqSendMessageV2, &remoting.SendMessageRequestV2{SendMessageRequest: h})
 }
 
+// newSend notes what a message is sent with, and returns its request.
+func (g *group) newSend(m *model.Message, properties string, spaces int) *remoting.Command {
+	sent := g.describe(m, properties, len(m.ID)+spaces)
+	req := sendRequest(remoting.SendMessageRequest{
+		ProducerGroup: producerGroup, Topic: m.Topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: queues, QueueID: int32(m.Queue),
+		BornTimestamp: sent.born, Flag: markOf(m.ID), Properties: string(sent.properties),
+	})
+	req.Body = []byte(m.ID + strings.Repeat(" ", spaces))
+	return req
+}
+
 // sendForResponse is send for a caller that needs the response.
 func (g *group) sendForResponse(c *client, addr string, m *model.Message, properties string, spaces int) (resp remoting.SendMessageResponse, err error) {
 	err = g.record(m, func() (model.Place, error) {
-		sent := g.describe(m, properties, len(m.ID)+spaces)
-		req := sendRequest(remoting.SendMessageRequest{
-			ProducerGroup: producerGroup, Topic: m.Topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: queues, QueueID: int32(m.Queue),
-			BornTimestamp: sent.born, Flag: markOf(m.ID), Properties: string(sent.properties),
-		})
-		req.Body = []byte(m.ID + strings.Repeat(" ", spaces))
-		err := c.exchange(addr, req, &resp)
+		err := c.exchange(addr, g.newSend(m, properties, spaces), &resp)
 		if call.Code(err) == remoting.CodeFlushSlaveTimeout {
 			g.unreplicated.Add(1)
 		}
@@ -180,7 +186,7 @@ func (g *group) sendBesideFaults(c *client, m *model.Message, properties string)
 	g.delivering.RLock()
 	defer g.delivering.RUnlock()
 	addr := c.master()
-	err := g.send(c, addr, m, properties, 100)
+	err := g.send(c, addr, m, properties, drawSpaces(m))
 	if addr != "" || c.nameServer == "" { // a relay may still have a route from before this group had the topic
 		g.mustWork("a send to "+m.Topic, err)
 	}
@@ -277,7 +283,8 @@ func (g *group) consume(r reader, handle listener) work {
 				addr = ""
 				continue
 			}
-			offset, more = next, len(found) >= 4
+			// A limit may have ended the pull, so a consumer that is behind goes on at once.
+			offset, more = next, len(found) >= 4 || len(found) > 0 && time.Since(time.UnixMilli(found[len(found)-1].StoreTimestamp)) > 10*g.Pace
 			for _, m := range found {
 				handle(c, addr, r, m)
 			}

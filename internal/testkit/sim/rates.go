@@ -22,15 +22,21 @@ const sendRate, replayRate, pullRate, pausingRate = 3, 4, 5, 20
 // limitedBatch is the size of the batches of Limited. The last one of a burst may exceed that burst.
 const limitedBatch = 2
 
+// limitedBody is the least size of a body of LimitedInBytes.
+const limitedBody = 1000
+
 var (
 	pausing   = reader{Topic: "Limited", Group: "pausing"}
 	throttled = reader{Topic: pausing.Topic, Group: "throttled"}
 	replaying = reader{Topic: pausing.Topic, Group: "replaying"}
+	// This topic has a limit of bytes, which lets at most sendRate of its messages pass in a second.
+	limitedInBytes = reader{Topic: "LimitedInBytes", Group: steady}
 )
 
 func prepareRates(g *group, master string) error {
 	return errors.Join(
 		g.operator.updateTopic(master, pausing.Topic, queues, fmt.Sprint("+send.rate=", sendRate)),
+		g.operator.updateTopic(master, limitedInBytes.Topic, queues, fmt.Sprint("+send.bytes=", sendRate*limitedBody)),
 		g.operator.limitGroup(master, replaying, "consume.rate", replayRate),
 		g.operator.limitGroup(master, throttled, "consume.rate", pullRate),
 		g.operator.limitGroup(master, pausing, "consume.rate", pausingRate),
@@ -44,9 +50,9 @@ func (c *client) limitGroup(addr string, r reader, attribute string, value any) 
 }
 
 func startRates(g *group, c *crews) {
-	c.producers.start(worker, g.sendAtLimit, g.replayAtLimit)
+	c.producers.start(worker, g.sendAtLimit(pausing, throttled), g.sendAtLimit(limitedInBytes), g.replayAtLimit)
 	c.consumers.start(root, g.popBetweenPauses)
-	c.consumers.start(worker, g.pullAtLimit)
+	c.consumers.start(worker, g.pullAtLimit, g.consumeAll(limitedInBytes, g.accept))
 }
 
 // A meter checks the rate of a client that makes one request at a time, and asks for much more.
@@ -83,11 +89,16 @@ func (m *meter) add(n int) {
 	}
 }
 
-// sendAtLimit tries to send at several times the rate, so most of its sends are held. It takes every
+// sendAtLimit returns a producer for the limited topic of some readers.
+func (g *group) sendAtLimit(readers ...reader) work {
+	return func(ctx context.Context, c *client) { g.sendByEveryWay(ctx, c, readers) }
+}
+
+// sendByEveryWay tries to send at several times the rate, so most of its sends are held. It takes every
 // way into a broker in turn, each for so long that one without the limit exceeds all bursts.
-func (g *group) sendAtLimit(ctx context.Context, c *client) {
+func (g *group) sendByEveryWay(ctx context.Context, c *client, readers []reader) {
 	const turn = 3 * time.Second
-	m := g.newMeter("Limited has taken", sendRate)
+	m := g.newMeter(readers[0].Topic+" has taken", sendRate)
 	keepSending := func(ctx context.Context, count int, send func() error) {
 		for began := time.Now(); time.Since(began) < turn && g.rest(ctx, 1); {
 			if send() == nil {
@@ -97,12 +108,13 @@ func (g *group) sendAtLimit(ctx context.Context, c *client) {
 			}
 		}
 	}
-	newMessage := func(queue int) *model.Message { return g.newMessageIn(queue, pausing, throttled) }
+	newMessage := g.sourceFor(readers...)
 	singly := func(ctx context.Context, c *client) {
 		keepSending(ctx, 1, func() error {
 			g.delivering.RLock()
 			defer g.delivering.RUnlock()
-			return g.send(c, c.master(), newMessage(rand.IntN(queues)), "", 100)
+			m := newMessage(rand.IntN(queues))
+			return g.send(c, c.master(), m, "", drawSpaces(m))
 		})
 	}
 	inBatches := func(ctx context.Context, c *client) {
@@ -110,13 +122,13 @@ func (g *group) sendAtLimit(ctx context.Context, c *client) {
 	}
 	byGRPC := func(count int, atMaster bool) work {
 		return func(ctx context.Context, c *client) {
-			producer := g.newGRPCClient("producer-" + pausing.Topic)
+			producer := g.newGRPCClient("producer-" + readers[0].Topic)
 			defer producer.close()
 			producer.current = rand.IntN(len(producer.endpoints))
 			if master := c.master(); atMaster {
 				producer.current = max(0, slices.IndexFunc(g.grpcServers(), func(h *host) bool { return h.Addr == master }))
 			}
-			keepSending(ctx, count, func() error { return g.sendPlainByGRPC(producer, pausing, count) })
+			keepSending(ctx, count, func() error { return g.sendPlainByGRPC(producer, readers[0], count) })
 		}
 	}
 	ways := []work{singly, inBatches}

@@ -152,12 +152,17 @@ func (c *cluster) watchedAdmin(check func(*remoting.Command) error) (*admin.Admi
 // harmless are the steps that are no faults.
 var harmless = []string{"pause", "long-pause", "heal", "checked", "switched-by-election"}
 
+// isHarmless reports whether the doctor must find nothing during a plan. Its clients send no invalid requests.
+func (p *Plan) isHarmless() bool {
+	return !slices.ContainsFunc(p.Steps, func(s Step) bool { return !slices.Contains(harmless, s.Fault) })
+}
+
 // watchForAlarms has the doctor examine a run without faults again and again, while the clients work.
 // Any finding is a false alarm, except that the servers do have open ports. await ends the examinations,
 // once they have lasted longer than the doctor's patience.
 func (c *cluster) watchForAlarms() (await func()) {
 	_, isVirtual := c.world.(VirtualWorld)
-	if !isVirtual || slices.ContainsFunc(c.plan.Steps, func(s Step) bool { return !slices.Contains(harmless, s.Fault) }) {
+	if !isVirtual || !c.plan.isHarmless() {
 		return func() {}
 	}
 	a, done := c.admin()
@@ -187,7 +192,12 @@ func (c *cluster) watchForAlarms() (await func()) {
 
 // isDeserved reports whether a finding tells the truth about what a workload does on purpose.
 func (c *cluster) isDeserved(f doctor.Finding) bool {
-	return isOfDeployment(f) || isOfPoison(f) || c.isOfOwnRetries(f)
+	return isOfDeployment(f) || isOfPoison(f) || c.isOfOwnRetries(f) || isOfReplay(f)
+}
+
+// isOfReplay reports whether a finding is of the group that commits nothing, and whose messages so expire unread.
+func isOfReplay(f doctor.Finding) bool {
+	return f.Cause == doctor.ExpiredUnread && f.Group == replaying.Group
 }
 
 // isOfOwnRetries reports whether a finding tells the truth about the consumer that fails half of its

@@ -63,12 +63,17 @@ func (g *group) expireFile(ctx context.Context, c *client, b *host) bool {
 	return true
 }
 
+// sendThirdOfFile sends one message of ballast.
+func (g *group) sendThirdOfFile(c *client) (*model.Message, error) {
+	m := &model.Message{ID: g.newID(ballast), Topic: ballast, Producer: c.name, Indirect: true}
+	return m, g.send(c, c.master(), m, "", LogFileSize/3-200)
+}
+
 // sendBallast fills some log files, and returns the position of its first message.
 func (g *group) sendBallast(files int) (first int64, err error) {
-	const size = LogFileSize/3 - 200
 	for i := range 3 * files {
-		m := &model.Message{ID: g.newID(ballast), Topic: ballast, Indirect: true}
-		if err := g.send(g.operator, g.operator.master(), m, "", size); err != nil {
+		m, err := g.sendThirdOfFile(g.operator)
+		if err != nil {
 			return first, err
 		}
 		if i == 0 {

@@ -54,9 +54,9 @@ var workloads = []workload{
 	{name: "compaction", percent: 65, aims: ofArchive, needs: anArchive, topics: []topic{keyedTopic}, prepare: orderedGroup(keyedInOrder), start: startCompaction},
 	{name: "long-reserve-time", percent: 55, aims: ofArchive, needs: anArchive, topics: []topic{longTopic}, start: startBrowsed(longTopic)},
 	{name: "short-reserve-time", percent: 40, aims: ofLog + ofTime, needs: with(ByAge), topics: []topic{shortTopic}, start: startBrowsed(shortTopic)},
-	{name: "keep-unread", percent: 25, aims: ofLog, virtual: true, topics: []topic{keptTopic}, prepare: prepareKeeper, start: startKeeper},
+	{name: "keep-unread", percent: 35, aims: ofLog + "hour-passes hour-passes long-pause", virtual: true, topics: keptTopics, prepare: prepareKeepers, start: startKeepers},
 	{name: "purges", percent: 30, aims: ofArchive, topics: topicsOf(purgedPulls), start: startPurges},
-	{name: "rates", percent: 25, virtual: true, topics: topicsOf(pausing), prepare: prepareRates, start: startRates},
+	{name: "rates", percent: 25, virtual: true, topics: topicsOf(pausing, limitedInBytes), prepare: prepareRates, start: startRates},
 	{name: "newcomers", percent: 25, aims: ofTables, virtual: true, topics: []topic{{name: newcomersTopic, followsPlan: true}}, prepare: prepareNewcomers, start: startNewcomers},
 	{name: "relayed", percent: 60, aims: ofLinks, needs: with(WithProxy), virtual: true, topics: topicsOf(relayed, relayedTransacted), start: startRelayed},
 	{name: "refused", percent: 40, aims: ofTables, needs: with(Users), virtual: true, topics: []topic{{name: guardedTopic}}, prepare: prepareGuest, start: startRefused},
@@ -71,6 +71,8 @@ type topic struct {
 	rules      model.Rules
 	// followsPlan says that it is kept for ever if the plan has an archive.
 	followsPlan bool
+	// onlyByAge says that it has its attributes and rules only if the log expires by the clock.
+	onlyByAge bool
 }
 
 const forEver = "+reserve.time=9999999999"
@@ -86,6 +88,9 @@ func topicsOf(readers ...reader) (topics []topic) {
 func (g *group) declare(t topic) string {
 	if t.followsPlan && g.plan.archives() {
 		t.attributes, t.rules = forEver, model.Rules{Archived: true}
+	}
+	if t.onlyByAge && !g.plan.has(ByAge) {
+		t.attributes, t.rules = "", model.Rules{}
 	}
 	g.ledger.SetRules(t.name, t.rules)
 	return t.attributes
@@ -120,7 +125,7 @@ func (g *group) prepare() {
 	for _, r := range faultsReaders(-1) {
 		g.ledger.Ordered[r] = true
 	}
-	g.ledger.Keepers[keeper.Group] = true
+	g.ledger.Keepers[keeper.Group], g.ledger.Keepers[otherKeeper.Group] = true, true
 	g.eventually(healing, func() error {
 		for _, h := range g.hosts() {
 			h.hasEnded()
