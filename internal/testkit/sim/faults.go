@@ -151,6 +151,7 @@ var faults = []fault{
 	{name: "transactions-given-up", class: episode, weight: 4, targets: theMaster, cause: (*nemesis).giveUpTransactions, virtual: true, needs: forGivingUp},
 	{name: "static-topic-moved", class: episode, weight: 10, cause: (*nemesis).moveStaticTopic, virtual: true, needs: forMove},
 	{name: "topic-created-by-send", class: episode, weight: 3, targets: theMaster, cause: (*nemesis).createTopicBySend, virtual: true, needs: withoutAsync},
+	{name: "fields-changed", class: episode, weight: 2, targets: theMaster, cause: (*nemesis).changeFieldsAndCrash, virtual: true, needs: withoutAsync},
 	{name: "groups-sought", class: episode, weight: 4, targets: theMaster, cause: (*nemesis).seekGroups, virtual: true, needs: withoutAsync},
 	{name: "slip-undone", class: episode, weight: 3, targets: theMaster, cause: (*nemesis).undoSlip, virtual: true, needs: forUndo},
 	{name: "archive-late", class: episode, weight: 1, cause: lateDirectory(archiveOfBroker), virtual: true, needs: with(Archive)},

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"encoding/json"
+	"math"
 	"math/rand/v2"
 	"time"
 
@@ -59,6 +60,9 @@ func (n *nemesis) finish() {
 		g.checkCompacted()
 		stopCrews(g.crews.consumers) // one that reads from a slave keeps changing the offsets there
 		g.eventually(changes, g.checkTables)
+		if isVirtual {
+			g.changeFields(math.MaxInt)
+		}
 		if g.backup != "" {
 			g.awaitBackup()
 			g.awaitWholeCopy()
