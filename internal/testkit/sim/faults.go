@@ -67,6 +67,7 @@ var plannedActions = []string{
 	"terminated", "restarted", "reconfigured", "repaired", "backed-up", "elected", "topic-made-again", "members-change", "joined-from-last-file",
 	"switched-by-election", "switched-by-signal", "subscribed-elsewhere", "drained", "topic-made-under-consumer",
 	"listeners-slow", "consumers-wait", "drained-under-consumers", "transactions-left-open", "static-topic-moved", "transactions-given-up", "groups-sought",
+	"backlog-read",
 }
 
 var faults = []fault{
@@ -151,6 +152,7 @@ var faults = []fault{
 	{name: "transactions-given-up", class: episode, weight: 4, targets: theMaster, cause: (*nemesis).giveUpTransactions, virtual: true, needs: forGivingUp},
 	{name: "static-topic-moved", class: episode, weight: 10, cause: (*nemesis).moveStaticTopic, virtual: true, needs: forMove},
 	{name: "topic-created-by-send", class: episode, weight: 3, targets: theMaster, cause: (*nemesis).createTopicBySend, virtual: true, needs: withoutAsync},
+	{name: "backlog-read", class: episode, weight: 3, targets: theMaster, cause: (*nemesis).readBacklog, virtual: true, needs: withoutAsync},
 	{name: "fields-changed", class: episode, weight: 2, targets: theMaster, cause: (*nemesis).changeFieldsAndCrash, virtual: true, needs: withoutAsync},
 	{name: "groups-sought", class: episode, weight: 4, targets: theMaster, cause: (*nemesis).seekGroups, virtual: true, needs: withoutAsync},
 	{name: "slip-undone", class: episode, weight: 3, targets: theMaster, cause: (*nemesis).undoSlip, virtual: true, needs: forUndo},
