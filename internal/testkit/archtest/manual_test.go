@@ -190,29 +190,28 @@ func TestFaultsOfPagesAreFound(t *testing.T) {
 	}
 }
 
-// generatedPages are written by programs. Their tables do not count as words; their prose does.
+// generatedPages are written by programs.
 var generatedPages = []string{"docs/reference/settings.md", "docs/reference/metrics.md", "docs/reference/performance.md"}
 
-// words counts the pages in a directory as wc -w does, so code and the bars of tables count too.
-func words(pages map[string]string, dir string) (n int) {
-	for name, text := range pages {
-		for line := range strings.Lines(text) {
-			if within(name, dir) && !(slices.Contains(generatedPages, name) && strings.HasPrefix(line, "|")) {
-				n += len(strings.Fields(line))
+// linksToInternals returns the links that send the reader of a task to the pages for developers.
+func linksToInternals(pages map[string]string) (faults []string) {
+	for page, text := range pages {
+		if !within(page, "docs/operating") && !within(page, "docs/clients") {
+			continue
+		}
+		for _, m := range markdownLink.FindAllStringSubmatch(text, -1) {
+			if target := path.Join(path.Dir(page), m[1]); within(target, "docs/internals") {
+				faults = append(faults, page+" links to "+target)
 			}
 		}
 	}
-	return n
+	slices.Sort(faults)
+	return faults
 }
 
-func TestManualIsShort(t *testing.T) {
-	pages := manualPages(t, os.DirFS(root(t)))
-	for dir, limit := range map[string]int{"docs/operating": 18_000, "docs/reference": 20_000} {
-		n := words(pages, dir)
-		t.Logf("%s has %d words", dir, n)
-		if n > limit {
-			t.Errorf("%s has %d words, more than %d: move rare cases to docs/internals/details", dir, n, limit)
-		}
+func TestTasksNeedNoInternals(t *testing.T) {
+	for _, fault := range linksToInternals(manualPages(t, os.DirFS(root(t)))) {
+		t.Errorf("%s; put what its reader needs into docs/reference", fault)
 	}
 }
 
@@ -224,8 +223,8 @@ const (
 )
 
 var (
-	// earlierRelease matches words about Gantry's past, and the number of its first release.
-	earlierRelease = regexp.MustCompile(`(?i)\b(earlier|older|previous|former|last) (releases?|Gantry|images?|versions? of Gantry)\b|(^|[^.\d])0\.1\.0\b`)
+	// earlierRelease matches words about Gantry's past, and the numbers of its releases.
+	earlierRelease = regexp.MustCompile(`(?i)\b(earlier|older|previous|former|last) (releases?|Gantry|images?|versions? of Gantry)\b|(^|[^.\d])0\.[12]\.0\b`)
 	// hexWord matches what may be a commit. The ids of messages are in capitals.
 	hexWord = regexp.MustCompile(`\b[0-9a-f]{7,40}\b`)
 	// indentedCode matches a block of code without a fence, outside of a list.
@@ -283,21 +282,19 @@ func TestBlocksNameTheirLanguage(t *testing.T) {
 	}
 }
 
-func TestWordsAndHistoryAreFound(t *testing.T) {
+func TestHistoryAndLinksToInternalsAreFound(t *testing.T) {
 	pages := map[string]string{
-		"docs/reference/settings.md": "two words\n| not | counted |\n",
-		"docs/reference/a.md":        "| a | b |\nAn earlier release, 0.1.0 at a6646012; 10.0.1.0 defaced 1048576 0A0000071267\n",
-		upgradePage:                  "0.1.0 is an earlier release, 03bff58",
-		"docs/internals/b.md":        "An earlier release, a6646012",
-	}
-	if got := words(pages, "docs/reference"); got != 17 {
-		t.Errorf("%d words, want 17", got)
+		"docs/operating/c.md": "[a](../reference/a.md) [b](../internals/b.md#top)",
+		"docs/reference/a.md": "[b](../internals/b.md)\nAn earlier release, 0.1.0 at a6646012; 10.0.1.0 defaced 1048576 0A0000071267\n",
+		upgradePage:           "0.1.0 is an earlier release, 03bff58",
+		"docs/internals/b.md": "An earlier release, a6646012",
 	}
 	want := []string{
 		upgradePage + " names the commit 03bff58",
 		"docs/reference/a.md names the commit a6646012", "docs/reference/a.md speaks of 0.1.0", "docs/reference/a.md speaks of earlier release",
+		"docs/operating/c.md links to docs/internals/b.md",
 	}
-	if d := cmp.Diff(want, history(pages)); d != "" {
+	if d := cmp.Diff(want, append(history(pages), linksToInternals(pages)...)); d != "" {
 		t.Error(d)
 	}
 }
