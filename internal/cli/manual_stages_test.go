@@ -37,8 +37,8 @@ var stages = map[string]func(r *pageReader){
 		r.openShopWithSecondBroker()
 		r.before["gantry admin remapping"] = func() { time.Sleep(time.Minute) }
 	},
-	"operating/tools.md":        stageTools,
-	"reference/console-json.md": func(r *pageReader) { r.openShop("--http 127.0.0.1:8080") },
+	"operating/tools.md":   stageTools,
+	"reference/console.md": func(r *pageReader) { r.openShop("--http 127.0.0.1:8080") },
 }
 
 // openShop starts a server whose topic Orders has a message that the group billing has consumed.
