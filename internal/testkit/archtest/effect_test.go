@@ -23,11 +23,8 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// What a server accepts has an effect, or one of these pages says why it needs none.
-const (
-	noEffectPage = "docs/reference/no-effect.md"
-	fieldsPage   = "docs/internals/details/fields.md"
-)
+// What a server accepts has an effect, or this page says why it needs none.
+const noEffectPage = "docs/reference/no-effect.md"
 
 var quoted = regexp.MustCompile("`([^`]+)`")
 
@@ -135,7 +132,7 @@ func TestEveryRequestFieldIsDecided(t *testing.T) {
 	maps.Copy(fields, grpcFields(t, load))
 
 	listed := make(map[requestField]bool)
-	for _, row := range tableRows(t, fieldsPage, "Fields") {
+	for _, row := range tableRows(t, noEffectPage, "Fields") {
 		for _, of := range row[0] {
 			for _, name := range row[1] {
 				listed[requestField{of, name}] = true
@@ -144,7 +141,7 @@ func TestEveryRequestFieldIsDecided(t *testing.T) {
 	}
 	for f, v := range fields {
 		if !read[v] && !listed[f] {
-			t.Errorf("no server reads %s of %s: use it, refuse it, or list it in %s", f.name, f.of, fieldsPage)
+			t.Errorf("no server reads %s of %s: use it, refuse it, or list it in %s", f.name, f.of, noEffectPage)
 		}
 	}
 }
