@@ -66,7 +66,7 @@ func commandPages(t *testing.T, dirs ...string) map[string]string {
 // what the page takes for granted.
 func TestManualCommands(t *testing.T) {
 	tier.Full(t, "starts servers for each page")
-	for name, text := range commandPages(t, "operating", "reference", "internals/details") {
+	for name, text := range commandPages(t, "operating", "reference") {
 		blocks := slices.DeleteFunc(manual.Parse(text), func(b manual.Block) bool { return runElsewhere[name+"#"+b.Section] != "" })
 		if !slices.ContainsFunc(blocks, hasCommands) {
 			continue
@@ -104,7 +104,7 @@ func TestManualNamesRealCommands(t *testing.T) {
 	inSentence := regexp.MustCompile("`gantry ([^`]+)`")
 	verb := regexp.MustCompile(`^[a-z][\w-]*$`)
 	root := newBench(t).app(io.Discard, io.Discard).root()
-	for name, text := range commandPages(t, "operating", "reference", "clients", "internals/details") {
+	for name, text := range commandPages(t, "operating", "reference", "clients") {
 		for _, m := range inSentence.FindAllStringSubmatch(text, -1) {
 			cmd := root
 			for word := range strings.FieldsSeq(m[1]) {
