@@ -45,6 +45,8 @@ type Env struct {
 	IsCopied func(*remoting.TopicConfig) bool
 	// UsesArchive reports whether any topic has an archive or needs one.
 	UsesArchive func() bool
+	// CheckShared returns an error if the broker has replicas that cannot reach its archive.
+	CheckShared func() error
 	// UncopiedFrom returns the first record of a queue that the archive may lack. It is Unknown for a topic without one.
 	UncopiedFrom func(topic string, queueID int32) message.PhysicalOffset
 	// HasArchive reports whether the readers of a topic get its older messages from the archive.

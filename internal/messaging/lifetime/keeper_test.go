@@ -32,6 +32,7 @@ type rig struct {
 	replicated                                  message.PhysicalOffset
 	inFlight                                    map[string]message.QueueOffset // by group
 	archived                                    string                         // the topic that is copied
+	unshared                                    error
 	popped, others                              []Hold
 	beforeChange                                func()
 }
@@ -73,6 +74,7 @@ func withRig(t *testing.T, test func(*rig)) {
 				return first, ok
 			},
 			UsesArchive:  func() bool { return r.archived != "" },
+			CheckShared:  func() error { return r.unshared },
 			UncopiedFrom: func(string, int32) message.PhysicalOffset { return Unknown },
 			HasArchive:   func(topic string) bool { return topic == r.archived },
 			Expired:      func([]store.Expiry) {},

@@ -38,8 +38,11 @@ func (k *Keeper) retryTopics() (topics []retryTopic) {
 		return nil
 	}
 	reserved, hours := k.env.Store.Tuning().Reserved, make(map[string]int64)
+	// Replicas without a shared place begin no archive. The originals then end with the log, and a hold
+	// on their retries would only fill the disk.
+	mayBegin := k.env.CheckShared() == nil
 	for _, name := range k.env.Topics.WithRetention() {
-		if config, ok := k.env.Topics.Get(name); ok && k.env.IsCopied(config) {
+		if config, ok := k.env.Topics.Get(name); ok && k.env.IsCopied(config) && (mayBegin || config.Attributes[metadata.AttrArchiveID] != "") {
 			hours[name] = PolicyOf(config, reserved).Hours
 		}
 	}

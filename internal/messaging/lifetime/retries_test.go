@@ -1,6 +1,7 @@
 package lifetime
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -32,6 +33,11 @@ func TestRetryHolds(t *testing.T) {
 		"during a recovery":                      {func(r *rig) { r.recovering = true }, 0},
 		"of another topic":                       {func(r *rig) { r.archived = "U" }, none},
 		"with a short reserve.time of their own": {func(r *rig) { r.topic(retriesOfG, "+reserve.time=10") }, none},
+		"of a topic that cannot get an archive":  {func(r *rig) { r.unshared = errors.ErrUnsupported }, none},
+		"of one that has it from before": {func(r *rig) {
+			r.unshared = errors.ErrUnsupported
+			r.env.Topics.ReplaceArchiveID("T", "", "0123456789abcdef")
+		}, 2},
 		"at a slave that has not reached its master": {func(r *rig) { r.slave, r.recovering = true, true }, 0},
 		"at a slave whose master has one in flight": {func(r *rig) {
 			r.inFlight = map[string]message.QueueOffset{"G": 1}

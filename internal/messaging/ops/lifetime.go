@@ -42,6 +42,7 @@ func newKeeper(b *Broker) *lifetime.Keeper {
 		Expired:      b.reportUnread,
 		IsCopied:     func(topic *remoting.TopicConfig) bool { return b.queues.Copies(topic) },
 		UsesArchive:  b.HasArchive,
+		CheckShared:  b.checkArchiveIsShared,
 		UncopiedFrom: func(topic string, queueID int32) message.PhysicalOffset { return b.queues.UncopiedFrom(topic, queueID) },
 		FirstOffset: func(topic string, queueID int32) message.QueueOffset {
 			first, _ := b.QueueRange(topic, queueID)
