@@ -33,7 +33,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	defer func() {
 		if err != nil {
 			// The clean close takes the signs of a crash from the store, and a Java broker leaves no other.
-			if r := b.store.Recovery(); b.inGroup && (r.Lost > 0 || !r.CleanStop && b.store.Tuning().Flush != store.FlushSync) {
+			if r := b.store.Recovery(); !b.opts.Store.ReadOnly && (r.Lost > 0 || !r.CleanStop && b.store.Tuning().Flush != store.FlushSync) {
 				err = errors.Join(err, replica.NoteCrash(b.opts.FS, b.opts.Dir))
 			}
 			err = errors.Join(err, b.store.Close(), b.peers.Close())

@@ -1,12 +1,15 @@
 package broker
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -160,6 +163,100 @@ func TestForkOutlastsFurtherStarts(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestRestoreIsAFork(t *testing.T) {
+	for name, settings := range map[string]string{"alone": "", "a master": asAsyncMaster, "under a controller": asControlled} {
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			m := g.start(nil, "")
+			m.storeUpToFork()
+			mark := fmt.Appendf(nil, `{"restoredAt":1,"logEnd":%d}`, m.logEnd())
+			disk := m.stop()
+			m.must(vfs.WriteFileAtomic(disk, "/store/"+checkpoint.RestoredName, mark))
+			if m = g.start(disk, settings); settings == asControlled {
+				m.lead(1, 1)
+			}
+			m.sendAll("c", "d", "e")
+			wantTexts(t, consumeFrom(m.Peer, 4), "b", "c", "d", "e")
+		})
+	}
+}
+
+// The store of a lone broker delivers what is due as soon as it is open, before the broker has its role.
+func TestForkOfALoneBrokerIsBeforeItsFirstDeliveries(t *testing.T) {
+	for name, before := range map[string]func(*replicaGroup, *memfs.FS){
+		"the first start": func(*replicaGroup, *memfs.FS) {},
+		"after a failed start": func(g *replicaGroup, disk *memfs.FS) {
+			const file = "/store/config/consumerFilter.json"
+			if err := vfs.WriteFileAtomic(disk, file, []byte("damaged")); err != nil {
+				g.t.Fatal(err)
+			}
+			if _, err := g.try(pausedAfterTheStore(g, disk)); err == nil || disk.Remove(file) != nil {
+				g.t.Fatal("the broker has started")
+			}
+		},
+	} {
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			m := g.start(nil, "")
+			m.storeUpToFork()
+			m.Send("T", 0, "due", "TIMER_DELAY_SEC", "30")
+			time.Sleep(20 * time.Second)
+			disk := m.snapshot()
+			m.sendAll("lost")
+			m.stop()
+			time.Sleep(time.Minute)
+			before(g, disk)
+			m = g.startWith(pausedAfterTheStore(g, disk))
+			wantTexts(t, consumeFrom(m.Peer, 3), "b", "due")
+		})
+	}
+}
+
+func TestOffsetThatOutlastsItsMessageSkipsNoFirstDelivery(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		m := g.start(nil, "")
+		m.storeUpToFork()
+		m.Send("T", 0, "due", "TIMER_DELAY_SEC", "30")
+		m.b.offsets.Commit("CG", "T", 0, 3) // after a message that was not flushed
+		time.Sleep(20 * time.Second)
+		disk := m.snapshot()
+		m.stop()
+		time.Sleep(time.Minute)
+		m = g.startWith(pausedAfterTheStore(g, disk))
+		wantTexts(t, consumeFrom(m.Peer, 3), "due")
+	})
+}
+
+// pausedAfterTheStore returns the options of a lone broker that takes a second to read its groups.
+func pausedAfterTheStore(g *replicaGroup, disk *memfs.FS) Options {
+	o := g.options(disk, "")
+	o.FS = slowGroups{disk}
+	return o
+}
+
+type slowGroups struct{ *memfs.FS }
+
+func (s slowGroups) Open(name string, mode vfs.Mode) (vfs.File, error) {
+	if name == "/store/config/subscriptionGroup.json" {
+		time.Sleep(time.Second)
+	}
+	return s.FS.Open(name, mode)
+}
+
+func TestSlaveThatHasSavedNoTablesIsPromotedWithAFork(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		m := g.start(nil, "")
+		m.storeUpToFork()
+		slave := g.start(m.stop(), asSlave) // as one that has a part of the log, and has never caught up
+		m = g.start(slave.stop(), asAsyncMaster)
+		m.sendAll("c", "d", "e")
+		wantTexts(t, consumeFrom(m.Peer, 4), "b", "c", "d", "e")
+
+		forks := m.b.replica.Forks().List
+		if got := g.start(m.stop(), asAsyncMaster).b.replica.Forks().List; !slices.Equal(got, forks) {
+			t.Errorf("a restart has changed the forks from %v to %v", forks, got)
+		}
+	})
 }
 
 func TestMasterThatIsPromotedBackTrustsOnlyStoredOffsets(t *testing.T) {

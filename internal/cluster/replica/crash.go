@@ -36,6 +36,7 @@ func (n *Node) hasCrashFile() bool {
 func (n *Node) loadCrash() {
 	emptied := len(n.epochs.get()) > 0 && isEmpty(n.env.Log)
 	n.crashed = n.hasCrashFile() || n.env.Crashed && !n.env.Log.SyncFlush() || n.env.Shrunk || emptied
+	n.openedSinceCrash = !n.env.InGroup && n.hasCrashFile() && !n.env.Shrunk
 }
 
 // updateCrashFile writes the marker file in advance if a crash from now on could lose

@@ -35,6 +35,7 @@ func testEnv(answer func(*remoting.Command) (*remoting.Command, error)) *Env {
 
 func fencedNode(env *Env) *Node {
 	n := &Node{env: *env, group: openGroup(env)}
+	n.version.load(env)
 	n.state.Store(new(roleState))
 	return n
 }

@@ -2,19 +2,25 @@ package replica
 
 import (
 	"context"
+	"encoding/json"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/vfs"
 )
 
 const (
-	// forkLife is how long a master keeps the forks with which it has begun. It is limited, because a
-	// script that commits an offset of its own choice looks like a consumer that is ahead. The time
-	// starts anew with each master and restart, so no wrong clock can shorten it.
-	forkLife = 24 * time.Hour
-	maxForks = 64
+	// forkHours is how long masters keep a fork. It is limited, because a script that commits an offset
+	// of its own choice looks like a consumer that is ahead. Only the hours for which a master has run
+	// count, so no wrong clock can shorten it.
+	forkHours = 24
+	maxForks  = 64
+	// forkSaveInterval is the time between two attempts to save the forks on a full disk.
+	forkSaveInterval = time.Second
 )
 
 // A Fork is a position in the log at which a master has begun that may have lacked messages which
@@ -24,6 +30,8 @@ type Fork struct {
 	// MayBeEarlier says that the log had another master in between, which this one has never followed.
 	// Nothing says where that one began, so offsets before At may have been given twice too.
 	MayBeEarlier bool `json:"mayBeEarlier,omitempty"`
+	// Hours is for how long masters have run since.
+	Hours int `json:"hours,omitempty"`
 }
 
 // Forks are the forks of a log, ordered by position. They are never changed in place.
@@ -62,15 +70,35 @@ func withFork(forks []Fork, f Fork) []Fork {
 // than consumers have read, the promotion is a fork. A full disk must not prevent the promotion, so
 // the fork counts even if it is not saved.
 func (n *Node) beginForks(mayHaveLost, hasMissedMaster bool) {
-	if !mayHaveLost {
+	end := n.inheritedEnd()
+	if !mayHaveLost && !n.wasRestoredTo(end) {
 		n.publishForks(time.Time{})
 		return
 	}
-	f := Fork{At: endOf(n.env.Log), MayBeEarlier: hasMissedMaster}
+	f := Fork{At: end, MayBeEarlier: hasMissedMaster}
 	if err := n.version.setForks(withFork(n.version.current().Forks, f)); err != nil {
 		n.env.Logger.Warn("cannot save where the log may have lost its end", "err", err)
 	}
 	n.publishForks(time.Now())
+}
+
+// inheritedEnd returns the end of the log before this master's own records. The store of a lone broker
+// leads from the start, so it may have delivered delayed messages at the offsets of lost ones already.
+func (n *Node) inheritedEnd() offset {
+	if n.env.InGroup {
+		return endOf(n.env.Log)
+	}
+	return n.env.OpenedAt
+}
+
+// wasRestoredTo reports whether the store is from a back-up whose log has this end. Consumers may have
+// read further at the original.
+func (n *Node) wasRestoredTo(end offset) bool {
+	var mark struct {
+		LogEnd offset `json:"logEnd"`
+	}
+	data, err := vfs.ReadFile(n.env.FS, filepath.Join(n.env.Dir, checkpoint.RestoredName), 1<<20)
+	return err == nil && json.Unmarshal(data, &mark) == nil && mark.LogEnd == end
 }
 
 // copyForks gives a slave its master's forks before it copies the log. It may be promoted before it has
@@ -80,12 +108,39 @@ func (n *Node) copyForks(master VersionResponse) error {
 	return n.version.setForks(master.Forks)
 }
 
-// expireForks ends a master's forks after their time. Slaves learn of it with the next version.
-func (n *Node) expireForks(ctx context.Context) {
-	if base.Sleep(ctx, forkLife) {
-		_ = n.version.setForks(nil) // if that is not saved, the next start has them for another day
-		n.publishForks(time.Time{})
+// expireForks counts a master's hours in its forks, and drops those that have had their time. Slaves
+// learn of that by a new version. They would otherwise bring an old fork back at their promotion.
+//
+// Forks returns the same list until all have ended, because a new one makes the broker forget what it has served.
+func (n *Node) expireForks(ctx context.Context, q *Quorum) {
+	for forks := n.version.current().Forks; len(forks) > 0; {
+		next := time.Now().Add(time.Hour)
+		for n.version.setForks(forks) != nil && time.Now().Before(next) { // a restart would forget an unsaved fork
+			if !base.Sleep(ctx, forkSaveInterval) {
+				return
+			}
+		}
+		if !base.Sleep(ctx, time.Until(next)) {
+			return
+		}
+		older := anHourOlder(forks)
+		_ = n.version.setForks(older) // if that is not saved, the next start has them for longer
+		if len(older) < len(forks) {
+			q.publish(n.nextVersion())
+		}
+		forks = older
 	}
+	n.publishForks(time.Time{})
+}
+
+// anHourOlder returns the forks that are left after a further hour.
+func anHourOlder(forks []Fork) (left []Fork) {
+	for _, f := range forks {
+		if f.Hours++; f.Hours < forkHours {
+			left = append(left, f)
+		}
+	}
+	return left
 }
 
 // hasMissedEpoch reports whether the list lacks the epoch before the one that is about to begin.
@@ -97,7 +152,7 @@ func (l epochs) hasMissedEpoch(next int32) bool {
 // read. Nothing tells a former slave whether its master was ahead. A new broker counts as crashed,
 // because it cannot know whether it has lost its disk, but its log is empty.
 func (n *Node) mayHaveLostAsClassic() bool {
-	wasSlave := n.version.isShared() && !n.version.isPromoted()
+	wasSlave := n.version.wasReplaced() || n.version.isShared() && !n.version.isPromoted()
 	readsUnflushed := n.env.Crashed && n.env.ReadUnflushed
 	return wasSlave || readsUnflushed || n.MayLack() && (n.env.Crashed || !isEmpty(n.env.Log))
 }

@@ -1,10 +1,14 @@
 package replica
 
 import (
+	"context"
 	"slices"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 )
 
 func TestWinnerKnowsThatItHasMissedAnEpoch(t *testing.T) {
@@ -33,10 +37,10 @@ func TestLaterForksGiveWayButKeepTheirDoubt(t *testing.T) {
 	}
 	for name, c := range map[string]struct{ forks, want []Fork }{
 		"the first":         {nil, []Fork{{At: 100}}},
-		"after another":     {[]Fork{{50, true}}, []Fork{{50, true}, {At: 100}}},
-		"at the same place": {[]Fork{{At: 50}, {100, true}}, []Fork{{At: 50}, {100, true}}},
+		"after another":     {[]Fork{{At: 50, MayBeEarlier: true}}, []Fork{{At: 50, MayBeEarlier: true}, {At: 100}}},
+		"at the same place": {[]Fork{{At: 50}, {At: 100, MayBeEarlier: true}}, []Fork{{At: 50}, {At: 100, MayBeEarlier: true}}},
 		"before another":    {[]Fork{{At: 200}}, []Fork{{At: 100}}},
-		"too many":          {many, []Fork{{100, true}}},
+		"too many":          {many, []Fork{{At: 100, MayBeEarlier: true}}},
 	} {
 		if got := withFork(c.forks, Fork{At: 100}); !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
@@ -44,28 +48,63 @@ func TestLaterForksGiveWayButKeepTheirDoubt(t *testing.T) {
 	}
 }
 
-func TestLoneBrokerKeepsItsForkUntilItHasRunForADay(t *testing.T) {
+// startLone returns a lone master whose log ends at 300, with its quorum.
+func startLone(t *testing.T, env *Env) (*Node, *Quorum) {
+	env.Log, env.OpenedAt = stalledLog{end: 300}, 300
+	n := &Node{env: *env}
+	n.version.load(&n.env)
+	n.publishForks(time.Time{})
+	if n.version.isShared() {
+		t.Fatal("the broker takes itself for a member of a group")
+	}
+	return n, &Quorum{log: env.Log, config: env.Config}
+}
+
+func expireFor(t *testing.T, n *Node, q *Quorum, d time.Duration) {
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	defer cancel()
+	n.expireForks(ctx, q)
+}
+
+func TestForkEndsWhenMastersHaveRunForADay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env := testEnv(nil)
-		env.Log = stalledLog{end: 300}
-		start := func() *Node {
-			n := &Node{env: *env}
-			n.version.load(&n.env)
-			n.publishForks(time.Time{})
-			if n.version.isShared() {
-				t.Fatal("the broker takes itself for a member of a group")
-			}
-			return n
+		n, _ := startLone(t, env)
+		n.beginForks(true, false)
+		time.Sleep(48 * time.Hour)
+		n, q := startLone(t, env)
+		forks := n.Forks()
+		expireFor(t, n, q, 23*time.Hour+time.Minute)
+		if !slices.Equal(forks.List, []Fork{{At: 300}}) || n.Forks() != forks || q.tables.version != 0 {
+			t.Fatalf("within the day the forks are %v, and then %v in version %d", forks, n.Forks(), q.tables.version)
 		}
-		start().beginForks(true, false)
-		time.Sleep(2 * forkLife)
-		n, began := start(), time.Now()
-		if got := n.Forks().List; !slices.Equal(got, []Fork{{At: 300}}) {
-			t.Fatalf("after a restart the forks are %v", got)
+		n, q = startLone(t, env)
+		began := time.Now()
+		n.expireForks(t.Context(), q)
+		if left := n.Forks().List; len(left) > 0 || time.Since(began) != time.Hour {
+			t.Errorf("%v after the next start the forks are %v", time.Since(began), left)
 		}
-		n.expireForks(t.Context())
-		if left := slices.Concat(n.Forks().List, start().Forks().List); len(left) > 0 || time.Since(began) != forkLife {
-			t.Fatalf("after %v the forks are %v", time.Since(began), left)
+		if q.tables.version == 0 {
+			t.Error("slaves are not told")
+		}
+		if _, err := env.FS.Stat(n.version.path); err == nil {
+			t.Error("the file is left")
+		}
+	})
+}
+
+func TestForkIsSavedWhenTheDiskHasRoomAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env := testEnv(nil)
+		disk := faultfs.New(env.FS)
+		env.FS = disk
+		full := disk.Inject(faultfs.Rule{Ops: faultfs.OpCreate, Err: syscall.ENOSPC})
+		n, q := startLone(t, env)
+		n.beginForks(true, false)
+		time.AfterFunc(time.Minute, func() { full.Remove() })
+		expireFor(t, n, q, 2*time.Minute)
+		if n, _ = startLone(t, env); len(n.Forks().List) != 1 {
+			t.Errorf("after a restart the forks are %v", n.Forks().List)
 		}
 	})
 }

@@ -74,6 +74,9 @@ type Node struct {
 	diverged        atomic.Int64 // bytes moved to diverged/
 	confirmed       atomic.Int64 // see lastConfirmed
 	forks           atomic.Pointer[Forks]
+	// openedSinceCrash says that a tool or a failed start has had the store of a lone broker since it lost
+	// its end. Either may have added messages.
+	openedSinceCrash bool
 	// openCut is a cut of the log that the broker's state and the epoch file have not followed yet, or nil.
 	openCut atomic.Pointer[openCut]
 	// diskCheck is when the running check of the disk began, or nil.
@@ -185,7 +188,7 @@ func (n *Node) StartMaster(ctx context.Context, askGroup bool) error {
 
 func (n *Node) becomeClassicMaster(ctx context.Context) error {
 	n.limitFile.set(n.firstReadLimit)
-	n.beginForks(n.mayHaveLostAsClassic(), n.version.wasReplaced())
+	n.beginForks(n.mayHaveLostAsClassic(), n.version.wasReplaced() || n.openedSinceCrash)
 	if err := n.env.Broker.Promote(ctx); err != nil {
 		n.env.Broker.Demote()
 		return err
@@ -312,7 +315,7 @@ func (n *Node) enterRole(role Role, q *Quorum) *roleState {
 		rs.tasks.run(func(ctx context.Context) { n.savePromotion(ctx, q) })
 	}
 	if role.Master && len(n.Forks().List) > 0 {
-		rs.tasks.run(n.expireForks)
+		rs.tasks.run(func(ctx context.Context) { n.expireForks(ctx, q) })
 	}
 	return rs
 }

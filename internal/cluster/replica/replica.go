@@ -199,6 +199,8 @@ type Env struct {
 	Log     Log
 	Crashed bool // the store's last stop was not clean
 	Shrunk  bool // the log has lost bytes that were on the disk
+	// OpenedAt is where the log ended when the store was opened.
+	OpenedAt offset
 	// ReadUnflushed says that consumers may read what SYNC_FLUSH has not flushed yet.
 	ReadUnflushed bool
 	InGroup       bool // there may be other replicas

@@ -23,10 +23,10 @@ type versionContent struct {
 	Version int64   `json:"version"`
 	Run     string  `json:"run,omitempty"` // this broker's own, if it has copied no tables since it was promoted
 	Lineage Lineage `json:"lineage,omitempty"`
-	// Demoted says that the broker has been a slave since Run began.
+	// Demoted says that the broker has been a slave since Run began, or without ever saving a version.
 	Demoted bool   `json:"demoted,omitempty"`
 	Forks   []Fork `json:"forks,omitempty"`
-	// Alone says that the file has only Forks, because the broker has had neither a master nor a slave.
+	// Alone says that the file has only Forks and Demoted, because the broker has shared no version with another.
 	Alone bool `json:"alone,omitempty"`
 }
 
@@ -103,9 +103,15 @@ func (f *versionFile) isPromoted() bool {
 // demote records that a former master runs as a classic slave. It may be promoted again before it has
 // saved its successor's tables. That must be a new step, or the successor would take it for a
 // replaced master that was started by mistake, and refuse to follow.
+//
+// It records a new slave too. That saves no version until it has caught up, and its promotion must be a fork.
 func (f *versionFile) demote() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if !f.shared && (!f.now.Demoted || f.hasUnsavedForks) {
+		f.now.Demoted = true
+		return f.saveForksLocked()
+	}
 	if !f.shared || !f.now.isPromoted() {
 		return nil
 	}
@@ -130,15 +136,29 @@ func (f *versionFile) setForks(forks []Fork) error {
 	if slices.Equal(forks, f.now.Forks) && !f.hasUnsavedForks {
 		return nil
 	}
-	f.now.Forks, f.hasUnsavedForks = forks, true
-	if f.shared {
-		return f.writeLocked(f.now)
-	}
-	return f.writeLocked(versionContent{Forks: forks, Alone: true})
+	f.now.Forks = forks
+	return f.saveForksLocked()
 }
 
-// wasReplaced reports whether this former master has run as a classic slave, but has not saved the
-// tables of its successor.
+// saveForksLocked does not share the version. A lone broker with nothing to save has no file, because
+// earlier releases take any file for the sign of a replica group.
+func (f *versionFile) saveForksLocked() error {
+	f.hasUnsavedForks = true
+	switch {
+	case f.shared:
+		return f.writeLocked(f.now)
+	case len(f.now.Forks) > 0 || f.now.Demoted:
+		return f.writeLocked(versionContent{Forks: f.now.Forks, Demoted: f.now.Demoted, Alone: true})
+	}
+	if err := f.fsys.Remove(f.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	f.hasUnsavedForks = false
+	return nil
+}
+
+// wasReplaced reports whether this broker has run as a classic slave, but has not saved the tables of
+// that master.
 func (f *versionFile) wasReplaced() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -177,7 +197,11 @@ func (f *versionFile) advanceLocked(epoch int32, isChange bool) (int64, error) {
 		next.Lineage = next.Lineage.with(Step{Run: next.Run, Process: f.process, Epoch: epoch, Version: next.Version})
 	}
 	if !f.shared {
+		wasDemoted := f.now.Demoted
 		f.now = next
+		if wasDemoted {
+			return next.Version, f.saveForksLocked()
+		}
 		return next.Version, nil
 	}
 	return next.Version, f.saveLocked(next)

@@ -31,6 +31,26 @@ func (s storedQueues) StoreTime(topic string, id int32, offset int64) int64 {
 
 func (s storedQueues) ClaimTopic(topic string) error { return s.store.ClaimTopic(topic) }
 
+// recoveredQueues are the queues as a crash has left them. A store that leads from the start delivers
+// delayed messages at once, and an offset of the lost messages would then look valid and skip those.
+type recoveredQueues struct {
+	storedQueues
+	b *Broker
+}
+
+func (r recoveredQueues) Queues(topic string) []metadata.Queue {
+	queues, recovered := r.storedQueues.Queues(topic), r.store.Recovery().EndOffset
+	if _, end := r.store.Range(); end == recovered {
+		return queues
+	}
+	for i, q := range queues {
+		if at, err := r.store.PhysicalOffsetOf(topic, q.ID, message.QueueOffset(q.End-1)); err == nil && at >= recovered {
+			queues[i].End = int64(r.b.endAt(topic, q.ID, recovered))
+		}
+	}
+	return queues
+}
+
 // storedTopics returns the topics that have queues in the store, sorted.
 func (b *Broker) storedTopics() (names []string) {
 	for _, q := range b.env.Store.Queues() {
@@ -46,9 +66,13 @@ func (b *Broker) Reconcile() {
 	b.env.Topics.Attach(store)
 	b.reconcileTopics()
 	b.env.Groups.Reconcile(b.env.Topics, b.env.Offsets)
+	crashed, queues := !b.env.Store.Recovery().CleanStop, metadata.Store(store)
+	if crashed && !b.env.Store.Options().Follower {
+		queues = recoveredQueues{store, b}
+	}
 	// Save corrections at once. After another crash the queues may have grown past the wrong
 	// offsets, which would then look valid.
-	if b.env.Offsets.Reconcile(b.env.Topics, store, !b.env.Store.Recovery().CleanStop) {
+	if b.env.Offsets.Reconcile(b.env.Topics, queues, crashed) {
 		if err := b.env.Offsets.Save(); err != nil {
 			b.env.Log.Error("cannot save the corrected consumer offsets", "err", err)
 		}

@@ -19,7 +19,7 @@ const (
 	FileName  = "checkpoint"
 	AbortName = "abort"
 	LockName  = "lock"
-	// MayLackName is an empty file by which a replica knows that its log may lack
+	// MayLackName is an empty file by which a broker knows that its log may lack
 	// messages that it has acknowledged.
 	MayLackName = "config/mayLackMessages"
 	// ReadLimitName says how far the log of a SYNC_MASTER, or of a member under a controller, is confirmed.
@@ -56,10 +56,11 @@ func NoteMayLack(fsys vfs.FS, dir string) error {
 }
 
 // NoteLostEnd writes MayLackName if the store in dir is a replica, so that a member of
-// its group that still has the end of the log goes first. Call it before the checkpoint
-// of the shorter log is written, which takes away the sign of the loss.
+// its group that still has the end of the log goes first. It does so too if the store has
+// consumers, which may be ahead of it now. Call it before the checkpoint of the shorter log
+// is written, which takes away the sign of the loss.
 func NoteLostEnd(fsys vfs.FS, dir string) error {
-	for _, sign := range []string{GroupName, EpochsName} {
+	for _, sign := range []string{GroupName, EpochsName, "config/consumerOffset.json", "config/lmqConsumerOffset.json"} {
 		if _, err := fsys.Stat(filepath.Join(dir, sign)); err == nil {
 			return NoteMayLack(fsys, dir)
 		}

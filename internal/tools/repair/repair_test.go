@@ -436,6 +436,7 @@ func TestRepairNotesLostEndOfReplica(t *testing.T) {
 	}{
 		{"config/replicas.json", 4, true}, {"epochFileCheckpoint", 4, true},
 		{"config/replicas.json", 2, false}, {"config/topics.json", 4, false},
+		{"config/consumerOffset.json", 4, true}, // its consumers may be ahead
 	} {
 		d := &damager{tb: t, fs: memfs.New()}
 		at := fill(t, d.fs, "/s", 5, 20)
