@@ -73,6 +73,7 @@ func (g *group) sendBatch(c *client, addr string, size int, newMessage source) (
 		_, at, err := message.ParseOffsetID(ids[min(i, len(ids)-1)])
 		g.fail(model.Offsets, err)
 		g.fail("", g.ledger.Acknowledged(m, model.Place{Offset: resp.QueueOffset + int64(i), At: int64(at)}))
+		g.checkDurableAt(confirmationOf(m), int64(at))
 	}
 	return nil
 }

@@ -25,6 +25,7 @@ func (n *nemesis) copyOf(h *host) *host {
 	twin := n.newHosts(1, Broker, "copy-of-"+h.name+"-", 10911)[0]
 	twin.NameServers, twin.Settings = h.NameServers, slices.Clone(h.Settings)
 	h.virtual().Snapshot()(twin.virtual())
+	n.twins = append(n.twins, twin)
 	return twin
 }
 

@@ -168,11 +168,13 @@ func (g *group) acceptOrSendBack(c *client, addr string, _ reader, m message.Ext
 		g.receive(retried, idOf(m))
 		return
 	}
+	asked := time.Now()
 	err := c.exchange(addr, sendBackRequest(m), nil)
 	if g.mustWork("a send-back", err); err != nil {
 		g.receive(retried, idOf(m))
 		return
 	}
+	g.checkSentBack(m, asked)
 	g.sentBack.Add(1)
 	g.sentBackIDs.Store(idOf(m), nil)
 }

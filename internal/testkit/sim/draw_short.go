@@ -51,6 +51,9 @@ func (p *Plan) drawShort(r *rand.Rand) {
 			w = pick(r, workloads...)
 		}
 	}
+	if p.isRedundant() && !p.works(forwardedSends) {
+		p.Workloads = append(p.Workloads, forwardedSends)
+	}
 	own, common := p.faultsAmong(w.aims), p.faultsAmong(commonFaults)
 	rounds := 4 + r.IntN(4)
 	if subject != nil {
@@ -58,6 +61,10 @@ func (p *Plan) drawShort(r *rand.Rand) {
 	}
 	if r.IntN(3) == 0 { // times and repeats are checked more strictly before the first fault
 		p.addStep(r, faultNamed("long-pause"), "")
+	}
+	if f := faultNamed("slaves-missed"); p.allows(f) && r.IntN(2) == 0 {
+		p.addStep(r, faultNamed("pause"), "")
+		p.addStep(r, f, "")
 	}
 	for round := range rounds {
 		p.addStep(r, faultNamed("pause"), "") // the workload gets some state

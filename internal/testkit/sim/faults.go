@@ -122,6 +122,7 @@ var faults = []fault{
 	{name: "power-cut-alone", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).cutPowerAlone, virtual: true, needs: unsyncedCopies},
 	{name: "replaced-while-cut-off", class: episode, weight: 2, targets: theMaster, cause: (*nemesis).replaceCutOff, virtual: true, needs: redundancy},
 	{name: "lagging-slave-left", class: episode, weight: 3, targets: aSlave, cause: (*nemesis).leaveLaggingSlave, virtual: true, needs: syncedSet},
+	{name: "slaves-missed", class: episode, weight: 2, cause: (*nemesis).missSlaves, virtual: true, needs: forwarders},
 	{name: "set-change-unheard", class: episode, weight: 2, targets: aSlave, cause: (*nemesis).rejoinUnheard, virtual: true, needs: controllers},
 	{name: "all-lose-power", class: episode, weight: 1, cause: (*nemesis).cutAllPower, virtual: true},
 	{name: "disk-lost", class: episode, weight: 2, targets: anyStore, cause: (*nemesis).loseDisk, needs: aGroup},

@@ -60,6 +60,11 @@ type group struct {
 
 	hasNewLoss bool // see findSurvivors
 
+	// The nemesis sets these, and clients read them. Only a virtual world has them, and it preempts no goroutine.
+	twins               []*host // the copies of its members, which may acknowledge as slaves
+	mayConfirmAlone     bool    // see letConfirmAlone
+	confirmedAloneUntil time.Time
+
 	isAwaitingDelivery atomic.Bool // in a check between two steps
 
 	// cluster.mu guards these.

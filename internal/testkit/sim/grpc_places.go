@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
@@ -20,12 +21,13 @@ func (g *group) acknowledgedByGRPC(m *model.Message, offset int64) {
 	}
 	found := map[place]bool{}
 	var only place
-	for _, h := range g.machines {
-		for _, r := range h.recentRecordsOf(m.ID) {
-			if r.Topic == m.Topic && int64(r.QueueOffset) == offset {
-				only = place{int(r.QueueID), int64(r.PhysicalOffset)}
-				found[only] = true
-			}
+	// The record of a timer or a half message has the offset of the queue in which it waits.
+	isStored := func(r *message.Ext) bool { return r.UniqKey() == m.ID && int64(r.QueueOffset) == offset }
+	records := g.recordsOf(m.ID, recentFiles, isStored)
+	for _, r := range records {
+		if r.Topic == m.Topic {
+			only = place{int(r.QueueID), int64(r.PhysicalOffset)}
+			found[only] = true
 		}
 	}
 	if len(found) == 1 {
@@ -33,23 +35,30 @@ func (g *group) acknowledgedByGRPC(m *model.Message, offset int64) {
 	} else {
 		g.fail("", g.ledger.Acknowledged(m, model.Place{Offset: offset}))
 	}
+	g.checkDurable(confirmationOf(m), records, isStored)
 }
 
-// recentRecordsOf returns the records of the message with a unique key in the last two log files.
-func (h *host) recentRecordsOf(id string) (records []message.Ext) {
-	files, key := h.logFiles(), []byte(id)
-	for _, start := range files[max(0, len(files)-2):] {
-		for data := h.logFrom(start); len(data) >= 4; {
-			size := int(binary.BigEndian.Uint32(data))
-			if size <= 0 || size > len(data) {
-				break
-			}
-			if bytes.Contains(data[:size], key) {
-				if m, err := message.Decode(data[:size]); err == nil && m.UniqKey() == id {
-					records = append(records, m)
+// How many files at the end of a log are searched.
+const recentFiles, allFiles = 2, math.MaxInt
+
+// recordsOf returns the records in the last files of all members that have an id somewhere, and match.
+func (g *group) recordsOf(id string, last int, matches func(*message.Ext) bool) (records []message.Ext) {
+	key := []byte(id)
+	for _, h := range g.machines {
+		files := h.logFiles()
+		for _, start := range files[max(0, len(files)-last):] {
+			for data := h.logFrom(start); len(data) >= 4; {
+				size := int(binary.BigEndian.Uint32(data))
+				if size <= 0 || size > len(data) {
+					break
 				}
+				if bytes.Contains(data[:size], key) {
+					if m, err := message.Decode(data[:size]); err == nil && matches(&m) {
+						records = append(records, m)
+					}
+				}
+				data = data[size:]
 			}
-			data = data[size:]
 		}
 	}
 	return records

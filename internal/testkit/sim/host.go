@@ -25,6 +25,7 @@ type host struct {
 	impaired  [resources]bool
 	skew      time.Duration // of its clock, for good
 	snapshots []snapshot    // the oldest first
+	cutAt     time.Time     // when it last cut or deleted its log for a master; cluster.mu guards it
 }
 
 // A resource is what an outage takes from a host. Each has one outage at a time.

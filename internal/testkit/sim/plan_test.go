@@ -56,7 +56,9 @@ func TestSharesOfPlans(t *testing.T) {
 		is          func(*Plan) bool
 	}{
 		{"have the recommended set-up", 33, 40, func(p *Plan) bool { return p.Shape == ThreeBrokers && p.isRedundant() }},
-		{"are short, with one workload", 75, 90, func(p *Plan) bool { return len(p.Workloads) == 1 && len(p.Steps) < stepsOfARun/3 }},
+		{"are short, with one workload", 75, 90, func(p *Plan) bool {
+			return (len(p.Workloads) == 1 || len(p.Workloads) == 2 && p.works(forwardedSends)) && len(p.Steps) < stepsOfARun/3
+		}},
 		{"have a spread", 4, 20, func(p *Plan) bool { return has(p, "spread-interrupted") }},
 		{"have a drain", 10, 35, func(p *Plan) bool { return has(p, "drained drained-under-consumers") }},
 		{"have a crash at a write", 45, 100, func(p *Plan) bool { return has(p, "killed-at-write crashed-at-write power-cut-at-write") }},

@@ -88,6 +88,7 @@ func (g *group) record(m *model.Message, send func() (model.Place, error)) error
 		return err
 	}
 	g.fail("", g.ledger.Acknowledged(m, place))
+	g.checkDurableAt(confirmationOf(m), place.At)
 	return nil
 }
 

@@ -125,6 +125,11 @@ func (h *host) tellOfElection(addr string) {
 // tellOfCut tells of a line by which a broker's log may have become shorter.
 func (h *host) tellOfCut(text string, attrs attributes) {
 	c := h.cluster
+	if text == logDiverged || text == logPassed {
+		c.mu.Lock()
+		h.cutAt = time.Now()
+		c.mu.Unlock()
+	}
 	switch text {
 	case storeOpened:
 		if !attrs["cleanStop"].Bool() {

@@ -3,8 +3,6 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -51,9 +49,12 @@ func (n *nemesis) beginProbes(master *host) (await func()) {
 // it. That holds for all values of inSyncReplicas and minInSyncReplicas.
 func (n *nemesis) leaveLaggingSlave(slave *host) {
 	master := n.master
-	isVaried := n.chance(2) && !slices.ContainsFunc(n.plan.Settings, func(s string) bool { return strings.Contains(s, "SyncReplicas=") })
+	isVaried := n.chance(2) && !n.plan.sets("SyncReplicas")
 	if isVaried {
 		inSync, least := 1+n.random.IntN(len(n.brokers)), 1+n.random.IntN(2)
+		if max(inSync, least) == 1 {
+			defer n.letConfirmAlone()()
+		}
 		n.setAtRunTime(master, fmt.Sprintf("inSyncReplicas=%d\nminInSyncReplicas=%d", inSync, least))
 		n.note(master.name, "has inSyncReplicas", inSync, "and minInSyncReplicas", least)
 	}

@@ -49,6 +49,7 @@ var workloads = []workload{
 	{name: "grpc-push", percent: 20, aims: ofLinks, virtual: true, byGRPC: true, topics: topicsOf(pushed, pushedInOrder), prepare: preparePush, start: startPush},
 	{name: "grpc-simple", percent: 15, aims: ofLinks, virtual: true, byGRPC: true, topics: topicsOf(polled), prepare: poppingGroup(polled), start: startSimple},
 	{name: "grpc-transactions", percent: 15, aims: ofLinks, virtual: true, byGRPC: true, topics: topicsOf(polledTransacted), prepare: poppingGroup(polledTransacted), start: startGRPCTransactions},
+	{name: forwardedSends, percent: 100, aims: ofLinks + "slaves-killed disk-slow killed-at-write crashed-at-write power-cut-at-write", needs: redundancy, virtual: true, byGRPC: true, topics: topicsOf(forwarded), start: startForwarded},
 	{name: "priorities", percent: 20, topics: []topic{jobsTopic}, start: startPriorities},
 	{name: "lite-topics", percent: 20, aims: ofLinks + ofLog, byGRPC: true, topics: []topic{liteParent}, prepare: prepareLite, start: startLite},
 	{name: "compaction", percent: 65, aims: ofArchive, needs: anArchive, topics: []topic{keyedTopic}, prepare: orderedGroup(keyedInOrder), start: startCompaction},

@@ -72,6 +72,10 @@ type VirtualMachine interface {
 	// Snapshot copies the disk atomically. The func replaces the disk of a machine without a
 	// server by that copy.
 	Snapshot() (putInto func(VirtualMachine))
+	// IsSynced reports whether n bytes of a file, and its name, would survive a power cut.
+	IsSynced(name string, off, n int64) bool
+	// DiskResetAt returns when the disk last lost power, was replaced, or was recovered by a server that started.
+	DiskResetAt() time.Time
 	// CrashAt makes the running server die just before a write: by CutPower, or by Kill if power is
 	// nil. No other goroutine of the server runs in between. crashed is then called with that write.
 	CrashAt(w Write, power *rand.Rand, crashed func(write string))

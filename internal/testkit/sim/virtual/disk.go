@@ -24,6 +24,7 @@ type disk struct {
 	filled  int64 // in percent; 0: it has room
 	slowBy  time.Duration
 	shareIs sim.Impairment
+	resetAt time.Time
 }
 
 func (d *disk) mount(files *memfs.FS) {
@@ -41,7 +42,16 @@ func (d *disk) mount(files *memfs.FS) {
 
 func (d *disk) Disk() (vfs.FS, string) { return d.files, dataDir }
 
-func (d *disk) EmptyDisk() { d.mount(memfs.NewCrashable(rand.Int64())) }
+func (d *disk) IsSynced(name string, off, n int64) bool { return d.files.IsDurable(name, off, n) }
+
+func (d *disk) DiskResetAt() time.Time { return d.resetAt }
+
+func (d *disk) EmptyDisk() { d.replace(memfs.NewCrashable(rand.Int64())) }
+
+func (d *disk) replace(files *memfs.FS) {
+	d.resetAt = time.Now()
+	d.mount(files)
+}
 
 func (d *disk) FillDisk(percent int64) (undo func()) {
 	fill := func(percent int64) {
@@ -64,7 +74,7 @@ func (d *disk) ImpairShare(how sim.Impairment) (undo func()) {
 
 func (d *disk) Snapshot() (putInto func(sim.VirtualMachine)) {
 	copied := d.files.CrashClone(memfs.KeepAll)
-	return func(m sim.VirtualMachine) { m.(*machine).mount(copied.CrashClone(memfs.KeepAll)) }
+	return func(m sim.VirtualMachine) { m.(*machine).replace(copied.CrashClone(memfs.KeepAll)) }
 }
 
 // mounts returns the file system that a process sees: the machine's disk, with the share at shareDir.

@@ -42,7 +42,7 @@ type process struct {
 func (m *machine) Start(s sim.Server) <-chan error {
 	m.world.processes++
 	p, ended := &process{id: m.world.processes, sockets: m.host.Start(), sigterm: make(chan struct{}, 1)}, make(chan error, 1)
-	m.process = p
+	m.process, m.resetAt = p, time.Now()
 	m.SetClock(m.ahead)
 	m.logf("starts as #%d", p.id)
 	defer p.id.Join().Join()
@@ -96,6 +96,7 @@ func (m *machine) Kill() {
 
 func (m *machine) CutPower(r *rand.Rand) {
 	m.host.PowerOff()
+	m.resetAt = time.Now()
 	m.end(memfs.Policies()[r.IntN(len(memfs.Policies()))])
 }
 
