@@ -20,8 +20,16 @@ func (n *nemesis) drain(master *host) {
 	n.count(master)
 	n.awaitFirstReads()
 	held, release := n.prepareFlights()
+	var w *waiting
+	if !n.plan.has(Async) { // an asynchronous fail-over may lose its messages
+		w = n.newWaiting(0)
+	}
 	began := time.Now()
 	n.setDrain(drainwire.Forced)
+	if w != nil {
+		w.checkCounted()
+		w.commit()
+	}
 	if err := n.sendToDraining(); call.Code(err) == remoting.CodeNoPermission && time.Since(began) < drainwire.Grace/2 {
 		n.must(draining, fmt.Errorf("a send is refused within the grace: %w", err))
 	}
@@ -47,6 +55,9 @@ func (n *nemesis) drain(master *host) {
 	n.setDrain(drainwire.Off)
 	n.wasDrained = true
 	n.eventually(draining, func() error { return n.checkRoutedPerm(remoting.PermRead | remoting.PermWrite) })
+	if w != nil {
+		w.finish()
+	}
 	release()
 	n.stopClients()
 	n.startClients()

@@ -75,7 +75,10 @@ var (
 func hasWord(words, word string) bool { return slices.Contains(strings.Fields(words), word) }
 
 // stepsOfARun makes the faults of a long run cost more than its start and its last checks.
-const stepsOfARun = 120
+const stepsOfARun = 60
+
+// stepsOfAKernelRun are more than fit into most runs, which end by Options.Length.
+const stepsOfAKernelRun = 240
 
 // Draw returns the plan of a seed for a virtual world. It has a random subset of everything,
 // because a fault that needs one thing to happen often is hidden by all the others.
@@ -108,7 +111,7 @@ func (p *Plan) drawLong(r *rand.Rand) {
 
 // recommendedPercent of the plans whose focus allows that get three replicas under controllers, and
 // sends that wait. Together with those that have this set-up by chance, they are a third of all plans.
-const recommendedPercent = 35
+const recommendedPercent = 30
 
 // drawSetUp draws the shape, the traits and the settings. Traits are rarer by a factor.
 func (p *Plan) drawSetUp(r *rand.Rand, focus focus, rarity int) {
@@ -161,7 +164,7 @@ func DrawForKernel(seed uint64) *Plan {
 			p.Workloads = append(p.Workloads, w.name)
 		}
 	}
-	p.drawSteps(rand.New(rand.NewPCG(seed, 0)), 2*stepsOfARun, func(f fault) bool { return !f.virtual })
+	p.drawSteps(rand.New(rand.NewPCG(seed, 0)), stepsOfAKernelRun, func(f fault) bool { return !f.virtual })
 	// This one comes early, so that the shortest run has it.
 	early := slices.IndexFunc(p.Steps, func(s Step) bool { return s.Fault == "heal" })
 	p.Steps = slices.Insert(p.Steps, early+1, Step{Fault: "replaced-after-retention", Target: Slave})

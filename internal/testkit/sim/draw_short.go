@@ -8,13 +8,14 @@ import (
 
 // shortPercent of the plans have one workload and a few faults. Such a run costs a fraction of a
 // long one, and no other fault repairs or excuses what its faults have done.
-const shortPercent = 85
+const shortPercent = 93
 
 // commonFaults make a master refuse writes, or make it or its successor rebuild its state, so they disturb every workload.
 const commonFaults = `killed killed terminated stopped isolated killed-at-write switched-off-at-write crashed crashed-at-write crashed-at-write
 	crashed-in-start crashed-in-stop restarted elected promoted promoted power-cut power-cut-at-write switched-by-election switched-by-signal drained
 	killed-at-write crashed-at-write drained slaves-killed slaves-killed disk-nearly-full power-cut-alone replaced-while-cut-off replaced-while-cut-off
-	power-cut-alone lagging-slave-left lagging-slave-left spread-interrupted
+	killed-at-write crashed-at-write power-cut-alone lagging-slave-left lagging-slave-left spread-interrupted
+	spread-interrupted spread-interrupted restrictions-changed restrictions-changed due-on-full-disk due-on-full-disk
 	keys-without-master keys-without-master keys-without-master keys-without-master keys-without-master `
 
 // These faults disturb one kind of state. A workload names those that it aims at.

@@ -155,6 +155,8 @@ var faults = []fault{
 	{name: "topic-created-by-send", class: episode, weight: 3, targets: theMaster, cause: (*nemesis).createTopicBySend, virtual: true, needs: withoutAsync},
 	{name: "backlog-read", class: episode, weight: 3, targets: theMaster, cause: (*nemesis).readBacklog, virtual: true, needs: withoutAsync},
 	{name: "fields-changed", class: episode, weight: 2, targets: theMaster, cause: (*nemesis).changeFieldsAndCrash, virtual: true, needs: withoutAsync},
+	{name: "restrictions-changed", class: episode, weight: 2, targets: aSlave, cause: (*nemesis).changeRestrictions, virtual: true, needs: syncedSet},
+	{name: "due-on-full-disk", class: episode, weight: 2, targets: theMaster, cause: (*nemesis).fillDiskUntilDue, virtual: true, needs: withoutAsync},
 	{name: "groups-sought", class: episode, weight: 4, targets: theMaster, cause: (*nemesis).seekGroups, virtual: true, needs: withoutAsync},
 	{name: "slip-undone", class: episode, weight: 3, targets: theMaster, cause: (*nemesis).undoSlip, virtual: true, needs: forUndo},
 	{name: "archive-late", class: episode, weight: 1, cause: lateDirectory(archiveOfBroker), virtual: true, needs: with(Archive)},

@@ -29,7 +29,8 @@ type group struct {
 	// The producers of the topics beside Faults hold this for reading while they send.
 	delivering sync.RWMutex
 	// positions has the offset at which each consumer that pulls has stopped, by reader.
-	positions sync.Map
+	positions   sync.Map
+	committedTo committedTo
 	// logKept is how many bytes at the end of the log stay under retention on request.
 	logKept atomic.Int64
 

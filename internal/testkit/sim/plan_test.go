@@ -24,7 +24,7 @@ func TestPlansSurviveTheirText(t *testing.T) {
 // A fault or a workload that no seed draws would look tested.
 func TestSeedsDrawEverything(t *testing.T) {
 	drawn := map[string]bool{}
-	for seed := range uint64(600) {
+	for seed := range uint64(1500) {
 		p := Draw(seed, AllKnown)
 		for _, name := range append(namesOf(p.Steps, func(s Step) string { return s.Fault }), p.Workloads...) {
 			drawn[name] = true
@@ -56,8 +56,8 @@ func TestSharesOfPlans(t *testing.T) {
 		is          func(*Plan) bool
 	}{
 		{"have the recommended set-up", 33, 40, func(p *Plan) bool { return p.Shape == ThreeBrokers && p.isRedundant() }},
-		{"are short, with one workload", 75, 90, func(p *Plan) bool {
-			return (len(p.Workloads) == 1 || len(p.Workloads) == 2 && p.works(forwardedSends)) && len(p.Steps) < stepsOfARun/3
+		{"are short, with one workload", 90, 96, func(p *Plan) bool {
+			return (len(p.Workloads) == 1 || len(p.Workloads) == 2 && p.works(forwardedSends)) && len(p.Steps) < stepsOfARun
 		}},
 		{"have a spread", 4, 20, func(p *Plan) bool { return has(p, "spread-interrupted") }},
 		{"have a drain", 10, 35, func(p *Plan) bool { return has(p, "drained drained-under-consumers") }},

@@ -213,13 +213,34 @@ func (g *group) receive(r reader, id string) {
 
 // pullChecked is a pull whose response the ledger checks.
 func (g *group) pullChecked(c *client, addr string, r reader, offset int64) (messages []message.Ext, next int64, err error) {
-	req, asked := c.newPull(addr, r, offset), time.Now()
+	return g.checkPull(c, addr, r, c.newPull(addr, r, offset), offset, offset)
+}
+
+// pullAhead is pullChecked for a consumer that has processed only the messages before an earlier offset.
+func (g *group) pullAhead(c *client, addr string, r reader, offset, processed int64) (messages []message.Ext, next int64, err error) {
+	req := c.newPull(addr, r, offset)
+	req.Ext.Set("commitOffset", fmt.Sprint(processed))
+	if commits(req) {
+		g.committedTo.raise(r, processed)
+	} else {
+		g.committedTo.raise(r, offset) // it becomes the first offset of a group that has none
+	}
+	return g.checkPull(c, addr, r, req, offset, processed)
+}
+
+func commits(pull *remoting.Command) bool {
+	flags, _ := strconv.Atoi(pull.Ext.Value("sysFlag"))
+	return flags&int(remoting.PullCommitOffset) != 0
+}
+
+func (g *group) checkPull(c *client, addr string, r reader, req *remoting.Command, offset, processed int64) (messages []message.Ext, next int64, err error) {
+	asked := time.Now()
 	if messages, next, err = c.pullBy(addr, req); err != nil {
 		return messages, next, err
 	}
 	found := foundOf(messages)
-	if flags, _ := strconv.Atoi(req.Ext.Value("sysFlag")); flags&int(remoting.PullCommitOffset) != 0 {
-		g.ledger.Committed(r, offset, asked)
+	if commits(req) {
+		g.ledger.Committed(r, processed, asked)
 	}
 	if len(found) > 0 && r.Group != inspector {
 		g.ledger.DeliveredByPull(r, &model.Response{Group: r.Group, Member: c.name, From: g.nameOf(addr), Asked: asked, Found: found})
@@ -251,7 +272,8 @@ func (g *group) consumeAll(r reader, handle listener) work {
 	return onAllQueues(r, func(r reader) work { return g.consume(r, handle) })
 }
 
-// consume is a consumer that keeps its offset, unless its group is resuming.
+// consume is a consumer that keeps its offset, unless its group is resuming. Like a push consumer, it
+// often pulls again before the messages of the last pull count as processed, and commits only up to those.
 func (g *group) consume(r reader, handle listener) work {
 	return func(ctx context.Context, c *client) {
 		addr, offset := "", int64(-1)
@@ -259,6 +281,7 @@ func (g *group) consume(r reader, handle listener) work {
 			offset = kept.(int64)
 		}
 		defer func() { g.positions.Store(r, offset) }()
+		processed := offset
 		for more := false; more && ctx.Err() == nil || g.rest(ctx, 5); {
 			more = false
 			if master := c.master(); master != "" && master != addr {
@@ -270,6 +293,7 @@ func (g *group) consume(r reader, handle listener) work {
 			case offset < 0 || r.Group == resuming:
 				addr = c.master()
 				offset, err = c.committedOffset(addr, r)
+				processed = offset
 			case r.Group == steady:
 				addr = c.anyMember()
 			default:
@@ -279,10 +303,13 @@ func (g *group) consume(r reader, handle listener) work {
 				addr, offset = "", -1
 				continue
 			}
-			found, next, err := g.pullChecked(c, addr, r, offset)
+			found, next, err := g.pullAhead(c, addr, r, offset, processed)
 			if err != nil {
 				addr = ""
 				continue
+			}
+			if processed = next; len(found) > 0 && rand.IntN(2) == 0 {
+				processed = min(offset, next)
 			}
 			// A limit may have ended the pull, so a consumer that is behind goes on at once.
 			offset, more = next, len(found) >= 4 || len(found) > 0 && time.Since(time.UnixMilli(found[len(found)-1].StoreTimestamp)) > 10*g.Pace

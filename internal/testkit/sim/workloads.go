@@ -31,7 +31,7 @@ type workload struct {
 
 var workloads = []workload{
 	{name: "pulls", percent: 70, aims: ofLog + ofMembers, start: startPulls},
-	{name: "timers", percent: 30, aims: ofTime + "crashed crashed-at-write all-killed", topics: topicsOf(timers, delayed), start: startTimers},
+	{name: "timers", percent: 30, aims: ofTime + "crashed crashed-at-write all-killed due-on-full-disk", topics: topicsOf(timers, delayed), start: startTimers},
 	{name: "far-timers", percent: 30, aims: ofLog + ofTime, virtual: true, topics: topicsOf(farTimers), start: startFarTimers},
 	{name: "pops", percent: 30, aims: ofLog + ofTime, topics: topicsOf(popped), start: startPops},
 	{name: "invisible-times", percent: 25, aims: ofLog + ofTime, virtual: true, topics: topicsOf(hidden), start: startInvisible},
@@ -57,7 +57,7 @@ var workloads = []workload{
 	{name: "short-reserve-time", percent: 40, aims: ofLog + ofTime, needs: with(ByAge), topics: []topic{shortTopic}, start: startBrowsed(shortTopic)},
 	{name: "keep-unread", percent: 35, aims: ofLog + "hour-passes hour-passes long-pause", virtual: true, topics: keptTopics, prepare: prepareKeepers, start: startKeepers},
 	{name: "purges", percent: 30, aims: ofArchive, topics: topicsOf(purgedPulls), start: startPurges},
-	{name: "rates", percent: 25, virtual: true, topics: topicsOf(pausing, limitedInBytes), prepare: prepareRates, start: startRates},
+	{name: "rates", percent: 25, aims: "restrictions-changed elected switched-by-election", virtual: true, topics: topicsOf(pausing, limitedInBytes), prepare: prepareRates, start: startRates},
 	{name: "newcomers", percent: 25, aims: ofTables, virtual: true, topics: []topic{{name: newcomersTopic, followsPlan: true}}, prepare: prepareNewcomers, start: startNewcomers},
 	{name: "relayed", percent: 60, aims: ofLinks, needs: with(WithProxy), virtual: true, topics: topicsOf(relayed, relayedTransacted), start: startRelayed},
 	{name: "refused", percent: 40, aims: ofTables, needs: with(Users), virtual: true, topics: []topic{{name: guardedTopic}}, prepare: prepareGuest, start: startRefused},
@@ -211,6 +211,7 @@ func (g *group) resumeClients() {
 	for _, w := range g.ownWorkloads() {
 		w.start(g, &g.crews)
 	}
+	g.crews.consumers.start(root, g.watchOffsets)
 	for _, b := range g.machines {
 		if !g.plan.has(ByAge) {
 			g.crews.helpers.start(root, g.expireAt(b))
