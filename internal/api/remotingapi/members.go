@@ -35,7 +35,7 @@ func (a *API) heartBeat(ctx context.Context, c *remoting.Conn, cmd *remoting.Com
 	})(ctx, c, cmd)
 	// The waits are outside of the gate, where they would keep other large heartbeats out.
 	a.Ops.AwaitRetryTopics(ctx, pending)
-	a.Ops.AwaitInquiries()
+	a.Ops.Subscriptions().AwaitInquiries()
 	return resp, err
 }
 

@@ -2,27 +2,32 @@ package ops
 
 import (
 	"errors"
-	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/conflict"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/messaging/subscriptions"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
 
+func newSubscriptions(b *Broker) *subscriptions.Tracker {
+	env := &b.env
+	return subscriptions.New(subscriptions.Env{
+		Stored: env.Versions, Members: env.Clients.Members, Groups: env.Groups, Offsets: env.Offsets, Others: env.OtherBrokers,
+		Queues: b.readQueues, QueueRange: b.QueueRange, LogEnd: b.logEnd, Wake: b.wakeGroup, Log: env.Log,
+	})
+}
+
+// Subscriptions returns the subscriptions that count in groups with subscription.conflict=wait.
+func (b *Broker) Subscriptions() *subscriptions.Tracker { return b.subs }
+
 // newReferee returns the part that serves groups with subscription.conflict=wait.
 func newReferee(b *Broker) *conflict.Referee {
-	members := b.env.Clients.Members
-	members.TrackVersions(b.subscriptionWait, b.logEnd)
-	b.versions.b = b
-	b.versions.read()
-	b.inquiries = inquiries{b: b, begun: make(chan struct{}, 1), open: make(map[groupTopic]inquiry)}
-	b.inquiries.restart()
 	r := conflict.New(conflict.Env{
-		Wait: b.subscriptionWait, Versions: b.inquiries.versions, Filter: b.Filter, Wake: b.wakeGroup, Now: b.env.Now, Log: b.env.Log,
+		Wait: b.subs.Wait, Versions: b.subs.Versions, Filter: b.Filter, Wake: b.wakeGroup, Now: b.env.Now, Log: b.env.Log,
 		Committed: func(q conflict.Queue) message.QueueOffset {
 			offset, _ := b.env.Offsets.Query(q.Group, q.Topic, q.ID)
 			return message.QueueOffset(offset)
@@ -49,18 +54,6 @@ func (b *Broker) wakeGroup(q conflict.Queue) {
 
 // Conflicts returns the waits and skips of groups whose members subscribe differently.
 func (b *Broker) Conflicts() *conflict.Referee { return b.referee }
-
-func (b *Broker) subscriptionWait(group string) time.Duration {
-	g, ok := b.env.Groups.Get(group)
-	if !ok {
-		return 0
-	}
-	wait := metadata.SubscriptionWait(g)
-	if wait > 0 && !b.anyGroupWaits.Load() {
-		b.anyGroupWaits.Store(true)
-	}
-	return wait
-}
 
 func nameOf(sub *membership.Subscription) string {
 	return sub.Data().ExpressionType + " " + sub.Data().SubString
@@ -97,7 +90,7 @@ func (p *pull) admitMember(group *remoting.GroupConfig) (err error) {
 	case req.Topic == metadata.RetryTopic(req.Group) && p.filter == nil:
 		p.asker = &conflict.Asker{Name: req.Consumer.String(), Member: own.To}
 	case req.OwnSubscription:
-		b.versions.asked(req.Group, sub, min(req.Wait, MaxHold), !req.NoWait)
+		b.subs.Asked(req.Group, sub, min(req.Wait, MaxHold), !req.NoWait)
 	}
 	return nil
 }
@@ -109,7 +102,7 @@ func errNoMember(req *PullRequest) error {
 // SubscriptionToPassOn returns the subscription that a pull has to bring if it is passed on to a broker
 // of another name, which cannot tell its member. It returns nil if the pull needs none.
 func (b *Broker) SubscriptionToPassOn(req *PullRequest) (*membership.Subscription, error) {
-	if req.OwnSubscription || b.subscriptionWait(req.Group) == 0 {
+	if req.OwnSubscription || b.subs.Wait(req.Group) == 0 {
 		return nil, nil
 	}
 	own, isMember := b.env.Clients.Members.OwnAt(req.Group, req.ClientID, req.Consumer)
@@ -128,7 +121,7 @@ func (p *pull) followGroup() error {
 }
 
 func (p *pull) hasToFollowGroup() bool {
-	return p.asker == nil && p.b.anyGroupWaits.Load() && p.b.subscriptionWait(p.req.Group) > 0
+	return p.asker == nil && p.b.subs.AnyGroupWaits() && p.b.subs.Wait(p.req.Group) > 0
 }
 
 // beginRead makes opts those of a read by p.asker.
@@ -157,19 +150,17 @@ func (b *Broker) followGroupInPop(req *PopRequest, r *pop.Request, group *remoti
 	}
 	r.Referee, r.Asker = b.referee, &conflict.Asker{Name: nameOf(sub), Topic: req.Topic, Filter: r.Filter, Peeks: peeks}
 	if !peeks {
-		b.versions.asked(req.Group, sub, min(max(req.Wait, 0), MaxPopWait), true)
+		b.subs.Asked(req.Group, sub, min(max(req.Wait, 0), MaxPopWait), true)
 	}
 }
 
-// AfterHeartbeat is called for each consumer group of a heartbeat. AwaitInquiries follows once.
+// AfterHeartbeat is called for each consumer group of a heartbeat. Subscriptions().AwaitInquiries follows once.
 func (b *Broker) AfterHeartbeat(group string) {
 	b.reviewGuesses(group)
-	if b.subscriptionWait(group) > 0 && b.IsMaster() {
-		b.versions.saveGroup(group)
+	if b.subs.Wait(group) > 0 && b.IsMaster() {
+		b.subs.SaveGroup(group)
 		b.beginAddedTopics(group)
-		for _, v := range b.env.Versions.Table()[group] {
-			b.inquiries.begin(group, v.Topic)
-		}
+		b.subs.Inquire(group)
 	}
 }
 

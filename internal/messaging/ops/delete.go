@@ -223,6 +223,6 @@ func (b *Broker) clearGroups(groups map[string]bool) (err error) {
 
 // dropReaders forgets what the broker keeps in memory about the reads of deleted groups or topics.
 func (b *Broker) dropReaders(match func(group, topic string) bool) {
-	b.inquiries.forget(match)
+	b.subs.Forget(match)
 	b.dropPops(match)
 }

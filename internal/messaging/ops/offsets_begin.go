@@ -21,7 +21,7 @@ func (b *Broker) BeginOffsets(ctx context.Context, group, topic string, elsewher
 		if len(elsewhere) > metadata.ManyVersions || slices.ContainsFunc(elsewhere, func(v metadata.Version) bool { return v.Topic != topic }) {
 			return errorf(ErrInvalid, "want at most %d subscriptions, and all to topic %s", metadata.ManyVersions, topic)
 		}
-		if err := b.versions.learn(group, elsewhere); err != nil {
+		if err := b.subs.Learn(group, elsewhere); err != nil {
 			return errorf(ErrInvalid, "%v", err)
 		}
 		b.referee.Spread(group, topic)
@@ -31,7 +31,7 @@ func (b *Broker) BeginOffsets(ctx context.Context, group, topic string, elsewher
 				return errNoRoomForOffsets
 			}
 		}
-		return errors.Join(b.env.Offsets.Save(), b.versions.write(group), b.env.Versions.Save())
+		return errors.Join(b.env.Offsets.Save(), b.subs.Write(group), b.env.Versions.Save())
 	})
 }
 

@@ -16,6 +16,7 @@
 //   - beginnings has the requests that wait until the first offset of their group is durable.
 //   - throttle.Limits has the rates of groups and topics, and the requests that wait for them.
 //   - A lite.Registry has the subscriptions to lite topics, which clients repeat.
+//   - A subscriptions.Tracker has the subscriptions that count, and a conflict.Referee the queues that wait for them.
 //   - A retries.Mover knows which retry topics each group reads.
 //   - A transaction.Coordinator has the open half messages, and checks back with their producers.
 //   - A pop.Tracker has the popped messages that are not acknowledged yet.
@@ -51,6 +52,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/reads"
 	"github.com/gantrymq/gantry/internal/messaging/retries"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/messaging/subscriptions"
 	"github.com/gantrymq/gantry/internal/messaging/throttle"
 	"github.com/gantrymq/gantry/internal/messaging/transaction"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -89,8 +91,8 @@ type Env struct {
 	Slaves            func(context.Context) int
 	Forks             func() *replica.Forks
 
-	// OtherBrokers may be nil. Otherwise the caller runs AskOtherBrokers.
-	OtherBrokers OtherBrokers
+	// OtherBrokers may be nil. Otherwise the caller runs Subscriptions().AskOtherBrokers.
+	OtherBrokers subscriptions.OtherBrokers
 
 	// Holds are the parts outside the operations that need the log beyond its age. It may be nil.
 	Holds []lifetime.Source
@@ -198,10 +200,8 @@ type Broker struct {
 	guesses          guessedOffsets
 	popWritesAreLate atomic.Bool // see awaitLiteBeginning
 
-	referee       *conflict.Referee
-	versions      storedVersions
-	inquiries     inquiries
-	anyGroupWaits atomic.Bool // a group with subscription.conflict=wait has been seen
+	referee *conflict.Referee
+	subs    *subscriptions.Tracker
 
 	disorders base.RefusalLog // see warnOfDisorder
 	setBacks  base.RefusalLog // see isAhead
@@ -222,10 +222,8 @@ func New(env Env) *Broker {
 	if o.LightQueues {
 		b.light, b.env.Observer = true, lightObserver{env.Observer}
 	}
-	env.Offsets.TrackLog(func() int64 {
-		_, end := env.Store.Range()
-		return int64(end)
-	})
+	env.Offsets.TrackLog(func() int64 { return int64(b.logEnd()) })
+	b.subs = newSubscriptions(b)
 	b.referee = newReferee(b)
 	b.limits = newLimits(&env, b.referee)
 	b.forks = newForkGuard(b)
@@ -249,5 +247,5 @@ func (b *Broker) uptime() time.Duration { return time.Since(b.start) }
 func (b *Broker) Save() error {
 	b.transactions.CommitOffsets()
 	b.beginnings.start() // for the first offsets that no request waits for
-	return errors.Join(b.compactReviveLog(), b.SaveOffsets(), b.env.Filters.Save(), b.versions.save())
+	return errors.Join(b.compactReviveLog(), b.SaveOffsets(), b.env.Filters.Save(), b.subs.Save())
 }

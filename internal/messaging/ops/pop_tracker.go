@@ -72,7 +72,7 @@ func (b *Broker) StartPop(ctx context.Context) error {
 	b.reads.Restart() // it has just become the master
 	b.resumeDeletedTopics()
 	b.resumeGrace()
-	b.versions.setMaster(true)
+	b.subs.SetMaster(true)
 	b.referee.Restart(b.env.Groups.WaitingForSubscribers())
 	if err := b.queues.Promoted(); err != nil {
 		return err
@@ -100,7 +100,7 @@ func (b *Broker) saveOffsets() {
 // StopPop stops serving pops and redelivering messages. Requests then get pop.ErrStopped.
 func (b *Broker) StopPop() {
 	b.pops.Stop()
-	b.versions.setMaster(false)
+	b.subs.SetMaster(false)
 	b.reads.Restart()
 	b.lites.Drop(func(lite.Client) bool { return true })
 }

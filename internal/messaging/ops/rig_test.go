@@ -17,6 +17,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/messaging/subscriptions"
 	"github.com/gantrymq/gantry/internal/messaging/transaction"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/objects"
@@ -48,6 +49,7 @@ type options struct {
 	replicated   func(context.Context) message.PhysicalOffset
 	hasReplicas  bool
 	replicas     Replicas
+	others       subscriptions.OtherBrokers
 	master       bool // do all that a broker does when it becomes master
 }
 
@@ -148,7 +150,7 @@ func (r *rig) open(change ...func(*options)) {
 		Groups: must(metadata.OpenGroups(fs, dir, log)), Offsets: must(openOffsets(fs, dir, log)),
 		Filters: must(metadata.OpenFilters(fs, dir, log)), Static: must(statictopic.Open(fs, dir, log)), Modes: metadata.OpenModes(fs, dir, log), Versions: metadata.OpenVersions(fs, dir, log),
 		Clients: membership.New(membership.Options{}), Settings: r.cfg.Load, Now: so.Now, Log: log, Observer: unobserved{}, Memory: r.opts.memory,
-		Archive: r.opts.archive, Replicated: r.opts.replicated, Replicas: r.opts.replicas, HasReplicas: func() bool { return hasReplicas },
+		Archive: r.opts.archive, Replicated: r.opts.replicated, Replicas: r.opts.replicas, OtherBrokers: r.opts.others, HasReplicas: func() bool { return hasReplicas },
 		Register:          func(_ context.Context, change uint64) { r.registered.Store(change) },
 		FindProducer:      func(_, _ string) func(transaction.Check) error { return nil },
 		PermissionChanged: func(context.Context) {},
@@ -184,6 +186,7 @@ func (r *rig) open(change ...func(*options)) {
 	loops.Go(func() { b.RunArchive(ctx) })
 	loops.Go(func() { b.ExpireLiteTopics(ctx) })
 	loops.Go(func() { b.ExpireLiteClients(ctx) })
+	loops.Go(func() { b.Subscriptions().AskOtherBrokers(ctx) })
 	loops.Go(func() { b.Retries().Run(ctx) })
 	loops.Go(func() { b.Transactions().RunChecks(ctx) })
 	loops.Go(func() {

@@ -233,7 +233,7 @@ func (m *exactMirror) copyGroupsAndVersions(ctx context.Context, c Changes) erro
 		return err
 	}
 	m.theirs.VersionChanges = c.VersionChanges
-	return m.Ops.TakeVersions(c.Versions)
+	return m.Ops.Subscriptions().Take(c.Versions)
 }
 
 func (m *exactMirror) copyGroups(ctx context.Context, c Changes) error {

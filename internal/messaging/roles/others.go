@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/registrar"
+	"github.com/gantrymq/gantry/internal/messaging/subscriptions"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/remoting"
@@ -17,23 +17,23 @@ import (
 // otherBrokerTimeout bounds a request to a broker of another name.
 const otherBrokerTimeout = 3 * time.Second
 
-// OtherBrokers implements ops.OtherBrokers.
+// OtherBrokers implements subscriptions.OtherBrokers.
 type OtherBrokers struct {
 	Registrar *registrar.Registrar
 	Invoke    call.Invoker
 }
 
-// Having implements ops.OtherBrokers.
+// Having implements subscriptions.OtherBrokers.
 func (o OtherBrokers) Having(ctx context.Context, topic string) ([]string, error) {
 	return o.Registrar.OthersHaving(ctx, topic)
 }
 
-// Absent implements ops.OtherBrokers.
+// Absent implements subscriptions.OtherBrokers.
 func (o OtherBrokers) Absent(ctx context.Context) ([]rosterwire.Broker, time.Duration, error) {
 	return o.Registrar.OthersAbsent(ctx)
 }
 
-// VersionsAt implements ops.OtherBrokers. RocketMQ and earlier releases have no versions.
+// VersionsAt implements subscriptions.OtherBrokers. RocketMQ and earlier releases have no versions.
 func (o OtherBrokers) VersionsAt(ctx context.Context, addr string) (metadata.VersionTable, error) {
 	req := remoting.NewRequest(remoting.ReqGetTableChanges, nil)
 	req.Body, _ = json.Marshal(ChangesRequest{Versions: new(uint64)}) // it has only numbers and text
@@ -45,7 +45,7 @@ func (o OtherBrokers) VersionsAt(ctx context.Context, addr string) (metadata.Ver
 	case code == call.NoResponse, code == remoting.CodeSystemBusy, code == remoting.CodeServiceNotAvailable, code == remoting.CodeGoAway:
 		return nil, err
 	default:
-		return nil, fmt.Errorf("%w; %w", err, ops.ErrNotTold)
+		return nil, fmt.Errorf("%w; %w", err, subscriptions.ErrNotTold)
 	}
 	var c Changes
 	err = json.Unmarshal(resp.Body, &c)

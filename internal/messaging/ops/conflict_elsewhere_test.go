@@ -35,17 +35,18 @@ func (e *elsewhere) VersionsAt(context.Context, string) (metadata.VersionTable, 
 	return metadata.VersionTable{"G": {metadata.VersionOf(must(membership.NewSubscription("T", "a || b", remoting.ExpressionTag)).Data())}}, nil
 }
 
-func (r *rig) besideSilentBroker() *elsewhere {
+func silentBroker() *elsewhere {
 	e := new(elsewhere)
 	e.silent.Store(true)
-	r.env.OtherBrokers = e
-	go r.AskOtherBrokers(r.t.Context())
 	return e
 }
 
+// beside is the option that starts a rig with e as its other broker.
+func (e *elsewhere) beside(o *options) { o.others = e }
+
 func TestNothingIsSkippedUntilTheOtherBrokersHaveResponded(t *testing.T) {
+	other := silentBroker()
 	deploying(t, func(r *rig) {
-		other := r.besideSilentBroker()
 		r.sendTags("c0 a1 b2")
 		held := r.subscriberOf("a").beginPop(20*time.Second, false)
 		time.Sleep(5 * time.Second)
@@ -54,12 +55,11 @@ func TestNothingIsSkippedUntilTheOtherBrokersHaveResponded(t *testing.T) {
 		r.subscriberOf("a").pops("")
 		r.subscriberOf("a || b").pops("b2")
 		r.wantConflicts(0, 0)
-	})
+	}, other.beside)
 }
 
 func TestSkipsAreCountedWhileAnotherBrokerIsSilent(t *testing.T) {
 	deploying(t, func(r *rig) {
-		r.besideSilentBroker()
 		old := r.member("a")
 		r.sendTags("b0 a1")
 		old.pulls("T", "", 0)
@@ -71,12 +71,12 @@ func TestSkipsAreCountedWhileAnotherBrokerIsSilent(t *testing.T) {
 		r.sendTags("c2 a3")
 		old.beat().pulls("T", "a3", 4)
 		r.wantConflicts(0, 1)
-	})
+	}, silentBroker().beside)
 }
 
 func TestOtherBrokersAreAskedAgainAboutATopicThatIsMadeAgain(t *testing.T) {
+	other := silentBroker()
 	deploying(t, func(r *rig) {
-		other := r.besideSilentBroker()
 		other.silent.Store(false)
 		r.subscriberOf("a").pops("")
 		r.want(r.DeleteTopic(r.t.Context(), "T"), nil)
@@ -84,14 +84,14 @@ func TestOtherBrokersAreAskedAgainAboutATopicThatIsMadeAgain(t *testing.T) {
 		other.silent.Store(true)
 		r.sendTags("c0 a1")
 		r.subscriberOf("a").pops("")
-	})
+	}, other.beside)
 }
 
 func TestBacklogFromTheTimeOfADoubtIsCounted(t *testing.T) {
 	deploying(t, func(r *rig) {
 		r.member("a")
-		r.restart()
-		other := r.besideSilentBroker()
+		other := silentBroker()
+		r.restart(other.beside)
 		old := r.member("a")
 		time.Sleep(conflict.Grace + time.Second)
 		r.sendTags("b0 a1")
@@ -104,8 +104,8 @@ func TestBacklogFromTheTimeOfADoubtIsCounted(t *testing.T) {
 		old.beat().pulls("T", "a4", 5)
 		r.wantConflicts(0, 2)
 
-		time.Sleep(doubtInterval)
-		synctest.Wait() // the last attempt may be due at this very moment
+		time.Sleep(30 * time.Second) // the interval between two attempts
+		synctest.Wait()              // the last attempt may be due at this very moment
 		asked := other.asked.Load()
 		if time.Sleep(time.Hour); other.asked.Load() != asked {
 			r.t.Error("the inquiry goes on after the group has read all that it concerns")
@@ -120,14 +120,13 @@ func TestInquiryWithoutAResponseIsNotDone(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			deploying(t, func(r *rig) {
-				r.besideSilentBroker()
 				r.subscriberOf("a").pops("")
 				steps[0](r)
 				time.Sleep(time.Hour)
 				steps[1](r)
 				r.sendTags("b0 a1")
 				r.subscriberOf("a").pops("")
-			})
+			}, silentBroker().beside)
 		})
 	}
 }

@@ -1,4 +1,4 @@
-package ops
+package subscriptions
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,7 +57,7 @@ const (
 // A broker may stay down, or be out of reach for good. So messages wait only for a time. After that,
 // those which the unknown subscription may have wanted are skipped, but counted.
 type inquiries struct {
-	b     *Broker
+	t     *Tracker
 	lines base.RefusalLog
 	begun chan struct{} // of capacity 1
 
@@ -70,6 +71,8 @@ type inquiries struct {
 	isUntried    bool // that attempt has not begun
 	patientUntil time.Time
 }
+
+type groupTopic struct{ group, topic string }
 
 type inquiry struct {
 	serial uint64 // tells it from an earlier inquiry about the same group and topic
@@ -88,24 +91,32 @@ type inquiry struct {
 func (in *inquiries) restart() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.stored, in.done = in.b.env.Versions.Table(), make(map[groupTopic]bool)
+	in.stored, in.done = in.t.env.Stored.Table(), make(map[groupTopic]bool)
 	clear(in.open)
 }
 
-// forget lets a group or a topic that is deleted and created again be asked about again.
-func (in *inquiries) forget(match func(group, topic string) bool) {
+// Forget lets a group or a topic that is deleted and created again be asked about again.
+func (t *Tracker) Forget(match func(group, topic string) bool) {
+	in := &t.inquiries
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	maps.DeleteFunc(in.done, func(key groupTopic, _ bool) bool { return match(key.group, key.topic) })
 	maps.DeleteFunc(in.open, func(key groupTopic, _ inquiry) bool { return match(key.group, key.topic) })
 }
 
+// Inquire opens the inquiries about the topics to which a group has a stored version.
+func (t *Tracker) Inquire(group string) {
+	for _, v := range t.env.Stored.Table()[group] {
+		t.inquiries.begin(group, v.Topic)
+	}
+}
+
 // begin opens the inquiry about a group and a topic, unless it is done. It returns the inquiry if it is open.
 func (in *inquiries) begin(group, topic string) (q inquiry, isOpen bool) {
-	if in.b.env.OtherBrokers == nil || in.b.readQueues(topic) == 0 || IsRetryTopic(topic) {
+	if in.t.env.Others == nil || in.t.env.Queues(topic) == 0 || strings.HasPrefix(topic, message.RetryPrefix) {
 		return q, false
 	}
-	key, wait := groupTopic{group, topic}, in.b.subscriptionWait(group)
+	key, wait := groupTopic{group, topic}, in.t.Wait(group)
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if q, isOpen = in.open[key]; isOpen || in.done[key] {
@@ -129,13 +140,13 @@ func (in *inquiries) begin(group, topic string) (q inquiry, isOpen bool) {
 func (in *inquiries) logEndAt(t time.Time) *atomic.Int64 {
 	end := new(atomic.Int64)
 	end.Store(int64(membership.NoLogEnd))
-	time.AfterFunc(time.Until(t), func() { end.Store(int64(in.b.logEnd())) })
+	time.AfterFunc(time.Until(t), func() { end.Store(int64(in.t.env.LogEnd())) })
 	return end
 }
 
 // AwaitInquiries waits briefly for the other brokers, if they have just been asked for subscriptions.
-func (b *Broker) AwaitInquiries() {
-	in := &b.inquiries
+func (t *Tracker) AwaitInquiries() {
+	in := &t.inquiries
 	in.mu.Lock()
 	tried, left := in.tried, time.Until(in.patientUntil)
 	in.mu.Unlock()
@@ -147,10 +158,10 @@ func (b *Broker) AwaitInquiries() {
 	}
 }
 
-// versions implements conflict.Env.Versions.
-func (in *inquiries) versions(group, topic string) membership.Versions {
-	q, isOpen := in.begin(group, topic) // an inquiry adds its versions before it is done
-	v := in.b.env.Clients.Members.Versions(group, topic)
+// Versions implements conflict.Env.Versions.
+func (t *Tracker) Versions(group, topic string) membership.Versions {
+	q, isOpen := t.inquiries.begin(group, topic) // an inquiry adds its versions before it is done
+	v := t.env.Members.Versions(group, topic)
 	if isOpen {
 		v.Unknown, v.DoubtedTo = v.Unknown || time.Now().Before(q.waitsUntil), membership.NoLogEnd
 	}
@@ -161,17 +172,17 @@ func (in *inquiries) versions(group, topic string) membership.Versions {
 }
 
 // AskOtherBrokers serves the inquiries of groups with subscription.conflict=wait, until ctx ends.
-func (b *Broker) AskOtherBrokers(ctx context.Context) {
+func (t *Tracker) AskOtherBrokers(ctx context.Context) {
 	var again <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-b.inquiries.begun:
+		case <-t.inquiries.begun:
 		case <-again:
 		}
 		again = nil
-		if after := b.inquiries.attempt(ctx); after > 0 {
+		if after := t.inquiries.attempt(ctx); after > 0 {
 			again = time.After(after)
 		}
 	}
@@ -192,23 +203,23 @@ func (in *inquiries) attempt(ctx context.Context) (after time.Duration) {
 	keys := slices.SortedFunc(maps.Keys(open), func(a, b groupTopic) int {
 		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.group, b.group))
 	})
-	s := beginSurvey(ctx, in.b.env.OtherBrokers, keys)
+	s := beginSurvey(ctx, in.t.env.Others, keys)
 	for _, key := range keys {
 		versions, refusal, err := s.versionsOf(ctx, key)
 		if ctx.Err() != nil {
 			return 0
 		}
-		wait := in.b.subscriptionWait(key.group)
-		problem := errors.Join(err, refusal, s.checkMemory(wait), in.b.versions.learn(key.group, versions))
+		wait := in.t.Wait(key.group)
+		problem := errors.Join(err, refusal, s.checkMemory(wait), in.t.Learn(key.group, versions))
 		if problem != nil {
-			in.lines.Note(in.b.env.Log, slog.LevelWarn, key.group+" "+key.topic, "cannot learn from the topic's other brokers which subscriptions a group has", "group", key.group, "topic", key.topic, "err", problem)
+			in.lines.Note(in.t.env.Log, slog.LevelWarn, key.group+" "+key.topic, "cannot learn from the topic's other brokers which subscriptions a group has", "group", key.group, "topic", key.topic, "err", problem)
 		}
 		if len(versions) > 0 {
-			in.b.versions.saveGroup(key.group)
+			in.t.SaveGroup(key.group)
 		}
 		q := open[key]
 		// A group that no longer waits, or a topic that is gone, is asked about again when it returns.
-		concerns := wait > 0 && in.b.readQueues(key.topic) > 0
+		concerns := wait > 0 && in.t.env.Queues(key.topic) > 0
 		if !concerns || err == nil && refusal == nil || in.isPointless(key, &q) {
 			in.finish(key, q, concerns)
 			continue
@@ -234,19 +245,19 @@ func (in *inquiries) attempt(ctx context.Context) (after time.Duration) {
 
 // isPointless reports whether the group has read all messages that a response could concern.
 func (in *inquiries) isPointless(key groupTopic, q *inquiry) bool {
-	queues := in.b.readQueues(key.topic)
+	queues := in.t.env.Queues(key.topic)
 	if time.Now().Before(q.doubtsUntil) {
 		return false
 	}
 	if q.ends == nil {
 		for id := range queues {
-			_, end := in.b.QueueRange(key.topic, id)
+			_, end := in.t.env.QueueRange(key.topic, id)
 			q.ends = append(q.ends, end)
 		}
 	}
 	for id, end := range q.ends[:min(len(q.ends), int(queues))] {
-		first, _ := in.b.QueueRange(key.topic, int32(id))
-		if offset, _ := in.b.env.Offsets.Query(key.group, key.topic, int32(id)); max(message.QueueOffset(offset), first) < end {
+		first, _ := in.t.env.QueueRange(key.topic, int32(id))
+		if offset, _ := in.t.env.Offsets.Query(key.group, key.topic, int32(id)); max(message.QueueOffset(offset), first) < end {
 			return false
 		}
 	}
@@ -275,7 +286,7 @@ func (in *inquiries) finish(key groupTopic, q inquiry, isDone bool) {
 }
 
 func (in *inquiries) wake(key groupTopic) {
-	for id := range in.b.readQueues(key.topic) {
-		in.b.wakeGroup(conflict.Queue{Group: key.group, Topic: key.topic, ID: id})
+	for id := range in.t.env.Queues(key.topic) {
+		in.t.env.Wake(conflict.Queue{Group: key.group, Topic: key.topic, ID: id})
 	}
 }
