@@ -76,7 +76,7 @@ func (l *Local) Route(_ context.Context, topic string) (Route, error) {
 		return Route{}, err
 	}
 	queues := remoting.QueueData{BrokerName: l.Name, ReadQueueNums: t.ReadQueueNums, WriteQueueNums: t.WriteQueueNums, Perm: t.Perm & l.Permission()}
-	if l.Ops.IsClosedByDrain() { // this route is used when no other broker is known, so the grace counts
+	if l.Ops.Drain().IsClosed() { // this route is used when no other broker is known, so the grace counts
 		queues.Perm &^= remoting.PermWrite
 	}
 	kind := metadata.MessageType(t)

@@ -24,7 +24,7 @@ func (a *API) getDrain(ctx context.Context, _ *remoting.Conn, cmd *remoting.Comm
 	if err != nil {
 		return nil, malformed.In("body", err)
 	}
-	all, err := a.Ops.Inventory(ctx, elsewhere)
+	all, err := a.Ops.Drain().Inventory(ctx, elsewhere)
 	if err != nil {
 		return nil, err
 	}

@@ -6,14 +6,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
 func (r *rig) wantSendsListed(want bool) {
 	r.t.Helper()
-	items := must(r.Inventory(r.t.Context(), nil)).Items
+	items := must(r.Drain().Inventory(r.t.Context(), nil)).Items
 	if slices.ContainsFunc(items, func(i drainwire.Item) bool { return i.Kind == drainwire.Sends }) != want {
 		r.t.Errorf("the inventory has %+v, want sends among them: %v", items, want)
 	}
@@ -39,17 +38,5 @@ func TestGraceStaysOverOnceTheOperatorKnows(t *testing.T) {
 		r.want(r.SetDrain(t.Context(), drainwire.Off), nil)
 		r.want(r.SetDrain(t.Context(), drainwire.On), nil)
 		r.send("within the next grace")
-	})
-}
-
-func TestGraceThatCannotBeClosedCountsUpToItsBound(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t)
-		r.want(r.SetDrain(t.Context(), drainwire.On), nil)
-		r.env.BeginChange = func() (*replica.Change, error) { return nil, errChangeAtMaster }
-		r.pass(drainwire.MaxGrace)
-		r.wantSendsListed(true)
-		r.pass(sendMargin)
-		r.wantSendsListed(false)
 	})
 }

@@ -17,6 +17,7 @@
 //   - throttle.Limits has the rates of groups and topics, and the requests that wait for them.
 //   - A lite.Registry has the subscriptions to lite topics, which clients repeat.
 //   - A subscriptions.Tracker has the subscriptions that count, and a conflict.Referee the queues that wait for them.
+//   - A drain.Tracker knows for how long a draining broker still takes sends.
 //   - A retries.Mover knows which retry topics each group reads.
 //   - A transaction.Coordinator has the open half messages, and checks back with their producers.
 //   - A pop.Tracker has the popped messages that are not acknowledged yet.
@@ -43,6 +44,7 @@ import (
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/conflict"
+	"github.com/gantrymq/gantry/internal/messaging/drain"
 	"github.com/gantrymq/gantry/internal/messaging/forks"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/lite"
@@ -193,7 +195,7 @@ type Broker struct {
 	forks        *forks.Guard
 	deleted      deletedTopics
 	claims       topicClaims
-	lastSend     lastSend
+	drain        *drain.Tracker
 	reads        *reads.History
 
 	beginnings       beginnings
@@ -235,6 +237,7 @@ func New(env Env) *Broker {
 	b.pops = newPopTracker(b)
 	b.retries = newRetryMover(b)
 	b.lites = newLiteRegistry(b)
+	b.drain = newDrain(b)
 	env.Topics.BeforeCreate(func(t metadata.NewTopic, bySend bool) { b.beginTopics(bySend, t) })
 	env.Offsets.BeforeSave(b.saveBeforeOffsets)
 	return b

@@ -71,7 +71,7 @@ func (b *Broker) flushPopWrites(ctx context.Context) error {
 func (b *Broker) StartPop(ctx context.Context) error {
 	b.reads.Restart() // it has just become the master
 	b.resumeDeletedTopics()
-	b.resumeGrace()
+	b.drain.ResumeGrace()
 	b.subs.SetMaster(true)
 	b.referee.Restart(b.env.Groups.WaitingForSubscribers())
 	if err := b.queues.Promoted(); err != nil {

@@ -96,7 +96,7 @@ func (r *rig) pullsFor(d time.Duration, want ...string) {
 func (r *rig) wantStranded(topics ...string) {
 	r.t.Helper()
 	var got []string
-	for _, item := range must(r.Inventory(r.t.Context(), nil)).Items {
+	for _, item := range must(r.Drain().Inventory(r.t.Context(), nil)).Items {
 		if item.Kind == drainwire.Retries && item.Stranded && !r.HasLeft("G", item.Topic) {
 			got = append(got, fmt.Sprint(item.Topic, " ", item.Count))
 		}

@@ -1,4 +1,4 @@
-package ops
+package drain
 
 import (
 	"context"
@@ -17,12 +17,8 @@ import (
 )
 
 const (
-	// sendMargin is for the sends that were admitted at the end of the grace and are not stored yet.
-	sendMargin = 2 * time.Second
 	// dispatchPatience bounds the wait for the queues to have all of the log.
 	dispatchPatience = time.Second
-	// closePatience bounds the wait for the slaves to learn that the grace has ended.
-	closePatience = time.Second
 	// maxTimerSearches is for how many topics an inventory looks up the next timer.
 	maxTimerSearches = 16
 	// timersSearched is how many timers one search reads. More far ones count even if they are recalled.
@@ -31,7 +27,7 @@ const (
 
 // An inventory gathers the items of a drainwire.Inventory.
 type inventory struct {
-	b      *Broker
+	env    *Env
 	counts map[drainwire.Item]int64 // by the item without its count
 }
 
@@ -47,35 +43,32 @@ func (v *inventory) add(item drainwire.Item, count int64) {
 // A message moves between timers, transactions, queues and flight, which are counted one after the
 // other. Each such move writes to the log. So the counts have missed none if the log has not grown
 // meanwhile, and otherwise the result has an item drainwire.Unsettled.
-func (b *Broker) Inventory(ctx context.Context, elsewhere drainwire.Readers) (drainwire.Inventory, error) {
-	if err := b.checkMaster(); err != nil {
-		return drainwire.Inventory{}, err
-	}
-	if err := b.pops.CheckStarted(); err != nil {
+func (t *Tracker) Inventory(ctx context.Context, elsewhere drainwire.Readers) (drainwire.Inventory, error) {
+	if err := t.env.CheckServing(); err != nil {
 		return drainwire.Inventory{}, err
 	}
 	all := drainwire.Inventory{Mode: drainwire.Off}
-	v := &inventory{b: b, counts: make(map[drainwire.Item]int64)}
-	if d := b.env.Topics.Drain(); d != nil {
+	v := &inventory{env: &t.env, counts: make(map[drainwire.Item]int64)}
+	if d := t.env.Topics.Drain(); d != nil {
 		all.Mode, all.Since = drainwire.On, d.Since
 		if d.Forced {
 			all.Mode = drainwire.Forced
 		}
-		if left := b.sendsLeft(ctx, d); left > 0 {
+		if left := t.sendsLeft(ctx, d); left > 0 {
 			v.counts[drainwire.Item{Kind: drainwire.Sends, WaitMs: left.Milliseconds()}] = 0
 		}
 	}
-	_, before := b.env.Store.Range()
+	_, before := t.env.Store.Range()
 	patient, cancel := context.WithTimeout(ctx, dispatchPatience)
 	defer cancel()
-	dispatched := b.env.Store.WaitDispatched(patient) == nil
+	dispatched := t.env.Store.WaitDispatched(patient) == nil
 	timersKnown, err := v.addTimers(ctx)
 	if err != nil {
 		return all, err
 	}
 	v.addTransactions()
-	b.Report(ctx, func(r *Report) {
-		queues := &inventory{b: b, counts: make(map[drainwire.Item]int64)}
+	t.env.Report(ctx, func(r Report) {
+		queues := &inventory{env: &t.env, counts: make(map[drainwire.Item]int64)}
 		queues.addQueues(r, elsewhere)
 		queues.addDelayLevels(r)
 		all.Items = queues.items()
@@ -84,7 +77,7 @@ func (b *Broker) Inventory(ctx context.Context, elsewhere drainwire.Readers) (dr
 	if err := v.addFlights(); err != nil {
 		return all, err
 	}
-	if _, after := b.env.Store.Range(); after != before || !dispatched || !timersKnown {
+	if _, after := t.env.Store.Range(); after != before || !dispatched || !timersKnown {
 		v.counts[drainwire.Item{Kind: drainwire.Unsettled}] = 0
 	}
 	all.Items = append(all.Items, v.items()...)
@@ -117,7 +110,7 @@ func (v *inventory) items() (items []drainwire.Item) {
 // addTimers leaves out the timers by which POP keeps its state; addFlights has their messages. known is
 // false while the store has timers that it has not counted.
 func (v *inventory) addTimers(ctx context.Context) (known bool, err error) {
-	st := v.b.env.Store
+	st := v.env.Store
 	// A search for no topic reads nothing, and is incomplete only while the timers are being loaded.
 	loaded, err := st.UpcomingTimers(ctx, 1, func(string) bool { return false }, func(message.PhysicalOffset, int64) {})
 	stats, searches := st.Timers(), 0
@@ -130,7 +123,7 @@ func (v *inventory) addTimers(ctx context.Context) (known bool, err error) {
 			var found, complete bool
 			complete, err = st.UpcomingTimers(ctx, timersSearched, func(topic string) bool { return topic == t.Topic }, func(_ message.PhysicalOffset, due int64) {
 				if !found {
-					found, item.WaitMs = true, max(due-v.b.env.Now(), 0)
+					found, item.WaitMs = true, max(due-v.env.Now(), 0)
 				}
 			})
 			if complete && !found { // all are recalled, and would count until they are due
@@ -143,20 +136,20 @@ func (v *inventory) addTimers(ctx context.Context) (known bool, err error) {
 	return loaded && stats.Next >= stats.End, err
 }
 
-func (v *inventory) addDelayLevels(r *Report) {
-	levels, _ := v.b.env.Store.Delays()
+func (v *inventory) addDelayLevels(r Report) {
+	levels, _ := v.env.Store.Delays()
 	next := make(map[int]message.QueueOffset)
 	for _, p := range levels {
 		next[p.Level] = p.Next
 	}
-	for _, q := range v.b.env.Store.TopicQueues(message.ScheduleTopic) {
+	for _, q := range v.env.Store.TopicQueues(message.ScheduleTopic) {
 		item := drainwire.Item{Kind: drainwire.Timers, Level: int(q.QueueID) + 1}
 		from := max(q.MinOffset, next[item.Level])
 		if from >= q.MaxOffset {
 			continue
 		}
 		if age, known := r.AgeAt(q.Topic, q.QueueID, q.MaxOffset-1); known {
-			item.WaitMs = max(v.b.delayLevels.Delay(item.Level)-age, 0)
+			item.WaitMs = max(v.env.DelayLevels.Delay(item.Level)-age, 0)
 		}
 		v.add(item, int64(q.MaxOffset-from))
 	}
@@ -164,17 +157,17 @@ func (v *inventory) addDelayLevels(r *Report) {
 
 func (v *inventory) addTransactions() {
 	open := make(map[drainwire.Item]int64)
-	v.b.transactions.EachOpen(func(x waitwire.Transaction) {
+	v.env.EachOpen(func(x waitwire.Transaction) {
 		open[drainwire.Item{Kind: drainwire.Transactions, Topic: x.Topic, Group: x.Group}]++
 	})
 	for item, count := range open {
-		item.Abandoned = v.b.env.FindProducer(item.Group, item.Topic) == nil
+		item.Abandoned = !v.env.HasProducer(item.Group, item.Topic)
 		v.add(item, count)
 	}
 }
 
 func (v *inventory) addFlights() error {
-	all, err := v.b.pops.Flights(waitwire.Query{Max: waitwire.MaxMax})
+	all, err := v.env.Flights(waitwire.Query{Max: waitwire.MaxMax})
 	for _, q := range all.Queues {
 		v.add(drainwire.Item{Kind: drainwire.InFlight, Topic: q.Oldest.Topic, Group: q.Oldest.Group}, q.Count)
 		all.Total -= q.Count
@@ -191,19 +184,18 @@ type storedRange struct {
 
 // addQueues adds the messages in the queues, and the keyed topics. A topic of the broker's own counts
 // only if clients send to it and an application's group reads it, as may be the case with traces.
-func (v *inventory) addQueues(r *Report, elsewhere drainwire.Readers) {
-	env := &v.b.env
-	readers := env.Offsets.Readers(func(group, _ string) bool {
-		_, exists := env.Groups.Get(group)
+func (v *inventory) addQueues(r Report, elsewhere drainwire.Readers) {
+	readers := v.env.Offsets.Readers(func(group, _ string) bool {
+		_, exists := v.env.Groups.Get(group)
 		return exists && !metadata.IsBuiltInGroup(group)
 	})
-	for group, topics := range env.Groups.KeepingUnread() {
+	for group, topics := range v.env.Groups.KeepingUnread() {
 		for _, topic := range topics {
 			readers[topic] = append(readers[topic], group)
 		}
 	}
 	// The retry topic of a group that pops names it, also if its offsets were lost with their file.
-	topics := env.Topics.Table().Topics
+	topics := v.env.Topics.Table().Topics
 	for name := range topics {
 		if group, ok := v.ownerOfRetries(name); ok {
 			if topic, retried := popwire.Origin(group, name); retried != popwire.NotRetried {
@@ -212,7 +204,7 @@ func (v *inventory) addQueues(r *Report, elsewhere drainwire.Readers) {
 		}
 	}
 	stored := make(map[string][]storedRange)
-	for _, q := range env.Store.Queues() {
+	for _, q := range v.env.Store.Queues() {
 		if first, end := r.QueueRange(q.Topic, q.QueueID); first < end {
 			stored[q.Topic] = append(stored[q.Topic], storedRange{q.QueueID, first, end})
 		}
@@ -225,11 +217,11 @@ func (v *inventory) addQueues(r *Report, elsewhere drainwire.Readers) {
 		}
 	}
 	for name, topic := range topics {
-		groups := slices.DeleteFunc(slices.Concat(readers[name], elsewhere[name], env.Clients.Members.GroupsOf(name)), metadata.IsBuiltInGroup)
+		groups := slices.DeleteFunc(slices.Concat(readers[name], elsewhere[name], v.env.Clients.Members.GroupsOf(name)), metadata.IsBuiltInGroup)
 		slices.Sort(groups)
 		groups = slices.Compact(groups)
 		switch {
-		case !env.Topics.IsSystem(name) || name == metadata.TransCheckMaxTimeTopic:
+		case !v.env.Topics.IsSystem(name) || name == metadata.TransCheckMaxTimeTopic:
 			v.addTopic(r, &topic, stored[name], groups)
 		case !metadata.IsForbiddenForSend(name):
 			v.addLags(name, stored[name], groups)
@@ -240,15 +232,14 @@ func (v *inventory) addQueues(r *Report, elsewhere drainwire.Readers) {
 // addMissingGroups adds the lag of groups that have only their offsets here. Such a group was deleted
 // without them, and only the operator knows whether it will return.
 func (v *inventory) addMissingGroups(stored map[string][]storedRange, elsewhere drainwire.Readers) {
-	env := &v.b.env
-	missing := env.Offsets.Readers(func(group, topic string) bool {
-		_, exists := env.Groups.Get(group)
+	missing := v.env.Offsets.Readers(func(group, topic string) bool {
+		_, exists := v.env.Groups.Get(group)
 		// Retries and dead letters count without a group.
 		return !exists && metadata.IsApplicationGroup(group) &&
-			!IsRetryTopic(topic) && !strings.HasPrefix(topic, message.DLQPrefix) && !metadata.IsForbiddenForSend(topic)
+			!strings.HasPrefix(topic, message.RetryPrefix) && !strings.HasPrefix(topic, message.DLQPrefix) && !metadata.IsForbiddenForSend(topic)
 	})
 	for topic, groups := range missing {
-		counted := slices.Concat(elsewhere[topic], env.Clients.Members.GroupsOf(topic))
+		counted := slices.Concat(elsewhere[topic], v.env.Clients.Members.GroupsOf(topic))
 		for _, group := range groups {
 			if message.IsLight(topic) || !slices.Contains(counted, group) { // addLightQueue counts neither
 				v.add(drainwire.Item{Kind: drainwire.Lag, Topic: topic, Group: group, Abandoned: true, Missing: true}, v.unread(group, topic, stored[topic]))
@@ -260,9 +251,11 @@ func (v *inventory) addMissingGroups(stored map[string][]storedRange, elsewhere 
 // wildcardGroups returns, by parent, the groups that read all its lite topics.
 func (v *inventory) wildcardGroups() map[string][]string {
 	all := make(map[string][]string)
-	for _, group := range v.b.env.Groups.Names() {
-		if g, err := v.b.LiteGroup(group); err == nil && g.Wildcard {
-			all[g.Parent] = append(all[g.Parent], group)
+	for _, group := range v.env.Groups.Names() {
+		if config, ok := v.env.Groups.Get(group); ok {
+			if g, _ := metadata.LiteGroupOf(config); g.Wildcard {
+				all[g.Parent] = append(all[g.Parent], group)
+			}
 		}
 	}
 	return all
@@ -270,8 +263,8 @@ func (v *inventory) wildcardGroups() map[string][]string {
 
 // waitingFor returns the item for messages that a group has yet to consume.
 func (v *inventory) waitingFor(kind drainwire.Kind, topic, group string) drainwire.Item {
-	_, online := v.b.env.Clients.Members.Group(group)
-	return drainwire.Item{Kind: kind, Topic: topic, Group: group, Abandoned: !online, Paused: v.b.limits.Group(group).Status().Paused}
+	_, online := v.env.Clients.Members.Group(group)
+	return drainwire.Item{Kind: kind, Topic: topic, Group: group, Abandoned: !online, Paused: v.env.Limits.Group(group).Status().Paused}
 }
 
 // addLightQueue counts a lite topic under the name of its parent. A group has no offset in a lite topic
@@ -281,7 +274,7 @@ func (v *inventory) addLightQueue(name string, queues []storedRange, readers []s
 	if parent, _, ok := message.ParseLiteQueue(name); ok {
 		shown, readers = parent, slices.Concat(readers, wildcards[parent])
 	}
-	for _, c := range v.b.lites.Subscribers(name) {
+	for _, c := range v.env.LiteSubscribers(name) {
 		readers = append(readers, c.Group)
 	}
 	slices.Sort(readers)
@@ -293,7 +286,7 @@ func (v *inventory) addLightQueue(name string, queues []storedRange, readers []s
 	}
 }
 
-func (v *inventory) addTopic(r *Report, topic *remoting.TopicConfig, queues []storedRange, readers []string) {
+func (v *inventory) addTopic(r Report, topic *remoting.TopicConfig, queues []storedRange, readers []string) {
 	name := topic.TopicName
 	all := v.unread("", name, queues)
 	switch {
@@ -307,19 +300,19 @@ func (v *inventory) addTopic(r *Report, topic *remoting.TopicConfig, queues []st
 		}
 		v.add(item, all)
 		return
-	case IsRetryTopic(name):
+	case strings.HasPrefix(name, message.RetryPrefix):
 		v.addRetries(r, name, queues, readers)
 		return
 	}
 	if why := v.whyKeyed(topic, readers); why != "" {
 		v.counts[drainwire.Item{Kind: drainwire.KeyedTopic, Topic: name, Why: why}] = all
 	}
-	if v.b.IsArchived(name) || lifetime.IsCompacted(topic) {
+	if v.env.IsArchived(name) || lifetime.IsCompacted(topic) {
 		v.add(drainwire.Item{Kind: drainwire.Archive, Topic: name}, all)
 	}
 	if metadata.MessageType(topic) == metadata.TypeLite {
 		// The groups that are bound to it read the same messages in its LMQs. Any other reads these queues.
-		bound := v.b.env.Groups.BoundTo(name)
+		bound := v.env.Groups.BoundTo(name)
 		readers = slices.DeleteFunc(readers, func(group string) bool { return slices.Contains(bound, group) })
 	} else if len(readers) == 0 {
 		v.add(drainwire.Item{Kind: drainwire.NoReader, Topic: name}, all)
@@ -331,8 +324,8 @@ func (v *inventory) addTopic(r *Report, topic *remoting.TopicConfig, queues []st
 func (v *inventory) addLags(topic string, queues []storedRange, readers []string) {
 	for _, group := range readers {
 		item := v.waitingFor(drainwire.Lag, topic, group)
-		item.Abandoned = item.Abandoned || v.b.HasLeft(group, topic)
-		if g, online := v.b.env.Clients.Members.Group(group); online && g.Broadcasts() {
+		item.Abandoned = item.Abandoned || v.env.HasLeft(group, topic)
+		if g, online := v.env.Clients.Members.Group(group); online && g.Broadcasts() {
 			item.Kind = drainwire.Broadcast
 		}
 		v.add(item, v.unread(group, topic, queues))
@@ -340,13 +333,13 @@ func (v *inventory) addLags(topic string, queues []storedRange, readers []string
 }
 
 // addRetries counts a retry topic for its group, which has no offset there before its first retry.
-func (v *inventory) addRetries(r *Report, name string, queues []storedRange, readers []string) {
+func (v *inventory) addRetries(r Report, name string, queues []storedRange, readers []string) {
 	if group, ok := v.ownerOfRetries(name); ok && len(readers) == 0 {
 		readers = []string{group}
 	}
 	for _, group := range readers {
 		item := v.waitingFor(drainwire.Retries, name, group)
-		if !item.Abandoned && popwire.IsRetryTopicOf(group, name) && v.b.retries.IsUnserved(group, name, v.oldestUnread(r, group, name, queues)) {
+		if !item.Abandoned && popwire.IsRetryTopicOf(group, name) && v.env.IsUnserved(group, name, v.oldestUnread(r, group, name, queues)) {
 			item.Abandoned, item.Stranded = true, true
 		}
 		v.add(item, v.unread(group, name, queues))
@@ -360,7 +353,7 @@ func (v *inventory) addRetries(r *Report, name string, queues []storedRange, rea
 func (v *inventory) ownerOfRetries(name string) (group string, ok bool) {
 	rest, isRetry := strings.CutPrefix(name, message.RetryPrefix)
 	for end := len(rest); isRetry && end > 0; end = strings.LastIndexAny(rest[:end], "_+") {
-		if _, ok := v.b.env.Groups.Get(rest[:end]); ok {
+		if _, ok := v.env.Groups.Get(rest[:end]); ok {
 			return rest[:end], true
 		}
 	}
@@ -369,7 +362,7 @@ func (v *inventory) ownerOfRetries(name string) (group string, ok bool) {
 
 // unread counts the messages from a group's offsets on. Without an offset, or a group, all count.
 func (v *inventory) unread(group, topic string, queues []storedRange) (count int64) {
-	committed := v.b.env.Offsets.Queues(group, topic)
+	committed := v.env.Offsets.Queues(group, topic)
 	for _, q := range queues {
 		count += int64(max(q.end-max(q.first, message.QueueOffset(committed[q.id])), 0))
 	}
@@ -377,8 +370,8 @@ func (v *inventory) unread(group, topic string, queues []storedRange) (count int
 }
 
 // oldestUnread returns for how long the first of the messages that unread counts has waited.
-func (v *inventory) oldestUnread(r *Report, group, topic string, queues []storedRange) (oldest time.Duration) {
-	committed := v.b.env.Offsets.Queues(group, topic)
+func (v *inventory) oldestUnread(r Report, group, topic string, queues []storedRange) (oldest time.Duration) {
+	committed := v.env.Offsets.Queues(group, topic)
 	for _, q := range queues {
 		if at := max(q.first, message.QueueOffset(committed[q.id])); at < q.end {
 			age, _ := r.AgeAt(topic, q.id, at)
@@ -392,12 +385,11 @@ func (v *inventory) oldestUnread(r *Report, group, topic string, queues []stored
 // a topic that is closed for writing here have moved already, and so have the queues of a static topic
 // that this broker does not lead.
 func (v *inventory) whyKeyed(topic *remoting.TopicConfig, readers []string) string {
-	env := &v.b.env
 	readsInOrder := func(group string) bool {
-		g, ok := env.Groups.Get(group)
-		return ok && g.ConsumeMessageOrderly || env.Clients.Locks.HasLocks(group)
+		g, ok := v.env.Groups.Get(group)
+		return ok && g.ConsumeMessageOrderly || v.env.Clients.Locks.HasLocks(group)
 	}
-	switch kind, static := metadata.MessageType(topic), env.Static.Get(topic.TopicName); {
+	switch kind, static := metadata.MessageType(topic), v.env.Static.Get(topic.TopicName); {
 	case static != nil && len(static.Leads) > 0:
 		return "static"
 	case static != nil || topic.Perm&remoting.PermWrite == 0 || topic.WriteQueueNums == 0:
