@@ -125,7 +125,7 @@ var stateRequests = []stateRequest{
 	{"lite ack", noArchive, func(s *scene) (string, string) {
 		ack := client.AckRequest("Lite", "L", s.held["Lite"][0])
 		ack.Ext.Set("liteTopic", "a")
-		return fmt.Sprint(s.Settle(ack), s.b.ops.LiteBatches()), "<nil> 0"
+		return fmt.Sprint(s.Settle(ack), s.b.ops.Lite().Batches()), "<nil> 0"
 	}},
 	{"change", noArchive, func(s *scene) (string, string) { return s.settle("Change", prolong), "in flight 2" }},
 	{"ordered change", noArchive, func(s *scene) (string, string) { return s.settle("OrderedChange", prolong), "in flight 2" }},

@@ -76,7 +76,7 @@ func TestLitePushConsumerIsRenewed(t *testing.T) {
 		c.expect(nothing, push)
 		c.terminate()
 		other.expect("b0/2")
-		_, pairs := r.local.Ops.LiteRegistry().Len()
+		_, pairs := r.local.Ops.Lite().Len()
 		equal(t, "subscriptions", pairs, 2)
 	})
 }

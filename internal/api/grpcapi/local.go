@@ -216,7 +216,7 @@ func (l *Local) PopLite(ctx context.Context, req ops.LitePopRequest) (popwire.Re
 
 // SubscribeLite implements Broker.
 func (l *Local) SubscribeLite(ctx context.Context, c *Client, sub *lite.Subscription) error {
-	return l.write(func() error { return l.Ops.SubscribeLite(ctx, sub, c.Displace) })
+	return l.write(func() error { return l.Ops.Lite().Subscribe(ctx, sub, c.Displace) })
 }
 
 // topicOrLite returns the name under which the broker tracks a popped message.

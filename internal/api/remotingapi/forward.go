@@ -122,7 +122,7 @@ func (a *API) beginsAtMaster(cmd *remoting.Command) bool {
 	group, topic := cmd.Ext.Value("consumerGroup"), cmd.Ext.Value("topic")
 	id, _ := jsonscan.FieldInt(cmd.Ext.Value("queueId"), 32) // the handler reports an error
 	if lite := cmd.Ext.Value("liteTopic"); lite != "" {
-		topic, _ = a.Ops.LiteQueue(topic, lite)
+		topic, _ = a.Ops.Lite().Queue(topic, lite)
 		id = 0
 	}
 	isFirst := a.mappingFor(cmd) != nil || !a.Ops.HasOffset(group, topic, int32(id)) // a logical queue has offsets at several brokers

@@ -70,7 +70,7 @@ func (a *API) subscribeLite(ctx context.Context, c *remoting.Conn, cmd *remoting
 			continue
 		}
 		change := &lite.Subscription{Action: sub.Action, ClientID: id, Group: group, Topic: sub.Topic, LiteTopics: sub.LiteTopics, Offset: (*lite.OffsetOption)(sub.Offset)}
-		if err := a.Ops.SubscribeLite(ctx, change, func(name string) {
+		if err := a.Ops.Lite().Subscribe(ctx, change, func(name string) {
 			h := &remoting.UnsubscribeLiteRequest{LiteTopic: name, ConsumerGroup: group, ClientID: id}
 			_ = c.InvokeOneway(remoting.NewRequest(remoting.ReqNotifyUnsubscribeLite, h)) // it is repeated when the client sends its set
 		}); err != nil {
@@ -122,5 +122,5 @@ func (a *API) liteGroupInfo(ctx context.Context, h *remoting.LiteGroupRequest) (
 
 // triggerLiteDispatch answers 200079 TRIGGER_LITE_DISPATCH.
 func (a *API) triggerLiteDispatch(_ context.Context, h *remoting.LiteDispatchRequest) (*remoting.Command, error) {
-	return handler.Success(), a.Ops.RescanLite(h.Group, h.ClientID)
+	return handler.Success(), a.Ops.Lite().RescanGroup(h.Group, h.ClientID)
 }

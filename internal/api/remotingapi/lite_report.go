@@ -27,21 +27,21 @@ func expirationMinutes(t *remoting.TopicConfig) int32 {
 
 // describeBrokerLite reports on all lite topics of the broker.
 func (a *API) describeBrokerLite() *remoting.BrokerLiteInfo {
-	clients, pairs := a.Ops.LiteRegistry().Len()
+	clients, pairs := a.Ops.Lite().Len()
 	topics := slices.CompactFunc(a.Store.Queues(), func(x, y store.QueueInfo) bool { return x.Topic == y.Topic })
 	info := &remoting.BrokerLiteInfo{
 		StoreType: "default", MaxLMQs: int32(settings.MaxLMQs.Of(a.Settings())), LMQs: int32(a.Store.LightQueueCount()),
-		Subscriptions: int32(pairs), EventMapSize: int32(clients), OrderInfos: int32(a.Ops.LiteBatches()),
+		Subscriptions: int32(pairs), EventMapSize: int32(clients), OrderInfos: int32(a.Ops.Lite().Batches()),
 		QueueTableSize: int32(len(topics)), OffsetTableSize: int32(len(a.Offsets.Table().OffsetTable)),
 		Expirations: make(map[string]int64), Groups: make(map[string][]string),
 	}
 	for _, name := range a.Topics.LiteParents() {
-		if t, err := a.Ops.LiteParent(name); err == nil {
+		if t, err := a.Ops.Lite().Parent(name); err == nil {
 			info.Expirations[name] = int64(expirationMinutes(t))
 		}
 	}
 	for _, name := range a.Groups.Names() {
-		if g, err := a.Ops.LiteGroup(name); err == nil {
+		if g, err := a.Ops.Lite().Group(name); err == nil {
 			info.Groups[g.Parent] = append(info.Groups[g.Parent], name)
 		}
 	}
@@ -50,20 +50,20 @@ func (a *API) describeBrokerLite() *remoting.BrokerLiteInfo {
 
 // describeParentTopic reports on a topic that has lite topics.
 func (a *API) describeParentTopic(parent string) (*remoting.ParentTopicInfo, error) {
-	t, err := a.Ops.LiteParent(parent)
+	t, err := a.Ops.Lite().Parent(parent)
 	if err != nil {
 		return nil, err
 	}
 	return &remoting.ParentTopicInfo{
 		Topic: parent, TTL: expirationMinutes(t), Groups: a.Groups.BoundTo(parent),
-		LMQs: int32(a.Store.LightQueueCount()), LiteTopics: int32(len(a.Ops.LiteTopics(parent))),
+		LMQs: int32(a.Store.LightQueueCount()), LiteTopics: int32(len(a.Ops.Lite().Of(parent))),
 	}, nil
 }
 
 // describeLiteTopic reports on a lite topic, which need not exist. ShardingToBroker depends on the
 // route, and is left to the caller.
 func (a *API) describeLiteTopic(parent, name string) (*remoting.LiteTopicInfo, error) {
-	queue, err := a.Ops.LiteQueue(parent, name)
+	queue, err := a.Ops.Lite().Queue(parent, name)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (a *API) describeLiteTopic(parent, name string) (*remoting.LiteTopicInfo, e
 	info := &remoting.LiteTopicInfo{ParentTopic: parent, LiteTopic: name, Offset: remoting.TopicOffset{
 		MinOffset: int64(first), MaxOffset: int64(end), LastUpdateTimestamp: a.Ops.TimeAt(queue, 0, end-1),
 	}}
-	for _, c := range a.Ops.LiteRegistry().Subscribers(queue) {
+	for _, c := range a.Ops.Lite().Subscribers(queue) {
 		info.Subscribers = append(info.Subscribers, remoting.LiteSubscriber{ClientID: cmp.Or(c.ID, "*"), Group: c.Group})
 	}
 	slices.SortFunc(info.Subscribers, func(x, y remoting.LiteSubscriber) int {
@@ -82,13 +82,13 @@ func (a *API) describeLiteTopic(parent, name string) (*remoting.LiteTopicInfo, e
 
 // describeLiteClient reports on a client, with up to most of its lite topics.
 func (a *API) describeLiteClient(parent, group, id string, most int32) (*remoting.LiteClientInfo, error) {
-	_, parentErr := a.Ops.LiteParent(parent)
-	c, _, err := a.Ops.LiteClient(group, parent, id)
+	_, parentErr := a.Ops.Lite().Parent(parent)
+	c, _, err := a.Ops.Lite().Client(group, parent, id)
 	if err := cmp.Or(parentErr, err); err != nil {
 		return nil, err
 	}
 	info := &remoting.LiteClientInfo{ParentTopic: parent, Group: group, ClientID: id, LiteTopicCount: -1}
-	if known, ok := a.Ops.LiteRegistry().Describe(c); ok {
+	if known, ok := a.Ops.Lite().Describe(c); ok {
 		slices.Sort(known.Queues)
 		info.LastAccessTime, info.LastConsumeTime = known.Popped, known.Consumed
 		info.LiteTopicCount, info.Queues = int32(len(known.Queues)), listedPart(known.Queues, most)
@@ -99,7 +99,7 @@ func (a *API) describeLiteClient(parent, group, id string, most int32) (*remotin
 // describeLiteGroup reports the lag of a group in one lite topic. If name is empty, it covers all in
 // which the group has an offset, and lists the topK largest and oldest lags.
 func (a *API) describeLiteGroup(ctx context.Context, group, name string, topK int32) (*remoting.LiteGroupInfo, error) {
-	g, err := a.Ops.LiteGroup(group)
+	g, err := a.Ops.Lite().Group(group)
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +109,7 @@ func (a *API) describeLiteGroup(ctx context.Context, group, name string, topK in
 		return info, nil
 	}
 	var lags []remoting.LiteLag
-	for _, q := range a.Ops.LiteTopics(g.Parent) {
+	for _, q := range a.Ops.Lite().Of(g.Parent) {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}

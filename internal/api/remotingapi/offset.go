@@ -132,7 +132,7 @@ func (a *API) searchOffset(_ context.Context, c *remoting.Conn, cmd *remoting.Co
 		bound = store.Upper
 	}
 	if h.LiteTopic != "" {
-		queue, err := a.Ops.LiteQueue(h.Topic, h.LiteTopic)
+		queue, err := a.Ops.Lite().Queue(h.Topic, h.LiteTopic)
 		if err != nil {
 			return nil, err
 		}

@@ -29,7 +29,7 @@ func (a *API) handleOf(req *remoting.AckMessageRequest) (topic string, h popwire
 	topic, retry := popwire.Origin(req.ConsumerGroup, req.Topic)
 	h.Retry, h.QueueID, h.Offset = cmp.Or(retry, h.Retry), req.QueueID, message.QueueOffset(req.Offset)
 	if err == nil && req.LiteTopic != "" {
-		topic, err = a.Ops.PoppedLite(req.ConsumerGroup, topic, req.LiteTopic, h)
+		topic, err = a.Ops.Lite().PoppedQueue(req.ConsumerGroup, topic, req.LiteTopic, h)
 	}
 	return topic, h, err
 }

@@ -21,7 +21,7 @@ func (a *API) pullMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 		return nil, err
 	}
 	if h.LiteTopic != "" {
-		queue, err := a.Ops.LiteQueue(h.Topic, h.LiteTopic)
+		queue, err := a.Ops.Lite().Queue(h.Topic, h.LiteTopic)
 		if err != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-// Package lite keeps the subscriptions to lite topics, and decides when lite topics expire
+// Package lite keeps the subscriptions to lite topics, pops them, and removes those that expire
 // (RocketMQ: LiteSubscriptionRegistry, LiteEventDispatcher, LiteLifecycleManager).
 //
 // A lite topic is an LMQ (light message queue) below a parent topic; this package calls it by the
@@ -16,9 +16,9 @@
 //
 // # Concurrency
 //
-// All methods of a Registry may be called concurrently. Registry.changing is taken before the locks
-// of package pop. Registry.mu is taken under them and by the store's dispatcher, so only Env.Wake
-// and Env.Now are called under it.
+// All methods of Topics and its Registry may be called concurrently. Registry.changing is taken before the locks
+// of package pop. Registry.mu is taken under them and by the store's dispatcher, so only registryEnv.Wake
+// and registryEnv.Now are called under it.
 package lite
 
 import (
@@ -37,8 +37,8 @@ type Client struct{ Group, Parent, ID string }
 // candidates, and their one subscription is to the prefix of the parent's lite topics.
 const Everyone = ""
 
-// Env holds the dependencies of a Registry.
-type Env struct {
+// registryEnv holds the dependencies of a Registry.
+type registryEnv struct {
 	// Wake wakes a waiting pop of a client. It must not wait.
 	Wake func(Client)
 	// Queues lists the lite topics of a parent.
@@ -50,7 +50,7 @@ type Env struct {
 
 // A Registry has the subscriptions at one master.
 type Registry struct {
-	env Env
+	env registryEnv
 	// changing serialises the changes of subscriptions. Its holder may read the maps without mu.
 	changing sync.Mutex
 
@@ -73,8 +73,8 @@ type subscriber struct {
 	changed, popped, consumed int64 // ms
 }
 
-// NewRegistry returns a registry without subscriptions.
-func NewRegistry(env Env) *Registry {
+// newRegistry returns a registry without subscriptions.
+func newRegistry(env registryEnv) *Registry {
 	return &Registry{env: env, clients: make(map[Client]*subscriber), byQueue: make(map[string][]*subscriber)}
 }
 

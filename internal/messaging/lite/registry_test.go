@@ -23,7 +23,7 @@ type rig struct {
 
 func newRig(t *testing.T) *rig {
 	r := &rig{t: t}
-	r.Registry = NewRegistry(Env{
+	r.Registry = newRegistry(registryEnv{
 		Wake:             func(c Client) { r.woken = append(r.woken, c) },
 		Queues:           func(string) []string { return queues("a b") },
 		MaxSubscriptions: func() int { return 4 },

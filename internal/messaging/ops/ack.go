@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/opserr"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -98,7 +99,7 @@ func (b *Broker) checkPoppedTopic(topic string) error {
 		return err
 	}
 	if _, ok := b.env.Topics.Get(topic); !ok {
-		return noTopic(topic)
+		return opserr.NoTopic(topic)
 	}
 	return nil
 }

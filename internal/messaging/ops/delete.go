@@ -191,7 +191,7 @@ func (b *Broker) deleteGroups(names []string, withOffsets bool) error {
 		}
 		cleared := make(map[string]bool)
 		for _, name := range names {
-			if _, err := b.LiteGroup(name); withOffsets || err == nil {
+			if _, err := b.lites.Group(name); withOffsets || err == nil {
 				cleared[name] = true
 			}
 			b.env.Groups.Delete(name)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/opserr"
 	"github.com/gantrymq/gantry/internal/messaging/throttle"
 	"github.com/gantrymq/gantry/internal/messaging/transaction"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
@@ -19,7 +20,7 @@ import (
 // return a NotStored, the subscription errors of package membership, and errors of
 // the store and the disk such as store.ErrClosed.
 var (
-	ErrInvalid        = errors.New("invalid parameter")
+	ErrInvalid        = opserr.ErrInvalid
 	ErrIllegalMessage = errors.New("illegal message")
 	ErrEmptyBody      = errors.New("the message body is empty")
 	ErrNoSQL          = errors.New("SQL92 filters are switched off")
@@ -32,8 +33,8 @@ var (
 	// ErrBadRecall says that a handle is invalid, names something else, or comes too late.
 	ErrBadRecall = errors.New("the message cannot be recalled")
 
-	ErrNoTopic    = errors.New("no such topic")
-	ErrNoGroup    = errors.New("no such consumer group")
+	ErrNoTopic    = opserr.ErrNoTopic
+	ErrNoGroup    = opserr.ErrNoGroup
 	ErrNoOffset   = errors.New("the group has no offset")
 	ErrNoMessage  = errors.New("no such message")
 	ErrOutOfRange = errors.New("queue or offset out of range")
@@ -47,10 +48,10 @@ var (
 	// ErrTooManyLMQs says that a message would create an LMQ beyond the quota.
 	ErrTooManyLMQs = errors.New("too many light message queues")
 
-	ErrForbidden = errors.New("forbidden")
+	ErrForbidden = opserr.ErrForbidden
 	// These say which permission forbids a pull.
 	ErrBrokerUnreadable = fmt.Errorf("the broker is not readable: %w", ErrForbidden)
-	ErrGroupDisabled    = fmt.Errorf("the group may not consume: %w", ErrForbidden)
+	ErrGroupDisabled    = opserr.ErrGroupDisabled
 	ErrTopicUnreadable  = fmt.Errorf("the topic is not readable: %w", ErrForbidden)
 	ErrTopicDenied      = fmt.Errorf("the group may not read the topic: %w", ErrForbidden)
 
@@ -67,30 +68,18 @@ type NotStored store.PutStatus
 
 func (s NotStored) Error() string { return store.PutStatus(s).String() }
 
-// An Error is a kind of error with a text for the client. Many texts are
-// RocketMQ's, because users search for them.
-type Error struct {
-	Kind error
-	Text string
-}
-
-func (e *Error) Error() string { return e.Text }
-
-// Unwrap returns the kind.
-func (e *Error) Unwrap() error { return e.Kind }
+// An Error is a kind of error with a text for the client.
+type Error = opserr.Error
 
 func errorf(kind error, format string, args ...any) error {
-	return &Error{kind, fmt.Sprintf(format, args...)}
+	return opserr.Errorf(kind, format, args...)
 }
-
-// faq ends some of RocketMQ's texts.
-const faq = "\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details."
 
 // invalidParameter gives the error for a bad name or configuration the kind
 // ErrInvalid. It returns other errors unchanged.
 func invalidParameter(err error) error {
 	if e, ok := errors.AsType[*metadata.InvalidError](err); ok {
-		return &Error{ErrInvalid, e.Reason}
+		return &Error{Kind: ErrInvalid, Text: e.Reason}
 	}
 	return err
 }
@@ -124,7 +113,7 @@ func putError(err error) error {
 	if errors.Is(err, ErrTimerCongested) {
 		return err
 	}
-	notStored := &Error{NotStored(store.PutStatusOf(err)), err.Error()}
+	notStored := &Error{Kind: NotStored(store.PutStatusOf(err)), Text: err.Error()}
 	if r, ok := errors.AsType[*message.RejectError](err); ok {
 		return malformed.In(r.Field, notStored)
 	}

@@ -66,7 +66,7 @@ func badExpression(err error) error {
 	if s, ok := errors.AsType[*sqlfilter.SyntaxError](err); ok {
 		remark = s.Remark()
 	}
-	return &Error{membership.ErrBadSubscription, remark}
+	return &Error{Kind: membership.ErrBadSubscription, Text: remark}
 }
 
 // tagFilter chooses messages by tag.

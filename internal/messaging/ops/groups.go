@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/opserr"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
@@ -35,7 +36,7 @@ func (b *Broker) findGroup(name string) (*remoting.GroupConfig, error) {
 		}
 		return g, nil
 	}
-	return nil, errorf(ErrNoGroup, "subscription group [%s] does not exist, %s", name, faq)
+	return nil, errorf(ErrNoGroup, "subscription group [%s] does not exist, %s", name, opserr.FAQ)
 }
 
 // UpdateGroups creates or changes groups, as UpdateTopics does topics.

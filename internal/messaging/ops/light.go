@@ -3,7 +3,7 @@ package ops
 import (
 	"strings"
 
-	"github.com/gantrymq/gantry/internal/base/malformed"
+	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
@@ -13,9 +13,6 @@ import (
 // isLight reports whether a name is that of an LMQ (light message queue), or of a group for LMQs.
 // Neither has an entry in its table.
 func (b *Broker) isLight(name string) bool { return b.light && message.IsLight(name) }
-
-// errNoLight refuses the use of lite topics in a store that would never fill them.
-var errNoLight = errorf(ErrForbidden, "lite topics need enableLmq=true and enableMultiDispatch=true in broker.conf")
 
 // parentOf returns the parent if topic is the LMQ of a lite topic, and otherwise topic.
 func parentOf(topic string) string {
@@ -43,16 +40,6 @@ func (b *Broker) subscribedAs(group, topic string) string {
 	return topic
 }
 
-// liteQueue returns the LMQ of a lite topic. A separator in the name would let it reach the LMQs
-// of other topics.
-func liteQueue(parent, name string) (string, error) {
-	queue := message.LiteQueue(parent, name)
-	if name == "" || strings.ContainsAny(name, "$"+string(message.LightQueueSep)) || !metadata.ValidLightName(queue) {
-		return "", malformed.In("__LITE_TOPIC", errorf(ErrInvalid, "the lite topic %.100q is empty, too long, or has an illegal character; use letters, digits, _ and -", name))
-	}
-	return queue, nil
-}
-
 // admitLight directs a message to its lite topic if it names one, and applies the quota of LMQs.
 func (b *Broker) admitLight(m *message.Message, topic *remoting.TopicConfig) error {
 	if !message.AllowsLightQueues(m.Topic) || strings.HasPrefix(m.Topic, message.DLQPrefix) {
@@ -61,7 +48,7 @@ func (b *Broker) admitLight(m *message.Message, topic *remoting.TopicConfig) err
 	name, _ := m.Properties.Get(message.PropLiteTopic)
 	if !b.light {
 		if name != "" && metadata.MessageType(topic) == metadata.TypeLite {
-			return errNoLight
+			return lite.ErrDisabled
 		}
 		return nil
 	}
@@ -70,7 +57,7 @@ func (b *Broker) admitLight(m *message.Message, topic *remoting.TopicConfig) err
 		return errorf(ErrInvalid, "the lite topic %.100q has %d bytes, at most %d (maxLiteTopicSize)", name, len(name), most)
 	}
 	if name != "" {
-		queue, err := liteQueue(m.Topic, name)
+		queue, err := lite.QueueOf(m.Topic, name)
 		if err != nil {
 			return err
 		}

@@ -57,7 +57,7 @@ func (r *rig) liteConsumer(id, names string) *liteConsumer {
 
 func (c *liteConsumer) sync(action, names string, o *lite.OffsetOption) error {
 	sub := &lite.Subscription{Action: action, ClientID: c.req.ClientID, Group: "G", Topic: "T", LiteTopics: strings.Fields(names), Offset: o}
-	return c.r.SubscribeLite(c.r.t.Context(), sub, func(name string) { c.displaced = append(c.displaced, name) })
+	return c.r.Lite().Subscribe(c.r.t.Context(), sub, func(name string) { c.displaced = append(c.displaced, name) })
 }
 
 func (c *liteConsumer) expect(want string) []popwire.Message {
@@ -82,7 +82,7 @@ func (r *rig) ackLite(messages ...popwire.Message) {
 func (r *rig) wantLiteTopics(want string) {
 	r.t.Helper()
 	var got []string
-	for _, q := range r.LiteTopics("T") {
+	for _, q := range r.Lite().Of("T") {
 		got = append(got, strings.TrimPrefix(q.Topic, message.LiteQueue("T", "")))
 	}
 	if strings.Join(got, " ") != want {

@@ -1,8 +1,8 @@
 // Package ops implements the operations of a broker: send, pull, pop and ack, send back, end a
 // transaction, commit and query offsets, query messages, change topics and groups.
 //
-// Each operation exists once, as a method of [Broker], for all protocols. It takes Go values and
-// returns Go values and typed errors, and knows no frame, connection or response code. An edge,
+// Each operation exists once for all protocols, as a method of [Broker] or of one of its parts. It takes
+// Go values and returns Go values and typed errors, and knows no frame, connection or response code. An edge,
 // such as the remoting or the gRPC API, decodes a request, makes one call, and maps the result or
 // the kind of error to its protocol. From package remoting, ops uses only configuration types and
 // constants.
@@ -15,7 +15,7 @@
 //   - holds has the pulls that wait for a message (long polling).
 //   - beginnings has the requests that wait until the first offset of their group is durable.
 //   - throttle.Limits has the rates of groups and topics, and the requests that wait for them.
-//   - A lite.Registry has the subscriptions to lite topics, which clients repeat.
+//   - lite.Topics has the subscriptions to lite topics, which clients repeat.
 //   - A subscriptions.Tracker has the subscriptions that count, and a conflict.Referee the queues that wait for them.
 //   - A drain.Tracker knows for how long a draining broker still takes sends.
 //   - A retries.Mover knows which retry topics each group reads.
@@ -189,7 +189,7 @@ type Broker struct {
 	transactions *transaction.Coordinator
 	pops         *pop.Tracker
 	retries      *retries.Mover
-	lites        *lite.Registry
+	lites        *lite.Topics
 	keeper       *lifetime.Keeper
 	unread       unreadState
 	forks        *forks.Guard
@@ -236,7 +236,7 @@ func New(env Env) *Broker {
 	b.beginnings.b, b.beginnings.pending = b, make(map[groupTopic]map[int32]*round)
 	b.pops = newPopTracker(b)
 	b.retries = newRetryMover(b)
-	b.lites = newLiteRegistry(b)
+	b.lites = newLiteTopics(b)
 	b.drain = newDrain(b)
 	env.Topics.BeforeCreate(func(t metadata.NewTopic, bySend bool) { b.beginTopics(bySend, t) })
 	env.Offsets.BeforeSave(b.saveBeforeOffsets)

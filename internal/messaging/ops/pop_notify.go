@@ -59,7 +59,7 @@ func (b *Broker) admitNotify(req *NotifyRequest) (r *pop.Request, look func() (f
 		r, err = b.admitLitePop(asked)
 		return r, func() (bool, error) {
 			c, err := b.checkLitePop(asked)
-			return err == nil && b.hasLiteMessages(c, asked.AttemptID), err
+			return err == nil && b.lites.HasMessages(c, asked.AttemptID), err
 		}, err
 	}
 	if r, err = b.admitPop(&req.PopRequest); err != nil {

@@ -41,7 +41,7 @@ func (b *Broker) orArchived(at message.PhysicalOffset, topic string, read func(m
 		m, err = message.Decode(rec)
 		return m, loan, err
 	case !errors.Is(archiveErr, store.ErrNotFound):
-		err = &Error{ErrUnreadable, archiveErr.Error()}
+		err = &Error{Kind: ErrUnreadable, Text: archiveErr.Error()}
 	case errors.Is(archiveErr, store.ErrPurged), at >= 0 && at < logBegins && b.env.Store.IsPurged(topic, at):
 		err = store.ErrPurged
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/conflict"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/opserr"
 	"github.com/gantrymq/gantry/internal/messaging/reads"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -190,7 +191,7 @@ func (p *pull) admit() error {
 		err := errorf(ErrInvalid, "queueId[%d] is illegal, topic:[%s] topicConfig.readQueueNums:[%d] consumer:[/%s]",
 			req.QueueID, req.Topic, topic.ReadQueueNums, req.Consumer)
 		if req.QueueID == ProbeQueue {
-			return &Error{ErrProbe, err.Error()}
+			return &Error{Kind: ErrProbe, Text: err.Error()}
 		}
 		return malformed.In("queueId", err)
 	}
@@ -231,7 +232,7 @@ func (b *Broker) checkReadable(groupName, topicName string) (*remoting.GroupConf
 	case !b.Readable(groupName, topicName):
 		return nil, nil, errorf(ErrTopicDenied, "the consumer group[%s] is forbidden for topic[%s]", groupName, topicName)
 	case !ok:
-		return nil, nil, noTopic(topicName)
+		return nil, nil, opserr.NoTopic(topicName)
 	case topic.Perm&remoting.PermRead == 0:
 		return nil, nil, errorf(ErrTopicUnreadable, "the topic[%s] pulling message is forbidden", topicName)
 	}
@@ -239,10 +240,6 @@ func (b *Broker) checkReadable(groupName, topicName string) (*remoting.GroupConf
 		_, _, err = b.checkReadable(groupName, parentOf(topicName))
 	}
 	return group, topic, err
-}
-
-func noTopic(name string) error {
-	return errorf(ErrNoTopic, "topic[%s] not exist, apply first please! %s", name, faq)
 }
 
 // answerOrHold reads the queue and holds p if there is nothing to return yet.
@@ -333,7 +330,7 @@ func (p *pull) resume(outbox *base.Outbox) {
 		p.memory.Take().Return()
 		p.endTurn(nil)
 		p.b.notePullOfDeleted(p.req.Topic, p.done)
-		p.later(PullResult{}, noTopic(p.req.Topic))
+		p.later(PullResult{}, opserr.NoTopic(p.req.Topic))
 	} else if err := p.followGroup(); err != nil {
 		p.memory.Take().Return()
 		p.endTurn(nil)

@@ -154,7 +154,7 @@ func (b *Broker) archivedOr(ctx context.Context, at message.PhysicalOffset, read
 	case err == nil:
 		return slices.Clone(rec), nil
 	case !errors.Is(err, store.ErrNotFound):
-		return nil, &Error{ErrUnreadable, err.Error()}
+		return nil, &Error{Kind: ErrUnreadable, Text: err.Error()}
 	}
 	return b.recordAt(ctx, at, read)
 }

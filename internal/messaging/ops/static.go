@@ -3,6 +3,7 @@ package ops
 import (
 	"context"
 
+	"github.com/gantrymq/gantry/internal/messaging/opserr"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/timer"
@@ -69,7 +70,7 @@ func (r *sendRun) putStatic(ctx context.Context, req *SendRequest, o *SendOutcom
 	m := &req.Message
 	mapping := b.env.Static.Get(m.Topic)
 	if mapping == nil { // deleted meanwhile
-		return noTopic(m.Topic)
+		return opserr.NoTopic(m.Topic)
 	}
 	props := m.Properties.Reserved()
 	if level, _ := m.DelayLevel(); level > 0 || timer.Waits(m, b.env.Now()) || messageKind(&props) == Transaction {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/opserr"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -117,7 +118,7 @@ func (b *Broker) createForSend(ctx context.Context, req *SendRequest) (*remoting
 	}
 	topic, created, err := b.env.Topics.CreateForSend(name, req.Template, req.Queues, topicFlag(req.UnitMode), settings.AutoCreateTopic.Of(b.env.Settings()))
 	if errors.Is(err, store.ErrNotFound) {
-		return nil, errorf(ErrNoTopic, "topic[%s] not exist, apply first please!%s", name, faq)
+		return nil, errorf(ErrNoTopic, "topic[%s] not exist, apply first please!%s", name, opserr.FAQ)
 	}
 	if err != nil {
 		return nil, err

@@ -38,7 +38,7 @@ func (r *sendRun) putHalf(m *message.Message, sender string, o *SendOutcome) err
 	}
 	half, err := transaction.Wrap(m)
 	if err != nil {
-		return &Error{NotStored(store.PropertiesSizeExceeded), err.Error()}
+		return &Error{Kind: NotStored(store.PropertiesSizeExceeded), Text: err.Error()}
 	}
 	if sender != "" { // the message of a gRPC server names its sender already
 		transaction.NameSender(&half, sender)
@@ -61,7 +61,7 @@ func (b *Broker) EndTransaction(ctx context.Context, req transaction.EndRequest)
 	defer b.BorrowRecord(req.At).Return()
 	wasOver, err = b.transactions.End(ctx, req)
 	if why, ok := errors.AsType[transaction.NoHalfError](err); ok {
-		err = &Error{ErrNoMessage, string(why)}
+		err = &Error{Kind: ErrNoMessage, Text: string(why)}
 	}
 	return wasOver, err
 }

@@ -33,16 +33,18 @@ func selectors(t *testing.T, pkg string, fn func(at token.Position, expr string)
 	}
 }
 
-// TestOperationsKnowNoProtocol: ops uses no connection, and of remoting only what
+// TestOperationsKnowNoProtocol: ops and its parts use no connection, and of remoting only what
 // the configuration files hold.
 func TestOperationsKnowNoProtocol(t *testing.T) {
 	protocol := regexp.MustCompile(`^(remoting|net|http)\.|\.Conn$`)
 	allowed := regexp.MustCompile(`^remoting\.(TopicConfig|GroupConfig|RawJSON|Perm\w+|Mode(Pull|Pop)|Expression\w+)$`)
-	selectors(t, "internal/messaging/ops", func(at token.Position, expr string) {
-		if protocol.MatchString(expr) && !allowed.MatchString(expr) {
-			t.Errorf("%s: %s belongs to an edge", at, expr)
-		}
-	})
+	for _, pkg := range []string{"ops", "drain", "lite", "subscriptions"} {
+		selectors(t, "internal/messaging/"+pkg, func(at token.Position, expr string) {
+			if protocol.MatchString(expr) && !allowed.MatchString(expr) {
+				t.Errorf("%s: %s belongs to an edge", at, expr)
+			}
+		})
+	}
 }
 
 // TestHandlersChangeNothing: the edge and the wiring change messages, topics, groups and offsets
