@@ -39,26 +39,30 @@ func (b *Broker) PopLite(ctx context.Context, req LitePopRequest) (popwire.Resul
 	if err != nil {
 		return popwire.Result{}, err
 	}
-	return b.poll(ctx, &req.PopRequest, r, func() (popwire.Result, error) {
-		for ctx.Err() == nil {
-			c, err := b.checkLitePop(&req)
-			if err != nil {
-				return popwire.Result{}, err
-			}
-			res, hasBegun, err := b.lites.Pop(c, r)
-			if len(res.Messages) > 0 {
-				if hasBegun {
-					b.awaitLiteBeginning(ctx)
-				}
-				return res, nil
-			}
-			res.Release()
-			if err != nil || !res.Skipped || res.Rest == 0 {
-				return res, err
-			}
+	c := popCall{b: b, req: req, isLite: true, r: r}
+	return c.poll(ctx)
+}
+
+// popLiteNow is popNow for lite topics.
+func (b *Broker) popLiteNow(ctx context.Context, req *LitePopRequest, r *pop.Request) (popwire.Result, error) {
+	for ctx.Err() == nil {
+		c, err := b.checkLitePop(req)
+		if err != nil {
+			return popwire.Result{}, err
 		}
-		return popwire.Result{}, ctx.Err()
-	})
+		res, hasBegun, err := b.lites.Pop(c, r)
+		if len(res.Messages) > 0 {
+			if hasBegun {
+				b.awaitLiteBeginning(ctx)
+			}
+			return res, nil
+		}
+		res.Release()
+		if err != nil || !res.Skipped || res.Rest == 0 {
+			return res, err
+		}
+	}
+	return popwire.Result{}, ctx.Err()
 }
 
 func (b *Broker) admitLitePop(req *LitePopRequest) (*pop.Request, error) {

@@ -54,23 +54,20 @@ func (s *sizeOfFirst) Fits(bytes int) bool {
 // shortPatience is how long a pop or peek that does not poll waits for memory.
 const shortPatience = 500 * time.Millisecond
 
-// readWithin calls read, and again with a loan if the first message had no room in memory. If
-// there is no loan by the uptime end, the result is empty and the error is base.ErrNoMemory.
-func (b *Broker) readWithin(done <-chan struct{}, memory *base.Allowance, end time.Duration, read func() (popwire.Result, error)) (popwire.Result, error) {
-	for {
-		res, err := read()
-		if len(res.Messages) > 0 {
-			res.Loan = memory.Take()
-			return res, err
-		}
-		if err != nil || !memory.Denied() {
-			memory.Take().Return()
-			return res, err
-		}
-		if err := memory.Await(done, max(end-b.uptime(), 0)); err != nil {
-			return res, err
-		}
+// borrowFor follows a pop or peek that has returned res and readErr, and gives res the loan for its
+// messages. If the first message had no room in memory, it waits for a loan and reports that the read
+// has to be made again. If there is no loan by the uptime end, the error is base.ErrNoMemory.
+func (b *Broker) borrowFor(done <-chan struct{}, memory *base.Allowance, end time.Duration, res *popwire.Result, readErr error) (again bool, err error) {
+	if len(res.Messages) > 0 {
+		res.Loan = memory.Take()
+		return false, readErr
 	}
+	if readErr != nil || !memory.Denied() {
+		memory.Take().Return()
+		return false, readErr
+	}
+	err = memory.Await(done, max(end-b.uptime(), 0))
+	return err == nil, err
 }
 
 // awaitMemory continues a pull whose first message had no room in memory. The pull waits on a

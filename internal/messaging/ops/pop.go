@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/messaging/throttle"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
@@ -60,32 +61,60 @@ func (b *Broker) Pop(ctx context.Context, req PopRequest) (res popwire.Result, e
 	if b.limits.Group(r.Group) != nil { // it may be held without a call of popNow
 		b.beginPop(ctx, r)
 	}
-	return b.poll(ctx, &req, r, func() (popwire.Result, error) { return b.popNow(ctx, &req, r) })
+	c := popCall{b: b, req: LitePopRequest{PopRequest: req}, r: r}
+	return c.poll(ctx)
 }
 
-// poll calls take until it finds messages or req.Wait is over. It waits as r, and within r.Memory.
-func (b *Broker) poll(ctx context.Context, req *PopRequest, r *pop.Request, take func() (popwire.Result, error)) (res popwire.Result, err error) {
-	wait := b.popWait(req.Wait, req.MaxMessages <= 0)
-	end := b.uptime() + cmp.Or(max(wait.For, 0), shortPatience)
-	var turn popTurn
-	defer turn.end(nil)
-	waitErr := b.pops.Await(ctx, r, wait, func() (done, more bool) {
-		res, err = b.readWithin(ctx.Done(), &r.Memory, end, func() (popwire.Result, error) { return turn.read(b, req, r, take) })
-		if errors.Is(err, base.ErrNoMemory) {
-			err = nil
-			return true, true
-		}
-		done = err != nil || len(res.Messages) > 0
-		return done, err != nil || done && res.Rest > 0 || turn.Turn != nil
-	})
+// A popCall is a pop or a lite pop that has been admitted.
+type popCall struct {
+	b      *Broker
+	req    LitePopRequest // only its PopRequest is set, unless isLite
+	isLite bool
+	r      *pop.Request   // req for the tracker
+	turn   *throttle.Turn // in a limited group; nil unless the pop waits for a grant
+	end    time.Duration  // the uptime at which it stops waiting for memory
+
+	res popwire.Result // of the last try
+	err error
+}
+
+// poll tries until it finds messages or req.Wait is over.
+func (c *popCall) poll(ctx context.Context) (popwire.Result, error) {
+	b := c.b
+	wait := b.popWait(c.req.Wait, c.req.MaxMessages <= 0)
+	c.end = b.uptime() + cmp.Or(max(wait.For, 0), shortPatience)
+	defer c.endTurn(nil)
+	waitErr := b.pops.Await(ctx, c.r, wait, func() (done, more bool) { return c.try(ctx) })
 	size := 0
-	for _, m := range res.Messages {
+	for _, m := range c.res.Messages {
 		size += len(m.Record)
 	}
-	if err = cmp.Or(err, waitErr); err == nil {
-		b.env.Observer.Pulled(req.Group, req.Topic, len(res.Messages), size)
+	err := cmp.Or(c.err, waitErr)
+	if err == nil {
+		b.env.Observer.Pulled(c.req.Group, c.req.Topic, len(c.res.Messages), size)
 	}
-	return res, err
+	return c.res, err
+}
+
+// try takes what the group's limit and the memory allow. See pop.Tracker.Await for its results.
+func (c *popCall) try(ctx context.Context) (done, more bool) {
+	for again := true; again; {
+		c.res, c.err = c.takeInTurn(ctx)
+		again, c.err = c.b.borrowFor(ctx.Done(), &c.r.Memory, c.end, &c.res, c.err)
+	}
+	if errors.Is(c.err, base.ErrNoMemory) {
+		c.err = nil
+		return true, true
+	}
+	done = c.err != nil || len(c.res.Messages) > 0
+	return done, c.err != nil || done && c.res.Rest > 0 || c.turn != nil
+}
+
+func (c *popCall) take(ctx context.Context) (popwire.Result, error) {
+	if c.isLite {
+		return c.b.popLiteNow(ctx, &c.req, c.r)
+	}
+	return c.b.popNow(ctx, &c.req.PopRequest, c.r)
 }
 
 // admitPop checks a request and translates it for the tracker.
@@ -212,7 +241,11 @@ func (b *Broker) Peek(ctx context.Context, req PopRequest) (popwire.Result, erro
 	}
 	var res popwire.Result
 	waitErr := b.pops.Await(ctx, r, b.popWait(req.Wait, true), func() (done, more bool) {
-		res, err = b.readWithin(nil, &r.Memory, b.uptime()+shortPatience, func() (popwire.Result, error) { return b.pops.Peek(r) })
+		end := b.uptime() + shortPatience
+		for again := true; again; {
+			res, err = b.pops.Peek(r)
+			again, err = b.borrowFor(nil, &r.Memory, end, &res, err)
+		}
 		return err != nil || len(res.Messages) > 0 || !res.Fetching, false
 	})
 	if err = cmp.Or(err, waitErr); err == nil && len(res.Messages) == 0 && res.Fetching {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/conflict"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/messaging/throttle"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
@@ -138,41 +137,39 @@ func (p *pull) wake() {
 	h.wakeLocked(p)
 }
 
-// A popTurn is the claim of a pop to messages of a limited group. Turn is nil unless the pop waits for a grant.
-type popTurn struct{ *throttle.Turn }
-
-// read calls take with r.Max lowered to what the group's limit allows.
+// takeInTurn is take with r.Max lowered to what the group's limit allows.
 //
 // A pop that has to wait is made once for no message. That checks it, and fixes where a new group
 // begins, which would otherwise skip what is sent during a pause.
-func (t *popTurn) read(b *Broker, req *PopRequest, r *pop.Request, take func() (popwire.Result, error)) (popwire.Result, error) {
-	if t.Turn == nil {
+func (c *popCall) takeInTurn(ctx context.Context) (popwire.Result, error) {
+	b, req, r := c.b, &c.req, c.r
+	if c.turn == nil {
 		g := b.limits.Group(req.Group)
 		if g == nil || r.Max <= 0 {
-			return take()
+			return c.take(ctx)
 		}
-		t.Turn = g.Ask(throttle.Reader{Addr: req.Holder.Addr, ClientID: req.Holder.ClientID, Topic: r.Topic, QueueID: r.QueueID}, r.Max, r.Waker())
-	} else if t.Granted() == 0 && b.IsMaster() {
+		c.turn = g.Ask(throttle.Reader{Addr: req.Holder.Addr, ClientID: req.Holder.ClientID, Topic: r.Topic, QueueID: r.QueueID}, r.Max, r.Waker())
+	} else if c.turn.Granted() == 0 && b.IsMaster() {
 		return popwire.Result{}, nil
 	}
-	wanted, granted := r.Max, t.Granted()
+	wanted, granted := r.Max, c.turn.Granted()
 	r.Max = granted
-	res, err := take()
+	res, err := c.take(ctx)
 	r.Max = wanted
 	if granted > 0 {
-		t.end(res.Messages)
+		c.endTurn(res.Messages)
 	}
 	return res, err
 }
 
-func (t *popTurn) end(delivered []popwire.Message) {
-	if t.Turn == nil {
+func (c *popCall) endTurn(delivered []popwire.Message) {
+	if c.turn == nil {
 		return
 	}
 	n := 0
 	for _, m := range delivered {
 		n += messagesIn(m.Record)
 	}
-	t.End(n)
-	t.Turn = nil
+	c.turn.End(n)
+	c.turn = nil
 }
