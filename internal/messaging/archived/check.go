@@ -18,17 +18,17 @@ func (q *queue) check(ctx context.Context) (err error) {
 	defer cancel()
 	defer func() { q.wasAbsent = q.wasAbsent || archive.IsDamage(err) }()
 	v := q.currentView()
-	if v == nil || !q.checked || q.doubted.Load() || q.mayLagOriginal(v) {
+	if v == nil || !q.checked || q.mustReread.Load() || q.mayLagOriginal(v) {
 		if v, err = q.readView(ctx); err != nil {
 			return err
 		}
 	}
-	inLog, end, err := q.s.Store.QueueRange(q.name, q.id)
+	firstInLog, end, err := q.s.Store.QueueRange(q.name, q.id)
 	switch {
 	case err != nil:
 		return err
-	case v.state.End > end || v.foreign || q.contradictsCommon(v.state, end):
-		if !q.diverged.Swap(true) {
+	case v.state.End > end || v.diverged || q.contradictsCommon(v.state, end):
+		if !q.needsGeneration.Swap(true) {
 			q.s.env.Log.Warn("the archive has other messages than this log, which has lost its last messages or gone back in time; the topic begins a new generation",
 				"topic", q.name, "queueID", q.id, "archiveEnd", v.state.End, "queueEnd", end)
 		}
@@ -41,26 +41,26 @@ func (q *queue) check(ctx context.Context) (err error) {
 	}
 	if !v.state.Begun {
 		mark := archive.Mark{}
-		if d := q.description.Load(); d != nil && q.wasRestored(d) && len(q.departures()) == 0 {
-			mark = archive.Mark{First: inLog, Began: inLog}
+		if d := q.description.Load(); d != nil && q.wasRestored(d) && len(q.evictions()) == 0 {
+			mark = archive.Mark{First: firstInLog, Began: firstInLog}
 		}
 		if err := q.archive.Begin(ctx, mark); err != nil {
 			return fmt.Errorf("begin the archive of %s: %w", q, err)
 		}
-		q.accountForOwnMark(q.own, mark.First)
+		q.accountForOwnMark(q.generation, mark.First)
 		v = q.setState(archive.NewState(mark))
-		q.isNoted = true
+		q.hasBeginNote = true
 	}
-	if v.overtaken { // the log shows it only until it expires
+	if v.mayLackKeys { // the log shows it only until it expires
 		if err := q.addNote(ctx, archive.Note{Kind: archive.Overtaken, To: v.state.Began}); err != nil {
 			return err
 		}
 	}
 	// A crash, a restore or an earlier release leaves a queue without these notes. A full disk must not stop a purge.
-	if err := errors.Join(q.completeNotes(ctx, v.state), q.rewritePurge(ctx, v)); err != nil && !q.s.noteIfFull(err) {
+	if err := errors.Join(q.completeNotes(ctx, v.state), q.rewritePurgeNote(ctx, v)); err != nil && !q.s.noteIfFull(err) {
 		return err
 	}
-	if err := q.removeInheritedStrangers(ctx, v); err != nil {
+	if err := q.removeOldForeignNotes(ctx, v); err != nil {
 		return err
 	}
 	if q.wasAbsent {
@@ -78,7 +78,7 @@ func (q *queue) check(ctx context.Context) (err error) {
 func (t *topic) reportUnstoredQueues(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	queues, err := t.own.ListQueues(ctx)
+	queues, err := t.generation.ListQueues(ctx)
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (t *topic) reportUnstoredQueues(ctx context.Context) error {
 		if _, _, err := t.s.Store.QueueRange(t.name, q.ID); !errors.Is(err, store.ErrNotFound) {
 			continue
 		}
-		state, err := t.own.Queue(q.ID).State(ctx)
+		state, err := t.generation.Queue(q.ID).State(ctx)
 		if err != nil {
 			return err
 		}
@@ -98,19 +98,19 @@ func (t *topic) reportUnstoredQueues(ctx context.Context) error {
 	return nil
 }
 
-// uncheckedFrom returns the position from which the topic's archive may be of another log, and
+// uncomparedFrom returns the position from which the topic's archive may be of another log, and
 // whether its queues have yet to be compared with this one.
-func (t *topic) uncheckedFrom() (at message.PhysicalOffset, unchecked bool) {
-	t.s.ledger.use(func(c *ledgerContent) { at, unchecked = c.Member.Unchecked[t.name] })
-	if !unchecked {
-		at = message.PhysicalOffset(t.s.termBegan.Load())
+func (t *topic) uncomparedFrom() (at message.PhysicalOffset, uncompared bool) {
+	t.s.ledger.use(func(c *ledgerContent) { at, uncompared = c.Member.Uncompared[t.name] })
+	if !uncompared {
+		at = message.PhysicalOffset(t.s.logEndAtPromotion.Load())
 	}
-	return at, unchecked
+	return at, uncompared
 }
 
 // continuesLog reports whether this master has looked at the archive of every queue, and none is of another log.
 func (t *topic) continuesLog() bool {
-	return t.writable.Load() && t.isCurrent() && !t.anyView(func(v *view) bool { return v.foreign || v.ahead })
+	return t.writable.Load() && t.isCurrent() && !t.anyView(func(v *view) bool { return v.diverged || v.aheadOfLog })
 }
 
 // isCompared is continuesLog for an archive of which no queue is absent.
@@ -127,11 +127,11 @@ func (t *topic) anyView(f func(*view) bool) bool {
 }
 
 func (q *queue) completeNotes(ctx context.Context, state archive.State) error {
-	if !q.isNoted {
+	if !q.hasBeginNote {
 		if err := q.archive.NoteBegun(ctx, archive.Mark{First: state.Kept, Began: state.Began}); err != nil {
 			return err
 		}
-		q.isNoted = true
+		q.hasBeginNote = true
 	}
 	if state.End > max(state.First, state.Began) {
 		return q.archive.NoteEnd(ctx, state.End)

@@ -16,13 +16,13 @@ import (
 // and such a master copies from them.
 
 // findCommon returns that note for a generation that begins with the log, or one without offsets.
-func (q *queue) findCommon(ctx context.Context, old archive.Inheritance, inLog message.QueueOffset) (n archive.Note, _ error) {
+func (q *queue) findCommon(ctx context.Context, old archive.Inheritance, firstInLog message.QueueOffset) (n archive.Note, _ error) {
 	_, end, _ := q.s.Store.QueueRange(q.name, q.id)
-	if !old.Known || old.Borrowed {
+	if !old.Known || old.OfOriginal {
 		return n, nil
 	}
-	h := old.History.Within(inLog, min(old.End, end))
-	if since, unchecked := q.uncheckedFrom(); unchecked { // the logs part there, as a rule
+	h := old.History.Within(firstInLog, min(old.End, end))
+	if since, uncompared := q.uncomparedFrom(); uncompared { // the logs part there, as a rule
 		r, found, err := h.Search(ctx, archive.ByPosition, int64(since))
 		if err != nil {
 			return n, ignoreDamage(err)
@@ -37,13 +37,13 @@ func (q *queue) findCommon(ctx context.Context, old archive.Inheritance, inLog m
 	}
 	header, err := message.ParseHeader(last.Bytes)
 	if seal := q.sealAt(last.Offset); err == nil && seal == (archive.Seal{Offset: last.Offset, Position: header.PhysicalOffset, Time: header.StoreTimestamp}) {
-		n = archive.Note{Kind: archive.Common, From: inLog, To: last.Next(), Seal: seal}
+		n = archive.Note{Kind: archive.Common, From: firstInLog, To: last.Next(), Seal: seal}
 	}
 	return n, nil
 }
 
-// awaitedCommon returns the note while the generation has yet to copy some of its offsets.
-func (q *queue) awaitedCommon(state archive.State) (archive.Note, bool) {
+// pendingCommon returns the note while the generation has yet to copy some of its offsets.
+func (q *queue) pendingCommon(state archive.State) (archive.Note, bool) {
 	for _, n := range state.Notes.Of(archive.Common) {
 		if q.copies && n.To > state.End {
 			return n, true
@@ -54,18 +54,18 @@ func (q *queue) awaitedCommon(state archive.State) (archive.Note, bool) {
 
 // contradictsCommon reports whether this log has parted from the old generations earlier than the note says.
 func (q *queue) contradictsCommon(state archive.State, logEnd message.QueueOffset) bool {
-	n, awaited := q.awaitedCommon(state)
-	return awaited && (n.To > logEnd || !q.logHas(n.Seal))
+	n, pending := q.pendingCommon(state)
+	return pending && (n.To > logEnd || !q.logHas(n.Seal))
 }
 
 // commonEnd returns the offset before which messages that the log lacks are to be copied from the old
 // generations. There are none unless it is after state.End.
-func (q *queue) commonEnd(state archive.State, inLog message.QueueOffset) message.QueueOffset {
-	n, _ := q.awaitedCommon(state)
+func (q *queue) commonEnd(state archive.State, firstInLog message.QueueOffset) message.QueueOffset {
+	n, _ := q.pendingCommon(state)
 	// What this broker has never had, or has lost uncopied, may be other messages than the note means.
-	to := min(n.To, inLog)
-	if departed := q.departures(); len(departed) > 0 {
-		to = min(to, departed[0].From)
+	to := min(n.To, firstInLog)
+	if evicted := q.evictions(); len(evicted) > 0 {
+		to = min(to, evicted[0].From)
 	}
 	if leftOut := q.s.env.LeftOut(q.name, q.id); leftOut.From < leftOut.To {
 		to = min(to, leftOut.From)
@@ -75,12 +75,12 @@ func (q *queue) commonEnd(state archive.State, inLog message.QueueOffset) messag
 
 // uncopiedCommon returns what the old generations have of those messages.
 func (q *queue) uncopiedCommon(ctx context.Context, state archive.State) (archive.History, error) {
-	inLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
-	to := q.commonEnd(state, inLog)
+	firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
+	to := q.commonEnd(state, firstInLog)
 	if to <= state.End {
 		return nil, nil
 	}
-	old, err := q.inherited.Inherit(ctx, q.id)
+	old, err := q.oldGenerations.Inherit(ctx, q.id)
 	return old.History.Within(state.End, to), err
 }
 
@@ -99,13 +99,13 @@ func (q *queue) withAbsences(ctx context.Context, uncopied archive.History, from
 
 // copyCommon copies from the old generations what lies between the end of the archive and the log.
 // It stops at the first offset that they lack. The caller holds q.work, and has checked the queue.
-func (q *queue) copyCommon(ctx context.Context, inLog message.QueueOffset) error {
+func (q *queue) copyCommon(ctx context.Context, firstInLog message.QueueOffset) error {
 	state := q.view.Load().state
-	to := q.commonEnd(state, inLog)
+	to := q.commonEnd(state, firstInLog)
 	if to <= state.End {
 		return nil
 	}
-	old, err := q.inherited.Inherit(ctx, q.id)
+	old, err := q.oldGenerations.Inherit(ctx, q.id)
 	if err != nil {
 		return err
 	}
@@ -123,13 +123,13 @@ func (q *queue) copyCommon(ctx context.Context, inLog message.QueueOffset) error
 // continueCompaction reports whether the old generations' records before an offset give each key its
 // value. It then notes in this generation how far they were compacted.
 func (q *queue) continueCompaction(ctx context.Context, old archive.Inheritance, state archive.State, to message.QueueOffset) (ok bool, _ error) {
-	if !q.compacts || len(q.inherited) == 0 {
+	if !q.compacts || len(q.oldGenerations) == 0 {
 		return true, nil
 	}
-	if overtaken, err := q.isOvertaken(ctx, q.inherited, old, to, true); overtaken || err != nil {
+	if mayLackKeys, err := q.compactedByOtherLog(ctx, q.oldGenerations, old, to, true); mayLackKeys || err != nil {
 		return false, err
 	}
-	g := q.inherited[len(q.inherited)-1]
+	g := q.oldGenerations[len(q.oldGenerations)-1]
 	last, err := g.Queue(q.id).LastCompacted(ctx, old.States[g.ID])
 	switch {
 	case err != nil || last.Time == 0:

@@ -68,7 +68,7 @@ func (q *queue) compact(ctx context.Context) error {
 	case dropsEmpty && result.OldestEmpty > 0:
 		q.compactAt = max(result.OldestEmpty+reserved.Milliseconds()+1, soonest)
 	}
-	q.changeView(func(v *view) { v.findFirstKept(ctx) })
+	q.changeView(func(v *view) { v.findFirstRecord(ctx) })
 	return nil
 }
 
@@ -80,10 +80,10 @@ func (q *queue) compactOld(ctx context.Context, v *view, c archive.Compaction, t
 	}
 	now := q.s.trustedNow()
 	// A promoted slave may have to copy from the old generations, and could not if newer values had thinned them.
-	if _, awaited := q.awaitedCommon(v.state); awaited || now < q.compactOldAt {
+	if _, pending := q.pendingCommon(v.state); pending || now < q.compactOldAt {
 		return true, nil
 	}
-	old, err := q.ownOldQueues(ctx, v)
+	old, err := q.changeableOldQueues(ctx, v)
 	if err != nil || len(old) == 0 {
 		return false, err
 	}
@@ -100,10 +100,10 @@ func (q *queue) compactOld(ctx context.Context, v *view, c archive.Compaction, t
 	return false, nil
 }
 
-// ownOldQueues returns the queue in those old generations that this group may change. A restored
+// changeableOldQueues returns the queue in those old generations that this group may change. A restored
 // broker leaves its original's alone.
-func (q *queue) ownOldQueues(ctx context.Context, v *view) (old []archive.OldQueue, _ error) {
-	for _, g := range q.inherited {
+func (q *queue) changeableOldQueues(ctx context.Context, v *view) (old []archive.OldQueue, _ error) {
+	for _, g := range q.oldGenerations {
 		state, begun := v.old.States[g.ID]
 		if !begun {
 			continue

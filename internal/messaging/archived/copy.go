@@ -35,7 +35,7 @@ func (q *queue) copy(ctx context.Context) (more bool, err error) {
 	}
 	v := q.view.Load()
 	_, end, err := q.s.Store.QueueRange(q.name, q.id)
-	if takes := q.due(v, end); err == nil && takes != nil {
+	if takes := q.dueRecords(v, end); err == nil && takes != nil {
 		return q.copyRecords(ctx, q.archive.NewWriter(v.state, q.s.env.Limits), takes, segmentsAtATime, q.flush)
 	}
 	return false, err
@@ -87,9 +87,9 @@ func (q *queue) flushedBefore(to message.QueueOffset) func(*message.Header) bool
 // reachLog moves the end of the archive to the first message of the log, so that copies can go on.
 // The offsets in between come from an old generation or a Java broker's compaction log, or else they are a hole.
 func (q *queue) reachLog(ctx context.Context) error {
-	inLog, _, err := q.s.Store.QueueRange(q.name, q.id)
+	firstInLog, _, err := q.s.Store.QueueRange(q.name, q.id)
 	v := q.view.Load()
-	if err != nil || !q.copies || v.state.End >= inLog {
+	if err != nil || !q.copies || v.state.End >= firstInLog {
 		return err
 	}
 	// Another queue may yet show that the topic needs a new generation. That would begin at the
@@ -97,14 +97,14 @@ func (q *queue) reachLog(ctx context.Context) error {
 	if !q.continuesLog() {
 		return errNotCompared
 	}
-	if err := q.copyCommon(ctx, inLog); err != nil {
+	if err := q.copyCommon(ctx, firstInLog); err != nil {
 		return err
 	}
 	v = q.view.Load()
 	if seal := v.state.Seal; v.hasJava && (seal.Time == 0 || seal.Position < 0) {
-		to := inLog
-		if departed := q.departures(); len(departed) > 0 {
-			to = min(to, departed[0].From)
+		to := firstInLog
+		if evicted := q.evictions(); len(evicted) > 0 {
+			to = min(to, evicted[0].From)
 		}
 		if _, err := q.write(ctx, q.archive.NewWriter(v.state, q.s.env.Limits), q.javaRecords(v.state.End, to), math.MaxInt, q.flush, &to); err != nil {
 			return err
@@ -112,46 +112,46 @@ func (q *queue) reachLog(ctx context.Context) error {
 	}
 	state := q.view.Load().state
 	from := state.End
-	if from >= inLog {
+	if from >= firstInLog {
 		return nil
 	}
-	if _, err := q.s.Store.PhysicalOffsetOf(q.name, q.id, inLog-1); errors.Is(err, store.ErrPurged) && !v.isRestored(from) {
-		return q.lose(ctx, from, inLog, nil)
+	if _, err := q.s.Store.PhysicalOffsetOf(q.name, q.id, firstInLog-1); errors.Is(err, store.ErrPurged) && !v.isRestored(from) {
+		return q.noteLost(ctx, from, firstInLog, nil)
 	}
-	if to := q.removedTo(inLog); from < to && !v.isRestored(from) {
-		if err := q.lose(ctx, from, to, nil); err != nil || to == inLog {
+	if to := q.removedTo(firstInLog); from < to && !v.isRestored(from) {
+		if err := q.noteLost(ctx, from, to, nil); err != nil || to == firstInLog {
 			return err
 		}
 		from = to
 	}
 	// The slaves are asked first. Once they see the new end, they would let their log go up to it.
-	if err := q.askSlaves(ctx, from, inLog); err != nil {
+	if err := q.askSlaves(ctx, from, firstInLog); err != nil {
 		return err
 	}
-	if err := q.archive.NoteEnd(ctx, inLog); err != nil {
+	if err := q.archive.NoteEnd(ctx, firstInLog); err != nil {
 		return err
 	}
 	state = q.view.Load().state
-	state.End = inLog
+	state.End = firstInLog
 	q.setState(state)
-	q.addHoles(archive.Gap{From: from, To: inLog, Err: errNotCopied})
+	q.addHoles(archive.Gap{From: from, To: firstInLog, Err: errNotCopied})
 	return q.repair(ctx)
 }
 
 // removedTo returns the offset before which a deletion of the topic has taken the queue's messages.
-// inLog is the first offset of the log.
+// firstInLog is the first offset of the log.
 //
 // A crash or a fail-over may come after a deletion has removed the queues and before the table of
 // topics has changed. The topic then keeps its generation, and its queues go on from their former
 // ends. No member will copy what the archive lacks before those, so a hole there would never close.
-func (q *queue) removedTo(inLog message.QueueOffset) message.QueueOffset {
+func (q *queue) removedTo(firstInLog message.QueueOffset) message.QueueOffset {
 	start, _ := q.s.Store.Range()
 	if at, ok := q.s.Replication().Removals()[q.name]; ok && at >= start { // the log has all later messages
-		return inLog
+		return firstInLog
 	}
 	formers, _ := q.s.Replication().FormerEnds()
 	if f := formers[q.name]; f.At <= start { // otherwise this store has not repeated the removal
-		return min(f.Ends[q.id], inLog)
+		return min(f.Ends[q.id], firstInLog)
 	}
 	return 0
 }
@@ -174,14 +174,14 @@ func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueO
 		return nil
 	}
 	// The name of the next segment does not stop a second writer once compaction or expiry has freed it.
-	if now, err := q.state(ctx); err != nil {
+	if now, err := q.fetchState(ctx); err != nil {
 		return err
 	} else if known := w.State(); now.End != known.End || now.Mark != known.Mark {
 		return errOtherWriter
 	}
 	// The log is released up to the end of the view, so a segment must leave no gap after it.
 	base.Assert(w.State().End == q.view.Load().state.End, "a segment of %s begins at %d, not at the end of the archive", q, w.State().End)
-	q.unconfirmed.Store(true)
+	q.writeInDoubt.Store(true)
 	if err := w.Flush(ctx, end); errors.Is(err, objects.ErrExists) {
 		return errOtherWriter
 	} else if err != nil {
@@ -191,16 +191,16 @@ func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueO
 		return err
 	}
 	q.setState(w.State())
-	q.unconfirmed.Store(false)
+	q.writeInDoubt.Store(false)
 	q.compactAt = 0
 	return nil
 }
 
 // due returns which of the queue's next messages are to be copied now, or nil for none.
-func (q *queue) due(v *view, end message.QueueOffset) func(*message.Header) bool {
+func (q *queue) dueRecords(v *view, end message.QueueOffset) func(*message.Header) bool {
 	s := q.s
-	inLog, _, _ := s.Store.QueueRange(q.name, q.id)
-	next := inLog
+	firstInLog, _, _ := s.Store.QueueRange(q.name, q.id)
+	next := firstInLog
 	if q.isCopiedToEndOf(v, end) {
 		next = max(next, v.state.End)
 	}
@@ -209,7 +209,7 @@ func (q *queue) due(v *view, end message.QueueOffset) func(*message.Header) bool
 		return nil
 	}
 	now := s.env.Now()
-	stored, err := s.Store.StoreTimeAt(q.name, q.id, max(v.state.End, inLog))
+	stored, err := s.Store.StoreTimeAt(q.name, q.id, max(v.state.End, firstInLog))
 	age := time.Duration(now-stored) * time.Millisecond
 	if err != nil || age < 0 { // the message is damaged, or the clock was set back
 		age = math.MaxInt64
@@ -257,7 +257,7 @@ func (q *queue) logRecords(next *message.QueueOffset, takes func(*message.Header
 				return
 			}
 			// The store skips what a full disk has just removed, and the segment would hide that.
-			if inLog, _, _ := q.s.Store.QueueRange(q.name, q.id); inLog > *next && (len(got.Records) == 0 || got.Records[0].QueueOffset > *next) {
+			if firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id); firstInLog > *next && (len(got.Records) == 0 || got.Records[0].QueueOffset > *next) {
 				yield(archive.Record{}, errLeftLog)
 				return
 			}

@@ -58,11 +58,11 @@ func (s *Store) NoteDeletion(topics []string, erase bool) error {
 	for _, name := range topics {
 		t := s.topicOf(name)
 		config, exists := s.env.Topics.Get(name)
-		if t == nil || !exists || !archive.IsID(t.own.ID) {
+		if t == nil || !exists || !archive.IsID(t.generation.ID) {
 			continue
 		}
 		d := deletion{
-			Topic: name, ID: t.own.ID, Ran: s.ran(), Time: s.env.Now(), Config: config,
+			Topic: name, ID: t.generation.ID, Ran: s.runningTime(), Time: s.env.Now(), Config: config,
 			Ends: make(map[int32]message.QueueOffset), Offsets: make(map[string]map[int32]int64),
 		}
 		for _, info := range s.Store.TopicQueues(name) {
@@ -78,7 +78,7 @@ func (s *Store) NoteDeletion(topics []string, erase bool) error {
 			c.putDeletion(d)
 		}
 		for _, name := range topics {
-			delete(c.Member.Departures, name)
+			delete(c.Member.Evictions, name)
 		}
 		for i, d := range c.Deleted {
 			if erase && slices.Contains(topics, d.Topic) {
@@ -102,20 +102,20 @@ const (
 // CheckErasable returns an error if the archive of a topic, or of a deleted one of that name, could
 // not be erased now.
 func (s *Store) CheckErasable(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, rescuePatience)
+	ctx, cancel := context.WithTimeout(ctx, lastCopyTimeout)
 	defer cancel()
 	ids := make(map[string]bool)
 	for _, d := range s.deletions() {
 		ids[d.ID] = d.Topic == name && !d.Begun
 	}
-	if t := s.topicOf(name); t != nil && archive.IsID(t.own.ID) {
-		ids[t.own.ID] = true
+	if t := s.topicOf(name); t != nil && archive.IsID(t.generation.ID) {
+		ids[t.generation.ID] = true
 	}
 	for id, isErased := range ids {
 		if !isErased {
 			continue
 		}
-		if _, err := s.generation(name, id).Describe(ctx); err != nil {
+		if _, err := s.generationOf(name, id).Describe(ctx); err != nil {
 			return err
 		}
 		if err := s.awaitOwner(ctx); err != nil {
@@ -141,7 +141,7 @@ func (s *Store) deleteGenerations(ctx context.Context) error {
 	var done []string
 	var err error
 	for _, d := range s.deletions() {
-		if _, isRead := s.use(d); !d.Begun || isRead || err != nil || !s.mayErase() {
+		if _, isRead := s.topicUses(d); !d.Begun || isRead || err != nil || !s.mayErase() {
 			continue
 		}
 		round, cancel := context.WithTimeout(ctx, deletionRound)
@@ -164,8 +164,8 @@ func (s *Store) deleteGenerations(ctx context.Context) error {
 // failed or were undone.
 func (s *Store) beginDeletions(ctx context.Context) error {
 	isDue := func(d deletion) bool {
-		own, isRead := s.use(d) // a new topic of that name reads the generation if a tool has repeated its id
-		return !d.Begun && (own || !isRead) && (d.Config == nil || s.isDue(d.Ran))
+		own, isRead := s.topicUses(d) // a new topic of that name reads the generation if a tool has repeated its id
+		return !d.Begun && (own || !isRead) && (d.Config == nil || s.isDueForErasure(d.Ran))
 	}
 	all := s.deletions()
 	if !s.env.MayWrite() || !slices.ContainsFunc(all, isDue) {
@@ -184,7 +184,7 @@ func (s *Store) beginDeletions(ctx context.Context) error {
 	}
 	next := make(map[string]*deletion) // nil drops the entry
 	for _, d := range due {
-		if err := s.decide(ctx, d, next); err != nil {
+		if err := s.advanceDeletion(ctx, d, next); err != nil {
 			return err
 		}
 	}
@@ -210,16 +210,16 @@ func (s *Store) beginDeletions(ctx context.Context) error {
 }
 
 // decide puts the next state of a deletion that is due into next, unless that stays as it is.
-func (s *Store) decide(ctx context.Context, d deletion, next map[string]*deletion) error {
-	if _, isRead := s.use(d); isRead {
+func (s *Store) advanceDeletion(ctx context.Context, d deletion, next map[string]*deletion) error {
+	if _, isRead := s.topicUses(d); isRead {
 		next[d.ID] = nil
 		return nil
 	}
-	g := s.generation(d.Topic, d.ID)
+	g := s.generationOf(d.Topic, d.ID)
 	switch found, err := g.Describe(ctx); {
 	case errors.Is(err, archive.ErrMissing) && d.AbsentAt == nil:
 		s.env.Log.Warn("the archive of a deleted topic is not there; it is deleted if it arrives within a week", "topic", d.Topic, "err", err)
-		d.AbsentAt = new(s.ran())
+		d.AbsentAt = new(s.runningTime())
 		next[d.ID] = &d
 	case errors.Is(err, archive.ErrMissing):
 		if s.hasRun(absentFor, *d.AbsentAt) {
@@ -240,7 +240,7 @@ func (s *Store) decide(ctx context.Context, d deletion, next map[string]*deletio
 }
 
 // use reports whether a topic writes the generation of a deletion, and whether it reads it.
-func (s *Store) use(d deletion) (own, isRead bool) {
+func (s *Store) topicUses(d deletion) (own, isRead bool) {
 	c, ok := s.env.Topics.Get(d.Topic)
 	if !ok {
 		return false, false
@@ -259,9 +259,9 @@ func (s *Store) deleteLineage(ctx context.Context, d deletion) error {
 	}
 	others := slices.DeleteFunc(s.deletions(), func(other deletion) bool { return other.ID == d.ID || other.Topic != d.Topic })
 	for _, id := range slices.Backward(ids) {
-		g := s.generation(d.Topic, id)
+		g := s.generationOf(d.Topic, id)
 		found, err := g.Describe(ctx)
-		_, isRead := s.use(deletion{Topic: d.Topic, ID: id})
+		_, isRead := s.topicUses(deletion{Topic: d.Topic, ID: id})
 		isRead = isRead || slices.ContainsFunc(others, func(other deletion) bool {
 			return !other.Begun && (other.ID == id || other.Config != nil && metadata.NamesArchive(other.Config, id))
 		})

@@ -16,9 +16,9 @@ import (
 // a slip can be undone. That time is counted while a master runs, and never read from the clock.
 
 const (
-	// ranInterval is how often the running time is saved and sent to the slaves. A crash or a fail-over
+	// runningTimeInterval is how often the running time is saved and sent to the slaves. A crash or a fail-over
 	// loses up to that much, which only keeps segments for longer.
-	ranInterval = 10 * time.Minute
+	runningTimeInterval = 10 * time.Minute
 	// fullMargin frees the archive's disk so many percent before log files would be deleted by force.
 	fullMargin = 2
 	// fullFor is how long a location counts as full after it has refused a write.
@@ -31,9 +31,9 @@ func (s *Store) undoTime() time.Duration {
 }
 
 // ran returns the group's running time in ms.
-func (s *Store) ran() (ms int64) {
-	s.ledger.use(func(c *ledgerContent) { ms = c.Ran })
-	return ms + s.unsavedRan.Load()
+func (s *Store) runningTime() (ms int64) {
+	s.ledger.use(func(c *ledgerContent) { ms = c.RunningTime })
+	return ms + s.unsavedRunningTime.Load()
 }
 
 // countRunningTime adds the time since the last pass, if anything waits for it.
@@ -41,26 +41,26 @@ func (p *pass) countRunningTime(ctx context.Context) error {
 	elapsed := time.Since(p.countedAt).Truncate(time.Millisecond)
 	p.countedAt = p.countedAt.Add(elapsed)
 	if !p.env.MayWrite() {
-		p.unsavedRan.Store(0)
+		p.unsavedRunningTime.Store(0)
 		return nil
 	}
-	if !isWithin(p.waitedAt.Load(), requestTimeout+maxRest) || p.unsavedRan.Add(elapsed.Milliseconds()) < ranInterval.Milliseconds() {
+	if !isWithin(p.waitedAt.Load(), requestTimeout+maxIdleInterval) || p.unsavedRunningTime.Add(elapsed.Milliseconds()) < runningTimeInterval.Milliseconds() {
 		return nil
 	}
-	return p.publishLedger(ctx, p.addRan)
+	return p.publishLedger(ctx, p.addRunningTime)
 }
 
-func (s *Store) addRan(c *ledgerContent) { c.Ran += s.unsavedRan.Swap(0) }
+func (s *Store) addRunningTime(c *ledgerContent) { c.RunningTime += s.unsavedRunningTime.Swap(0) }
 
 // isDue reports whether what has ended at a running time is to be erased now.
-func (s *Store) isDue(endedAt int64) bool {
+func (s *Store) isDueForErasure(endedAt int64) bool {
 	return endedAt == archive.Erased || s.hasRun(s.undoTime(), endedAt) || s.isFull()
 }
 
 // hasRun reports whether a time has passed since a running time. A negative one never does.
 func (s *Store) hasRun(d time.Duration, since int64) bool {
 	s.waitedAt.Store(new(time.Now()))
-	return d >= 0 && s.ran()-since >= d.Milliseconds()
+	return d >= 0 && s.runningTime()-since >= d.Milliseconds()
 }
 
 // isFull reports whether the archive's place has no room for messages that have ended.
@@ -70,8 +70,8 @@ func (s *Store) isFull() bool {
 
 func isWithin(t *time.Time, age time.Duration) bool { return t != nil && time.Since(*t) < age }
 
-// lookAtDisk updates isFull for an archive in a directory. A share that hangs delays only the caller.
-func (s *Store) lookAtDisk(ctx context.Context) {
+// checkDiskUsage updates isFull for an archive in a directory. A share that hangs delays only the caller.
+func (s *Store) checkDiskUsage(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, passInterval)
 	defer cancel()
 	used, ok := objects.UsedPercent(ctx, s.env.Objects)
@@ -104,7 +104,7 @@ func (q *queue) erase(ctx context.Context) error {
 	state := q.view.Load().state
 	var due archive.Note
 	for _, n := range state.Notes.Of(archive.Purged, archive.Expired) {
-		if ran := q.s.ran(); n.Ran > ran+2*ranInterval.Milliseconds() { // the ledger was lost, so the time begins again
+		if ran := q.s.runningTime(); n.Ran > ran+2*runningTimeInterval.Milliseconds() { // the ledger was lost, so the time begins again
 			again := n
 			again.Ran = ran
 			if err := q.addNote(ctx, again); err != nil {
@@ -112,11 +112,11 @@ func (q *queue) erase(ctx context.Context) error {
 			}
 			return q.deleteNotes(ctx, archive.Notes{n})
 		}
-		if n.To > due.To && !q.isPremature(n) && q.s.isDue(n.Ran) {
+		if n.To > due.To && !q.isPremature(n) && q.s.isDueForErasure(n.Ran) {
 			due = n
 		}
 	}
-	for _, old := range q.inheritedNotes(func(n archive.Note) bool { return !q.isPremature(n) && q.s.isDue(n.Ran) }) {
+	for _, old := range q.oldEndingNotes(func(n archive.Note) bool { return !q.isPremature(n) && q.s.isDueForErasure(n.Ran) }) {
 		for _, n := range old.notes {
 			if to := min(n.To, state.Began); to > max(due.To, state.Kept) {
 				due = archive.Note{To: to}
@@ -136,20 +136,20 @@ func (q *queue) erase(ctx context.Context) error {
 		return err
 	}
 	state.Mark = mark
-	q.accountForOwnMark(q.own, mark.First)
+	q.accountForOwnMark(q.generation, mark.First)
 	q.setState(state.MarkedAt(due.To))
 	return nil
 }
 
-// isLasting reports whether a note may have to count for longer than the ledger knows its claim.
-func isLasting(n archive.Note) bool {
+// outlivesClaim reports whether a note may have to count for longer than the ledger knows its claim.
+func outlivesClaim(n archive.Note) bool {
 	return n.Kind == archive.Lost || n.Kind == archive.Accepted || n.Kind == archive.Restored || n.Kind == archive.Overtaken
 }
 
 // makeNotesFinal replaces the lasting notes by ones that count for every reader, after archiveUndoTime.
 func (q *queue) makeNotesFinal(ctx context.Context) error {
 	for _, n := range q.view.Load().state.Notes {
-		if n.Claim == "" || !isLasting(n) || !q.s.hasRun(q.s.undoTime(), n.Ran) {
+		if n.Claim == "" || !outlivesClaim(n) || !q.s.hasRun(q.s.undoTime(), n.Ran) {
 			continue
 		}
 		final := n
@@ -168,10 +168,10 @@ func (q *queue) makeNotesFinal(ctx context.Context) error {
 // sweep deletes the objects of messages that are erased, and of deleted topics.
 func (p *pass) sweep(ctx context.Context, queues []*queue) {
 	if p.env.IsMaster() && (p.InUse() || len(p.deletions()) > 0) {
-		p.lookAtDisk(ctx)
+		p.checkDiskUsage(ctx)
 	}
 	for _, q := range queues {
-		if v := q.currentView(); v != nil && !v.foreign && p.mayErase() {
+		if v := q.currentView(); v != nil && !v.diverged && p.mayErase() {
 			p.try(ctx, &q.swept, q.name, func() error { return q.sweep(ctx, v.state) })
 		}
 	}
@@ -179,10 +179,10 @@ func (p *pass) sweep(ctx context.Context, queues []*queue) {
 }
 
 func (q *queue) sweep(ctx context.Context, state archive.State) (err error) {
-	_, awaited := q.awaitedCommon(state)
-	_, wasAwaited := q.awaitedCommon(q.swept)
-	if state.Kept > q.swept.Kept || state.Kept > 0 && wasAwaited && !awaited {
-		err = errors.Join(q.archive.Sweep(ctx, state.Kept), q.sweepInherited(ctx, state))
+	_, pending := q.pendingCommon(state)
+	_, wasPending := q.pendingCommon(q.swept)
+	if state.Kept > q.swept.Kept || state.Kept > 0 && wasPending && !pending {
+		err = errors.Join(q.archive.Sweep(ctx, state.Kept), q.sweepOldGenerations(ctx, state))
 	}
 	if err == nil && state.End > q.swept.End {
 		err = q.archive.SweepEndNotes(ctx)
@@ -193,9 +193,9 @@ func (q *queue) sweep(ctx context.Context, state archive.State) (err error) {
 	return err
 }
 
-// sweepInherited deletes what has ended for good in the old generations that this group has created.
-func (q *queue) sweepInherited(ctx context.Context, state archive.State) error {
-	for _, g := range q.inherited {
+// sweepOldGenerations deletes what has ended for good in the old generations that this group has created.
+func (q *queue) sweepOldGenerations(ctx context.Context, state archive.State) error {
+	for _, g := range q.oldGenerations {
 		d, err := g.Describe(ctx)
 		if archive.IsDamage(err) || err == nil && !q.s.hasCreated(g, d) {
 			continue
@@ -207,7 +207,7 @@ func (q *queue) sweepInherited(ctx context.Context, state archive.State) error {
 		}
 		first := min(state.Kept, found.End)
 		// The rest is of a log that was lost. But until it is copied again, a slave may have no other source.
-		if _, awaited := q.awaitedCommon(state); state.Kept >= state.Began && !awaited {
+		if _, pending := q.pendingCommon(state); state.Kept >= state.Began && !pending {
 			first = found.End
 		}
 		if err == nil && first > found.Kept {

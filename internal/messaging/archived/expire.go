@@ -30,29 +30,29 @@ func (q *queue) expire(ctx context.Context) error {
 	defer cancel()
 	v := q.view.Load()
 	premature := slices.DeleteFunc(slices.Clone(v.state.Notes), func(n archive.Note) bool { return !q.isPremature(n) })
-	if inherited := q.inheritedNotes(q.isPremature); len(inherited) > 0 {
+	if inherited := q.oldEndingNotes(q.isPremature); len(inherited) > 0 {
 		return q.bringBack(ctx, nil, inherited) // the next pass ends again what is too old
 	}
 	if len(premature) == 0 {
-		return q.endOld(ctx, v.state)
+		return q.endExpired(ctx, v.state)
 	}
 	// What is too old even now gets its own note first, so that it does not return for a moment.
 	q.oldest = 0
 	state := v.state.Without(premature)
-	if err := q.endOld(ctx, state); err != nil {
+	if err := q.endExpired(ctx, state); err != nil {
 		return err
 	}
 	return q.bringBack(ctx, premature, nil)
 }
 
-// endOld ends the messages of a state that are older than the topic's time.
-func (q *queue) endOld(ctx context.Context, state archive.State) error {
+// endExpired ends the messages of a state that are older than the topic's time.
+func (q *queue) endExpired(ctx context.Context, state archive.State) error {
 	h := q.historyOf(q.view.Load(), state)
 	if q.hours >= lifetime.ForEver || len(h) == 0 {
 		return nil
 	}
 	before, slack := q.s.trustedNow()-q.hours*time.Hour.Milliseconds(), expirySlack
-	if q.exact {
+	if q.isShorter {
 		slack = exactExpirySlack
 	}
 	if q.oldest > before-slack.Milliseconds() {
@@ -66,7 +66,7 @@ func (q *queue) endOld(ctx context.Context, state archive.State) error {
 		to, nextTime = kept, 0
 	}
 	if first, _ := h.Range(); to > first {
-		if err := q.end(ctx, archive.Note{Kind: archive.Expired, To: to, Before: before, Ran: q.s.ran()}); err != nil {
+		if err := q.endMessages(ctx, archive.Note{Kind: archive.Expired, To: to, Before: before, Ran: q.s.runningTime()}); err != nil {
 			return err
 		}
 	}
@@ -103,9 +103,9 @@ func (q *queue) endOfOlder(ctx context.Context, h archive.History, before int64,
 
 // end ends the messages before n.To. Their segments stay until erase deletes them. The caller holds
 // q.work, and has checked the queue.
-func (q *queue) end(ctx context.Context, n archive.Note) error {
+func (q *queue) endMessages(ctx context.Context, n archive.Note) error {
 	v := q.view.Load()
-	if err := q.addNote(ctx, q.ending(v, n)); err != nil {
+	if err := q.addNote(ctx, q.completeEndingNote(v, n)); err != nil {
 		return err
 	}
 	q.reportEnded(v, n.To)
@@ -113,7 +113,7 @@ func (q *queue) end(ctx context.Context, n archive.Note) error {
 }
 
 // ending completes a note that ends messages.
-func (q *queue) ending(v *view, n archive.Note) archive.Note {
+func (q *queue) completeEndingNote(v *view, n archive.Note) archive.Note {
 	n.From, n.Seal = min(v.state.End, n.To), q.sealAt(n.To-1)
 	return n
 }
@@ -127,7 +127,7 @@ func (q *queue) reportEnded(v *view, to message.QueueOffset) {
 
 // onlyArchived returns the offsets before to that a view has and the log has not.
 func (q *queue) onlyArchived(v *view, to message.QueueOffset) store.Expiry {
-	inLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
-	from, to := v.history.Within(v.firstKept, min(to, inLog)).Range()
+	firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
+	from, to := v.history.Within(v.firstRecord, min(to, firstInLog)).Range()
 	return store.Expiry{Topic: q.name, QueueID: q.id, From: from, To: to, Purged: true}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-func (s *Store) generation(topic, id string) archive.Generation {
+func (s *Store) generationOf(topic, id string) archive.Generation {
 	restore, _ := s.restore() // prepare reports the error, and nothing is written then
 	return archive.Generation{Objects: s.env.Objects, Broker: settings.BrokerName.Of(s.env.Settings()), Topic: topic, ID: id, Claims: s.ledger, Restore: restore}
 }
@@ -31,10 +31,10 @@ func (t *topic) findGeneration(ctx context.Context) (*archive.Description, error
 	if d := t.description.Load(); d != nil {
 		return d, nil
 	}
-	if !archive.IsID(t.own.ID) {
+	if !archive.IsID(t.generation.ID) {
 		return nil, fmt.Errorf("%s=%s is no id of an archive; remove the attribute to begin a new archive", metadata.AttrArchiveID, t.ids)
 	}
-	d, err := t.own.Describe(ctx)
+	d, err := t.generation.Describe(ctx)
 	if errors.Is(err, archive.ErrMissing) {
 		return nil, fmt.Errorf("%w; set archiveLocation to the place that has it, on all replicas, %s", err, t.orGiveUp())
 	}
@@ -64,8 +64,8 @@ func (t *topic) prepare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	continues := t.own.ID != "" && !t.diverged.Load()
-	if t.own.ID != "" { // before the claim, so that nothing is written into the mount point of an absent share
+	continues := t.generation.ID != "" && !t.needsGeneration.Load()
+	if t.generation.ID != "" { // before the claim, so that nothing is written into the mount point of an absent share
 		d, err := t.findGeneration(ctx)
 		if err != nil {
 			return cmp.Or(s.env.CheckShared(), err)
@@ -111,10 +111,10 @@ func (s *Store) prepared(ctx context.Context, name string) (*topic, error) {
 // reading. It saves all ids at once, because that rewrites topics.json. try runs the work for one
 // topic; the first error that it returns is the result, and stops no other topic.
 func (s *Store) beginGenerations(ctx context.Context, topics []*topic, try func(*topic, func() error) error) error {
-	if !s.naming.Acquire(ctx.Done()) {
+	if !s.creating.Acquire(ctx.Done()) {
 		return ctx.Err()
 	}
-	defer s.naming.Release()
+	defer s.creating.Release()
 	begun, errs := make([]archive.Generation, len(topics)), make([]error, len(topics))
 	_ = base.Parallel(ctx, viewsAtOnce, len(topics), func(_, i int) error {
 		if t := topics[i]; t.isCurrent() {
@@ -146,7 +146,7 @@ func (s *Store) beginGenerations(ctx context.Context, topics []*topic, try func(
 func (t *topic) createGeneration(ctx context.Context) (archive.Generation, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	s, g := t.s, t.s.generation(t.name, archive.NewID())
+	s, g := t.s, t.s.generationOf(t.name, archive.NewID())
 	restoredAt, err := s.restoredAt()
 	if err == nil {
 		d := archive.Description{Created: max(s.env.Now(), restoredAt), Group: s.group()}
@@ -167,15 +167,15 @@ func (t *topic) createGeneration(ctx context.Context) (archive.Generation, error
 
 // lineage returns all generations that the topic names.
 func (t *topic) lineage() archive.Lineage {
-	if t.own.ID == "" {
-		return t.inherited
+	if t.generation.ID == "" {
+		return t.oldGenerations
 	}
-	return append(slices.Clone(t.inherited), t.own)
+	return append(slices.Clone(t.oldGenerations), t.generation)
 }
 
 // beginIn begins the queue in a generation that follows all that the topic names.
 func (q *queue) beginIn(ctx context.Context, g archive.Generation) error {
-	inLog, _, err := q.s.Store.QueueRange(q.name, q.id)
+	firstInLog, _, err := q.s.Store.QueueRange(q.name, q.id)
 	if err != nil {
 		return err
 	}
@@ -184,26 +184,26 @@ func (q *queue) beginIn(ctx context.Context, g archive.Generation) error {
 	if err != nil {
 		return err
 	}
-	q.reportWithdrawn(old, old.Withdrawn.Within(0, inLog)) // after the new mark, they would look ended by this broker
-	if err := q.reportStrangeMarks(ctx, old.States, min(old.First, inLog)); err != nil {
+	q.reportEndedAtOriginal(old, old.EndedAtOriginal.Within(0, firstInLog)) // after the new mark, they would look ended by this broker
+	if err := q.reportForeignMarks(ctx, old.States, min(old.First, firstInLog)); err != nil {
 		return err
 	}
-	common, err := q.findCommon(ctx, old, inLog)
+	common, err := q.findCommon(ctx, old, firstInLog)
 	if common.To > 0 {
 		err = next.AddNote(ctx, common)
 	}
-	if err != nil || inLog == 0 && common.To == 0 {
+	if err != nil || firstInLog == 0 && common.To == 0 {
 		return err
 	}
-	if inLog == 0 {
+	if firstInLog == 0 {
 		return next.Begin(ctx, archive.Mark{})
 	}
-	mark := archive.Mark{Began: inLog}
+	mark := archive.Mark{Began: firstInLog}
 	switch hasJava, err := q.hasJavaLog(); {
 	case err != nil:
 		return err
 	case old.Known:
-		if mark.Began, err = q.inheritedTo(ctx, old, inLog); err != nil {
+		if mark.Began, err = q.inheritedTo(ctx, old, firstInLog); err != nil {
 			return err
 		}
 		mark.First = min(old.First, mark.Began)
@@ -215,12 +215,12 @@ func (q *queue) beginIn(ctx context.Context, g archive.Generation) error {
 		mark.Began = 0
 	default:
 		if from, ok := q.firstUnsettled(); ok { // the slaves are asked for what a full disk has taken
-			mark.Began = min(from, inLog)
+			mark.Began = min(from, firstInLog)
 		}
 		mark.First = mark.Began
 	}
-	overtaken, err := q.isOvertaken(ctx, lineage, old, mark.Began, true)
-	if err == nil && overtaken {
+	mayLackKeys, err := q.compactedByOtherLog(ctx, lineage, old, mark.Began, true)
+	if err == nil && mayLackKeys {
 		err = next.AddNote(ctx, archive.Note{Kind: archive.Overtaken, To: mark.Began})
 	}
 	if err == nil {
@@ -237,17 +237,17 @@ func (q *queue) beginIn(ctx context.Context, g archive.Generation) error {
 //
 // A full disk may just have removed messages that are newer than this master's term. The old
 // generations then have another log's messages at their offsets, and count only before them.
-func (q *queue) inheritedTo(ctx context.Context, old archive.Inheritance, inLog message.QueueOffset) (message.QueueOffset, error) {
-	to := min(inLog, old.End)
-	departed := q.departures()
-	if len(departed) == 0 || departed[0].From >= to {
+func (q *queue) inheritedTo(ctx context.Context, old archive.Inheritance, firstInLog message.QueueOffset) (message.QueueOffset, error) {
+	to := min(firstInLog, old.End)
+	evicted := q.evictions()
+	if len(evicted) == 0 || evicted[0].From >= to {
 		return to, nil
 	}
-	from := departed[0].From
-	since, _ := q.uncheckedFrom()
+	from := evicted[0].From
+	since, _ := q.uncomparedFrom()
 	// A hole would end the search, and cut off the messages after it that both logs had.
 	history := old.History.Within(from, to)
-	holes, err := findHoles(ctx, history, q.inheritedRequests(old))
+	holes, err := findHoles(ctx, history, q.oldWantedRanges(old))
 	if err != nil {
 		return 0, err
 	}
@@ -258,7 +258,7 @@ func (q *queue) inheritedTo(ctx context.Context, old archive.Inheritance, inLog 
 	if found {
 		to = r.Offset
 	}
-	if err == nil && departed[len(departed)-1].LogStart > since {
+	if err == nil && evicted[len(evicted)-1].LogStart > since {
 		to, err = beforeLastHoles(ctx, history, holes, to)
 	}
 	if archive.IsDamage(err) { // damage must not stop the copies
@@ -279,9 +279,9 @@ func beforeLastHoles(ctx context.Context, history archive.History, holes []archi
 	return to, nil
 }
 
-// isOvertaken reports whether compaction has dropped records before an offset for newer ones that
+// compactedByOtherLog reports whether compaction has dropped records before an offset for newer ones that
 // this log lacks. With inDoubt, so does a newer record that has left the log and cannot be compared.
-func (q *queue) isOvertaken(ctx context.Context, lineage archive.Lineage, old archive.Inheritance, before message.QueueOffset, inDoubt bool) (bool, error) {
+func (q *queue) compactedByOtherLog(ctx context.Context, lineage archive.Lineage, old archive.Inheritance, before message.QueueOffset, inDoubt bool) (bool, error) {
 	if !q.compacts || before == 0 || len(lineage) == 0 {
 		return false, nil
 	}
@@ -302,5 +302,5 @@ func (q *queue) isOvertaken(ctx context.Context, lineage archive.Lineage, old ar
 		return own != last, nil
 	}
 	_, end, _ := q.s.Store.QueueRange(q.name, q.id)
-	return inDoubt || old.Borrowed && last.Time > g.RestoredAt || last.Offset >= end && q.s.env.IsMaster(), nil
+	return inDoubt || old.OfOriginal && last.Time > g.RestoredAt || last.Offset >= end && q.s.env.IsMaster(), nil
 }

@@ -36,8 +36,8 @@ func (l *rangeList) sorted() []archivewire.Range {
 	return l.ranges
 }
 
-// patrolPatience is how long GiveUp searches for holes. It is below the timeout of a request.
-const patrolPatience = 2 * time.Second
+// scanTimeout is how long GiveUp searches for holes. It is below the timeout of a request.
+const scanTimeout = 2 * time.Second
 
 // GiveUp returns what the archive of a topic lacks. With confirm, readers skip that from now on,
 // and it counts as lost. It deletes nothing. In a large archive the search for holes may not be
@@ -46,24 +46,24 @@ func (s *Store) GiveUp(ctx context.Context, name string, confirm, continues bool
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var list rangeList
-	if t := s.topicOf(name); t != nil && archive.IsID(t.own.ID) {
-		if described, err := t.describeAgain(ctx, confirm, &list); !described || err != nil {
+	if t := s.topicOf(name); t != nil && archive.IsID(t.generation.ID) {
+		if described, err := t.recreateDescription(ctx, confirm, &list); !described || err != nil {
 			return archivewire.Lacking{Ranges: list.sorted(), Complete: true}, err
 		}
 	}
-	deadline := time.Now().Add(patrolPatience)
+	deadline := time.Now().Add(scanTimeout)
 	var incomplete atomic.Bool
 	err := s.eachQueue(ctx, name, func(q *queue) error {
-		if begun, err := q.markAgain(ctx, confirm, &list); !begun || err != nil {
+		if begun, err := q.recreateMark(ctx, confirm, &list); !begun || err != nil {
 			return err
 		}
 		if !continues {
-			q.patrol.restart()
+			q.scan.restart()
 		}
 		if err := q.findAllHoles(ctx, deadline, &list); err != nil {
 			return err
 		}
-		if q.patrol.before > 0 {
+		if q.scan.before > 0 {
 			incomplete.Store(true)
 		}
 		for _, h := range q.knownHoles() {
@@ -81,19 +81,19 @@ func (s *Store) GiveUp(ctx context.Context, name string, confirm, continues bool
 	return archivewire.Lacking{Ranges: list.sorted(), Complete: !incomplete.Load()}, err
 }
 
-// describeAgain creates a topic.json that is missing. Without confirm it lists the offsets that depend on it.
-func (t *topic) describeAgain(ctx context.Context, confirm bool, list *rangeList) (described bool, _ error) {
-	_, missing := t.own.Describe(ctx)
+// recreateDescription creates a topic.json that is missing. Without confirm it lists the offsets that depend on it.
+func (t *topic) recreateDescription(ctx context.Context, confirm bool, list *rangeList) (described bool, _ error) {
+	_, missing := t.generation.Describe(ctx)
 	if !errors.Is(missing, archive.ErrMissing) {
 		return missing == nil, missing
 	}
 	if !confirm {
 		for _, q := range t.storedQueues() {
-			inLog, _, _ := t.s.Store.QueueRange(t.name, q.id)
-			if state, err := q.state(ctx); err == nil && state.Begun {
-				list.add(q, state.First, inLog, missing.Error()+"; the queue itself is there, and only what it lacks will be lost")
+			firstInLog, _, _ := t.s.Store.QueueRange(t.name, q.id)
+			if state, err := q.fetchState(ctx); err == nil && state.Begun {
+				list.add(q, state.First, firstInLog, missing.Error()+"; the queue itself is there, and only what it lacks will be lost")
 			} else {
-				list.add(q, 0, inLog, missing.Error())
+				list.add(q, 0, firstInLog, missing.Error())
 			}
 		}
 		return false, nil
@@ -104,16 +104,16 @@ func (t *topic) describeAgain(ctx context.Context, confirm bool, list *rangeList
 	}
 	t.description.Store(nil)
 	if t.s.env.IsShared { // a restored broker finds the group's claims by its name
-		if _, err := t.own.Adopt(ctx, t.s.group()); err != nil {
+		if _, err := t.generation.Adopt(ctx, t.s.group()); err != nil {
 			return false, err
 		}
 	}
-	return true, t.own.Create(ctx, max(t.s.env.Now(), restoredAt+1))
+	return true, t.generation.Create(ctx, max(t.s.env.Now(), restoredAt+1))
 }
 
-// markAgain creates the mark of a queue that has lost it, alone or with all of its objects. Without
+// recreateMark creates the mark of a queue that has lost it, alone or with all of its objects. Without
 // confirm it lists the offsets that would be lost. The caller holds q.work.
-func (q *queue) markAgain(ctx context.Context, confirm bool, list *rangeList) (begun bool, _ error) {
+func (q *queue) recreateMark(ctx context.Context, confirm bool, list *rangeList) (begun bool, _ error) {
 	v, missing := q.readView(ctx)
 	if missing == nil {
 		missing = v.absent
@@ -128,15 +128,15 @@ func (q *queue) markAgain(ctx context.Context, confirm bool, list *rangeList) (b
 		return false, err
 	}
 	if confirm {
-		q.doubted.Store(true)
+		q.mustReread.Store(true)
 		q.s.env.Log.Warn("an operator has replaced the missing mark of a queue", "topic", q.name, "queueID", q.id, "queueOffset", mark.First)
 		list.addRemark(q, fmt.Sprintf("its mark is written again, at offset %d", mark.First))
 		return true, q.archive.Begin(ctx, q.s.signed(mark)) // it may be higher than the last one that this group has seen
 	}
-	inLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
-	holes, _, err := archive.History{{Queue: q.archive, From: max(mark.First, mark.Began), To: max(inLog, mark.First+1, mark.Began+1)}}.FindHoles(ctx, patrolSegments)
+	firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
+	holes, _, err := archive.History{{Queue: q.archive, From: max(mark.First, mark.Began), To: max(firstInLog, mark.First+1, mark.Began+1)}}.FindHoles(ctx, scanSegments)
 	for _, h := range holes {
-		list.add(q, h.From, min(h.To, inLog), missing.Error())
+		list.add(q, h.From, min(h.To, firstInLog), missing.Error())
 	}
 	list.addRemark(q, fmt.Sprintf("its mark is missing, and will be written again at offset %d", mark.First))
 	return false, err
@@ -160,8 +160,8 @@ func (q *queue) findAllHoles(ctx context.Context, deadline time.Time, list *rang
 	} else if err != nil {
 		return err
 	}
-	for q.patrol.before > 0 && time.Now().Before(deadline) {
-		if err := q.patrolOn(ctx, patrolAtOnce); err != nil {
+	for q.scan.before > 0 && time.Now().Before(deadline) {
+		if err := q.continueScan(ctx, scanAtOnce); err != nil {
 			return err
 		}
 	}
@@ -175,11 +175,11 @@ func (q *queue) giveUp(ctx context.Context, h archive.Gap) (err error) {
 	if errors.Is(h.Err, archive.ErrOvertaken) { // the keys that are there can be read
 		err = q.addNote(ctx, archive.Note{Kind: archive.Accepted, To: h.To})
 	} else {
-		err = q.lose(ctx, h.From, h.To, func(from, to message.QueueOffset) { q.s.dropped.Add(int64(to - from)) })
+		err = q.noteLost(ctx, h.From, h.To, func(from, to message.QueueOffset) { q.s.losses.Add(int64(to - from)) })
 	}
 	if err == nil {
 		q.setHoles(slices.DeleteFunc(slices.Clone(q.knownHoles()), func(other archive.Gap) bool { return other.From == h.From }))
-		q.doubted.Store(true)
+		q.mustReread.Store(true)
 	}
 	return err
 }

@@ -62,7 +62,7 @@ func (t *topic) whyHeld() (why, lift string) {
 func (q *queue) keepFrom(v *view) message.PhysicalOffset {
 	next, end, _ := q.s.Store.QueueRange(q.name, q.id)
 	if q.isCopiedToEndOf(v, end) {
-		next = max(next, min(v.state.End, v.wanted))
+		next = max(next, min(v.state.End, v.suspectFrom))
 	}
 	return q.positionFrom(next, end)
 }
@@ -71,10 +71,10 @@ func (q *queue) keepFrom(v *view) message.PhysicalOffset {
 // or was when it was read, may be of another log. So may one from before a promotion. One that has
 // no certain owner may be changed by a rival.
 func (q *queue) isCopiedToEndOf(v *view, end message.QueueOffset) bool {
-	if v == nil || v.state.End > end || v.ahead || v.foreign || v.term != q.s.term.Load() {
+	if v == nil || v.state.End > end || v.aheadOfLog || v.diverged || v.viewEpoch != q.s.viewEpoch.Load() {
 		return false
 	}
-	st := q.s.standing()
+	st := q.s.ownership()
 	return !q.s.env.IsMaster() || st.isKnown && st.dispute == nil
 }
 

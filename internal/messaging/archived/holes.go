@@ -21,40 +21,40 @@ import (
 const (
 	// holeInterval is how often a master looks whether its holes are still there.
 	holeInterval = 5 * time.Second
-	// The patrol reads the heads of so many segments in each patrolInterval, and of all once in patrolRound.
-	patrolSegments = 64
-	patrolAtOnce   = 8 // of one queue, whose other work waits meanwhile
-	patrolInterval = passInterval + 130*time.Millisecond
-	patrolRound    = 24 * time.Hour
+	// The patrol reads the heads of so many segments in each scanInterval, and of all once in scanRound.
+	scanSegments = 64
+	scanAtOnce   = 8 // of one queue, whose other work waits meanwhile
+	scanInterval = passInterval + 130*time.Millisecond
+	scanRound    = 24 * time.Hour
 )
 
 // A patrol is the search for holes that no reader has met. It goes from the newest segment to the oldest.
-type patrol struct {
+type holeScan struct {
 	beganAt time.Time
 	before  message.QueueOffset // the offsets before it are still to be examined
 }
 
-func (p *patrol) restart() { *p = patrol{time.Now(), noOffset} }
+func (p *holeScan) restart() { *p = holeScan{time.Now(), noOffset} }
 
-// patrolQueues examines the next segments of the queues.
+// scanQueues examines the next segments of the queues.
 // It returns those in which there may be more to examine.
-func (p *pass) patrolQueues(ctx context.Context, queues []*queue) (unfinished []*queue) {
-	left := patrolSegments
+func (p *pass) scanQueues(ctx context.Context, queues []*queue) (unfinished []*queue) {
+	left := scanSegments
 	for i, q := range queues {
-		p.try(ctx, &q.patrol, q.name, func() error {
+		p.try(ctx, &q.scan, q.name, func() error {
 			return q.step(ctx, func(ctx context.Context) error {
-				if v := q.currentView(); v == nil || !v.state.Begun || v.foreign {
+				if v := q.currentView(); v == nil || !v.state.Begun || v.diverged {
 					return nil
 				}
-				if q.patrol.before == 0 && (q.missed.Swap(false) && len(q.knownHoles()) == 0 || time.Since(q.patrol.beganAt) > patrolRound) {
-					q.patrol.restart()
+				if q.scan.before == 0 && (q.segmentWasMissing.Swap(false) && len(q.knownHoles()) == 0 || time.Since(q.scan.beganAt) > scanRound) {
+					q.scan.restart()
 				}
-				if _, end := q.view.Load().history.Within(0, q.patrol.before).Range(); end == 0 {
-					q.patrol.before = 0
+				if _, end := q.view.Load().history.Within(0, q.scan.before).Range(); end == 0 {
+					q.scan.before = 0
 					return nil
 				}
-				left, unfinished = left-patrolAtOnce, append(unfinished, q)
-				return q.patrolOn(ctx, patrolAtOnce)
+				left, unfinished = left-scanAtOnce, append(unfinished, q)
+				return q.continueScan(ctx, scanAtOnce)
 			})
 		})
 		if left <= 0 {
@@ -64,15 +64,15 @@ func (p *pass) patrolQueues(ctx context.Context, queues []*queue) (unfinished []
 	return unfinished
 }
 
-// patrolOn examines about so many segments. The caller holds q.work.
-func (q *queue) patrolOn(ctx context.Context, segments int) error {
+// continueScan examines about so many segments. The caller holds q.work.
+func (q *queue) continueScan(ctx context.Context, segments int) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	holes, rest, err := q.view.Load().history.Within(0, q.patrol.before).FindHoles(ctx, segments)
+	holes, rest, err := q.view.Load().history.Within(0, q.scan.before).FindHoles(ctx, segments)
 	if err != nil {
 		return err
 	}
-	_, q.patrol.before = rest.Range()
+	_, q.scan.before = rest.Range()
 	if len(holes) > 0 {
 		q.addHoles(holes...)
 	}
@@ -138,17 +138,17 @@ func findHoles(ctx context.Context, h archive.History, ranges []archive.Gap) (ho
 // repair closes the holes that it can, and reports the others. The caller holds q.work, and has checked the queue.
 func (q *queue) repair(ctx context.Context) error {
 	v := q.view.Load()
-	suspects := slices.Concat(q.knownHoles(), v.history.Absences(), q.unseen, rangesOf(suspectNotes(v.state)))
-	departed := slices.DeleteFunc(q.departures(), func(d departure) bool { return d.From >= v.state.End })
-	for _, d := range departed {
+	suspects := slices.Concat(q.knownHoles(), v.history.Absences(), q.unscanned, rangesOf(suspectNotes(v.state)))
+	evicted := slices.DeleteFunc(q.evictions(), func(d eviction) bool { return d.From >= v.state.End })
+	for _, d := range evicted {
 		suspects = append(suspects, archive.Gap{From: d.From, To: d.To})
 	}
-	if len(suspects)+len(v.state.Strangers) == 0 || time.Since(q.repairedAt) < holeInterval {
+	if len(suspects)+len(v.state.ForeignNotes) == 0 || time.Since(q.repairedAt) < holeInterval {
 		return nil
 	}
 	holes, err := findHoles(ctx, v.history, merged(suspects))
 	if err == nil && len(holes) > 0 {
-		if err = errors.Join(q.closeDeparted(ctx, holes, departed), q.refill(ctx, holes)); err == nil {
+		if err = errors.Join(q.closeEvictedHoles(ctx, holes, evicted), q.refill(ctx, holes)); err == nil {
 			holes, err = findHoles(ctx, q.view.Load().history, holes)
 		}
 	}
@@ -159,20 +159,20 @@ func (q *queue) repair(ctx context.Context) error {
 		q.s.forgetAbsences(q.name)
 	}
 	q.setHoles(holes)
-	q.repairedAt, q.unseen = time.Now(), nil
-	q.forgetDepartures(q.view.Load(), func(d departure) bool { return overlaps(holes, d.From, d.To) })
+	q.repairedAt, q.unscanned = time.Now(), nil
+	q.forgetEvictions(q.view.Load(), func(d eviction) bool { return overlaps(holes, d.From, d.To) })
 	for _, h := range holes {
 		if err := q.askSlaves(ctx, max(h.From, v.state.Began), h.To); err != nil {
 			return err
 		}
 	}
 	closed := slices.DeleteFunc(v.state.Notes.Of(archive.Wanted), func(n archive.Note) bool { return overlaps(holes, n.From, n.To) })
-	q.releaseWanted(v, holes)
+	q.releaseRefilled(v, holes)
 	if len(holes) > 0 {
 		q.s.fail(q.name, fmt.Errorf("the offsets %d to %d of %s are missing: %w", holes[0].From, holes[0].To-1, q, q.explain(holes[0].Err)))
-		q.doubted.Store(true) // a generation may have been put back
+		q.mustReread.Store(true) // a generation may have been put back
 	}
-	return q.deleteNotes(ctx, slices.Concat(closed, v.state.Strangers))
+	return q.deleteNotes(ctx, slices.Concat(closed, v.state.ForeignNotes))
 }
 
 // askSlaves makes the members that have these offsets keep them, and copy them. A promoted slave
@@ -181,12 +181,12 @@ func (q *queue) askSlaves(ctx context.Context, from, to message.QueueOffset) err
 	if from >= to || q.view.Load().state.Notes.Of(archive.Wanted).Cover(from, to) {
 		return nil
 	}
-	defer q.s.wantsHelp.Store(true)
+	defer q.s.mustNotifySlaves.Store(true)
 	return q.addNote(ctx, archive.Note{Kind: archive.Wanted, From: from, To: to})
 }
 
-// inheritedRequests returns the offsets for which slaves are asked in the generations that the topic names.
-func (q *queue) inheritedRequests(old archive.Inheritance) []archive.Gap {
+// oldWantedRanges returns the offsets for which slaves are asked in the generations that the topic names.
+func (q *queue) oldWantedRanges(old archive.Inheritance) []archive.Gap {
 	for _, g := range slices.Backward(q.lineage()) {
 		if state, begun := old.States[g.ID]; begun { // it has repeated those of the older ones
 			return rangesOf(suspectNotes(state))
@@ -198,12 +198,12 @@ func (q *queue) inheritedRequests(old archive.Inheritance) []archive.Gap {
 // askSlavesAgain repeats those requests in a new generation. Slaves look only at the notes of the
 // newest, and would otherwise delete the only copy of the messages.
 func (q *queue) askSlavesAgain(ctx context.Context, next archive.Queue, old archive.Inheritance, mark archive.Mark) error {
-	if old.Borrowed { // the broker from which this one was restored has slaves of its own
+	if old.OfOriginal { // the broker from which this one was restored has slaves of its own
 		return nil
 	}
-	for _, r := range q.inheritedRequests(old) {
+	for _, r := range q.oldWantedRanges(old) {
 		if from, to := max(r.From, mark.First), min(r.To, mark.Began); from < to {
-			if err := next.AddNote(ctx, archive.Note{Kind: archive.Wanted, From: from, To: to, Claim: q.s.standing().claim}); err != nil {
+			if err := next.AddNote(ctx, archive.Note{Kind: archive.Wanted, From: from, To: to, Claim: q.s.ownership().claim}); err != nil {
 				return err
 			}
 		}
@@ -223,9 +223,9 @@ func (q *queue) closable(v *view, hole archive.Gap) (parts archive.History) {
 	return append(parts, archive.Part{Queue: q.archive, From: v.state.Began, To: noOffset}).Within(hole.From, hole.To)
 }
 
-// closeDeparted gives up the offsets of holes that this broker has seen end.
-func (q *queue) closeDeparted(ctx context.Context, holes []archive.Gap, departed []departure) error {
-	for _, d := range departed {
+// closeEvictedHoles gives up the offsets of holes that this broker has seen end.
+func (q *queue) closeEvictedHoles(ctx context.Context, holes []archive.Gap, evicted []eviction) error {
+	for _, d := range evicted {
 		if !overlaps(holes, d.From, d.To) {
 			continue
 		}
@@ -237,7 +237,7 @@ func (q *queue) closeDeparted(ctx context.Context, holes []archive.Gap, departed
 		}
 		for _, h := range holes {
 			for _, p := range q.closable(q.view.Load(), h).Within(d.From, to) {
-				if err := q.lose(ctx, p.From, p.To, report); err != nil {
+				if err := q.noteLost(ctx, p.From, p.To, report); err != nil {
 					return err
 				}
 			}
@@ -247,7 +247,7 @@ func (q *queue) closeDeparted(ctx context.Context, holes []archive.Gap, departed
 }
 
 // lose makes readers skip a range of offsets. Unless report is nil, it counts their messages as lost.
-func (q *queue) lose(ctx context.Context, from, to message.QueueOffset, report func(from, to message.QueueOffset)) error {
+func (q *queue) noteLost(ctx context.Context, from, to message.QueueOffset, report func(from, to message.QueueOffset)) error {
 	// The report comes first: after a lost response, the note would hide messages that nobody has counted.
 	if from := max(from, q.reportedTo); report != nil && from < to {
 		q.reportedTo = to
@@ -269,14 +269,14 @@ func (q *queue) refill(ctx context.Context, holes []archive.Gap) error {
 		parts = append(parts, q.closable(v, h)...)
 	}
 	for _, p := range parts {
-		inLog, end, err := q.s.Store.QueueRange(q.name, q.id)
-		from, to := max(p.From, inLog), min(p.To, end)
+		firstInLog, end, err := q.s.Store.QueueRange(q.name, q.id)
+		from, to := max(p.From, firstInLog), min(p.To, end)
 		if err != nil || from >= to {
 			continue
 		}
 		w := p.Queue.NewWriter(archive.State{End: from}, q.s.env.Limits)
 		if _, err := q.copyRecords(ctx, w, q.flushedBefore(to), math.MaxInt, func(ctx context.Context, w *archive.Writer, end message.QueueOffset) error {
-			if !q.isCurrent() || v.term != q.s.term.Load() {
+			if !q.isCurrent() || v.viewEpoch != q.s.viewEpoch.Load() {
 				return errReplaced
 			}
 			return w.Flush(ctx, min(end, to))
@@ -291,33 +291,33 @@ func (q *queue) refill(ctx context.Context, holes []archive.Gap) error {
 	return nil
 }
 
-// helpMaster copies the offsets that a slave has and its master wants. The caller holds q.work.
-func (q *queue) helpMaster(ctx context.Context, v *view) error {
+// copyWantedOffsets copies the offsets that a slave has and its master wants. The caller holds q.work.
+func (q *queue) copyWantedOffsets(ctx context.Context, v *view) error {
 	notes := v.state.Notes.Of(archive.Wanted)
 	wanted := rangesOf(notes)
 	q.noteAsked(len(wanted) > 0)
-	q.forgetDepartures(v, func(d departure) bool { return overlaps(wanted, d.From, d.To) })
+	q.forgetEvictions(v, func(d eviction) bool { return overlaps(wanted, d.From, d.To) })
 	// A slave that does not know the writer of a note has not followed that master, and may have another log.
-	if v.wanted == noOffset || v.foreign || v.ahead || len(notes) < len(suspectNotes(v.state)) {
+	if v.suspectFrom == noOffset || v.diverged || v.aheadOfLog || len(notes) < len(suspectNotes(v.state)) {
 		return nil
 	}
 	state := v.state // it ends before the wanted offsets if no segment follows them
 	for _, w := range wanted {
 		state.End = max(state.End, w.To)
 	}
-	holes, err := findHoles(ctx, q.historyOf(v, state).Without(0, v.wanted), wanted)
+	holes, err := findHoles(ctx, q.historyOf(v, state).Without(0, v.suspectFrom), wanted)
 	if err == nil {
 		err = q.refill(ctx, holes)
 	}
 	if err == nil {
-		q.releaseWanted(v, holes)
+		q.releaseRefilled(v, holes)
 	}
 	return err
 }
 
-// releaseWanted lets the log go after a refill of holes. It stays while an old generation is absent that has to be filled.
-func (q *queue) releaseWanted(v *view, holes []archive.Gap) {
+// releaseRefilled lets the log go after a refill of holes. It stays while an old generation is absent that has to be filled.
+func (q *queue) releaseRefilled(v *view, holes []archive.Gap) {
 	if !slices.ContainsFunc(v.history.Absences(), func(a archive.Gap) bool { return overlaps(holes, a.From, a.To) }) {
-		q.changeView(func(v *view) { v.wanted = noOffset })
+		q.changeView(func(v *view) { v.suspectFrom = noOffset })
 	}
 }

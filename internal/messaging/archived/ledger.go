@@ -55,18 +55,18 @@ type groupLedger struct {
 	Claims []string `json:"claims,omitempty"`
 	// Writer is Store.writer of the master that has made the last of them.
 	Writer string `json:"writer,omitempty"`
-	// Ran counts the ms in which a master has run while ended messages waited to be erased.
-	Ran int64 `json:"ran,omitempty"`
+	// RunningTime counts the ms in which a master has run while ended messages waited to be erased.
+	RunningTime int64 `json:"ran,omitempty"`
 	// Purges has the last purge of each queue, by generation and queue id.
 	Purges byQueue[archive.Note] `json:"purges,omitempty"`
 	// Marks has the highest mark of each queue that this group has set or seen, by generation and queue id.
 	Marks byQueue[message.QueueOffset] `json:"marks,omitempty"`
 	// Withdrawn has the offsets that the original's archive is known to skip, by topic and queue id.
-	Withdrawn byQueue[[]offsetRange] `json:"withdrawn,omitempty"`
+	EndedAtOriginal byQueue[[]offsetRange] `json:"withdrawn,omitempty"`
 	// Departed has the master's departures that are not settled, by topic and queue id.
-	Departed byQueue[[]departure] `json:"departed,omitempty"`
+	MasterEvictions byQueue[[]eviction] `json:"departed,omitempty"`
 	// Calls counts the times at which a master has asked its slaves to look at the archive.
-	Calls int64 `json:"calls,omitempty"`
+	Notifications int64 `json:"calls,omitempty"`
 }
 
 // A memberLedger is the part that concerns only this broker.
@@ -80,9 +80,9 @@ type memberLedger struct {
 	Obsolete map[string]string `json:"obsolete,omitempty"`
 	// Unchecked has, for each topic, where the log ended when this broker became the master. It stays,
 	// also across restarts, until the topic's queues have been compared with the archive.
-	Unchecked map[string]message.PhysicalOffset `json:"unchecked,omitempty"`
+	Uncompared map[string]message.PhysicalOffset `json:"unchecked,omitempty"`
 	// Departures are by topic and queue id.
-	Departures byQueue[[]departure] `json:"departures,omitempty"`
+	Evictions byQueue[[]eviction] `json:"departures,omitempty"`
 }
 
 // byQueue has values by a topic or a generation, and by queue id.
@@ -212,13 +212,13 @@ func (s *Store) TakeLedger(data []byte) error {
 					c.noteObsolete(id)
 				}
 			}
-			if theirs.Calls != c.Calls || !slices.Equal(theirs.Claims, c.Claims) { // other notes count now
-				s.term.Add(1)
+			if theirs.Notifications != c.Notifications || !slices.Equal(theirs.Claims, c.Claims) { // other notes count now
+				s.viewEpoch.Add(1)
 			}
 			c.groupLedger = theirs
 			c.Member.noteMaster(theirs.Writer)
 		}
-		c.Member.Followed, c.Member.Unchecked = inUse || c.Group != "", nil
+		c.Member.Followed, c.Member.Uncompared = inUse || c.Group != "", nil
 	})
 }
 
@@ -226,5 +226,5 @@ func (c *ledgerContent) noteObsolete(claim string) {
 	if c.Member.Obsolete == nil {
 		c.Member.Obsolete = make(map[string]string)
 	}
-	c.Member.Obsolete[claim] = c.register()
+	c.Member.Obsolete[claim] = c.registerName()
 }

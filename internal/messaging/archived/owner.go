@@ -23,14 +23,14 @@ import (
 // rival's. While there is one, no broker changes the archive, until an operator names the owner.
 
 const (
-	// lookInterval is how often a master lists the claims.
-	lookInterval = 4 * time.Second
+	// claimCheckInterval is how often a master lists the claims.
+	claimCheckInterval = 4 * time.Second
 	// probation is how long a master sees no rival before it deletes anything. A running original
 	// needs that long to notice that its copy has withdrawn its claim, and to make a new one.
-	probation = 10 * time.Second
-	// objectionWait is how long a master with a rival waits for its slaves to learn of a new claim.
-	// Together with lookInterval, it must stay well below the rival's probation.
-	objectionWait = time.Second
+	gracePeriod = 10 * time.Second
+	// disputedPublishTimeout is how long a master with a rival waits for its slaves to learn of a new claim.
+	// Together with claimCheckInterval, it must stay well below the rival's probation.
+	disputedPublishTimeout = time.Second
 	// maxClaims bounds the ledger. The notes of an older claim no longer count.
 	maxClaims = 1024
 )
@@ -39,28 +39,28 @@ const (
 var ErrDisputed = errors.New("the archive has no certain owner")
 
 // A standing is the result of a master's last look at the claims. It is not changed.
-type standing struct {
+type ownership struct {
 	promotion uint64
-	lookedAt  time.Time
-	// claim is this master's. It is in the ledger, and with isMade also in the archive.
-	claim  string
-	isMade bool
-	// slavesKnow reports whether the slaves have the claim, whatever has been changed since.
-	slavesKnow func(context.Context) bool
+	checkedAt time.Time
+	// claim is this master's. It is in the ledger, and with isInArchive also in the archive.
+	claim       string
+	isInArchive bool
+	// isReplicated reports whether the slaves have the claim, whatever has been changed since.
+	isReplicated func(context.Context) bool
 	// isKnown says that the claims have been listed since the promotion. dispute then says why this
 	// broker must not change the archive, and failure why the last look is incomplete.
 	isKnown          bool
 	dispute, failure error
-	// erasesFrom is when the probation ends. It is zero while that has not begun.
-	erasesFrom time.Time
+	// graceEndsAt is when the probation ends. It is zero while that has not begun.
+	graceEndsAt time.Time
 }
 
 // standing returns the zero value before the first look since the promotion.
-func (s *Store) standing() standing {
-	if st := s.lastLook.Load(); st != nil && st.promotion == s.promotions.Load() {
+func (s *Store) ownership() ownership {
+	if st := s.lastOwnership.Load(); st != nil && st.promotion == s.promotions.Load() {
 		return *st
 	}
-	return standing{promotion: s.promotions.Load()}
+	return ownership{promotion: s.promotions.Load()}
 }
 
 // dispute returns why this master keeps its log and changes nothing in the archive, or nil.
@@ -68,14 +68,14 @@ func (s *Store) dispute() error {
 	if !s.env.IsMaster() {
 		return nil
 	}
-	return s.standing().dispute
+	return s.ownership().dispute
 }
 
 // mayErase reports whether this broker may delete from the archive for good.
 func (s *Store) mayErase() bool {
-	st := s.standing()
-	isOwner := st.dispute == nil && st.failure == nil && time.Since(st.lookedAt) < probation
-	return isOwner && !st.erasesFrom.IsZero() && !st.lookedAt.Before(st.erasesFrom) && s.env.MayWrite()
+	st := s.ownership()
+	isOwner := st.dispute == nil && st.failure == nil && time.Since(st.checkedAt) < gracePeriod
+	return isOwner && !st.graceEndsAt.IsZero() && !st.checkedAt.Before(st.graceEndsAt) && s.env.MayWrite()
 }
 
 // checkOwner returns nil if this master may add to the archive.
@@ -84,15 +84,15 @@ func (s *Store) checkOwner(ctx context.Context) error {
 		return ctx.Err()
 	}
 	defer s.claiming.Release()
-	st := s.standing()
-	if interval := time.Since(st.lookedAt); interval >= lookInterval || st.failure != nil && interval >= archive.RetryAfter {
+	st := s.ownership()
+	if interval := time.Since(st.checkedAt); interval >= claimCheckInterval || st.failure != nil && interval >= archive.RetryAfter {
 		before := st.dispute
-		st.failure = s.look(ctx, &st)
-		st.lookedAt = time.Now()
-		s.lastLook.Store(&st)
+		st.failure = s.refreshOwnership(ctx, &st)
+		st.checkedAt = time.Now()
+		s.lastOwnership.Store(&st)
 		if before != nil && st.dispute == nil {
 			s.env.Log.Info("this broker owns its archive again")
-			s.term.Add(1)
+			s.viewEpoch.Add(1)
 			s.incidents.Forget(func(n base.Incident) bool { return strings.HasPrefix(n.Error, ErrDisputed.Error()) })
 		}
 	}
@@ -109,47 +109,47 @@ func (s *Store) awaitOwner(ctx context.Context) error {
 }
 
 // look updates st. The caller holds s.claiming.
-func (s *Store) look(ctx context.Context, st *standing) error {
+func (s *Store) refreshOwnership(ctx context.Context, st *ownership) error {
 	if err := s.env.CheckShared(); err != nil {
 		st.isKnown, st.dispute = true, err
 		return nil
 	}
-	register, isNew, err := s.register(ctx)
+	register, isNew, err := s.groupRegister(ctx)
 	if err != nil {
 		return err
 	}
 	if !s.env.IsShared { // a copy of the directory has a copy of the archive
-		st.isKnown, st.dispute, st.erasesFrom = true, nil, cmp.Or(st.erasesFrom, time.Now())
+		st.isKnown, st.dispute, st.graceEndsAt = true, nil, cmp.Or(st.graceEndsAt, time.Now())
 		return nil
 	}
-	standing, dismissed, err := register.List(ctx)
+	active, dismissed, err := register.List(ctx)
 	if err == nil {
-		err = s.succeed(ctx, register, standing)
+		err = s.discardMissedClaims(ctx, register, active)
 	}
 	if err != nil {
 		return err
 	}
 	st.isKnown, st.dispute = true, nil
 	if slices.ContainsFunc(dismissed, s.ledger.Has) {
-		st.dispute, st.erasesFrom = s.errDisputed("an operator has named another broker as its owner"), time.Time{}
-		if slices.Contains(standing, st.claim) {
+		st.dispute, st.graceEndsAt = s.errDisputed("an operator has named another broker as its owner"), time.Time{}
+		if slices.Contains(active, st.claim) {
 			return register.Withdraw(ctx, st.claim)
 		}
 		return nil
 	}
-	rivals := slices.DeleteFunc(slices.Clone(standing), s.isOfGroup)
-	if len(rivals) > 0 {
-		st.dispute, st.erasesFrom = s.errDisputed("it is also used by "+s.describeClaims(ctx, register, rivals)), time.Time{}
+	foreign := slices.DeleteFunc(slices.Clone(active), s.isGroupClaim)
+	if len(foreign) > 0 {
+		st.dispute, st.graceEndsAt = s.errDisputed("it is also used by "+s.describeClaims(ctx, register, foreign)), time.Time{}
 	}
-	if !slices.Contains(standing, st.claim) {
-		st.erasesFrom = time.Time{}
-		if err := s.claim(ctx, register, st, rivals); err != nil {
+	if !slices.Contains(active, st.claim) {
+		st.graceEndsAt = time.Time{}
+		if err := s.makeClaim(ctx, register, st, foreign); err != nil {
 			return err
 		}
 	}
-	st.isMade = true
-	for _, id := range standing {
-		if id == st.claim || !s.isOfGroup(id) {
+	st.isInArchive = true
+	for _, id := range active {
+		if id == st.claim || !s.isGroupClaim(id) {
 			continue
 		}
 		// Its broker may still run, and learns of this one only when its claim is gone. Copies go on meanwhile.
@@ -158,16 +158,16 @@ func (s *Store) look(ctx context.Context, st *standing) error {
 			return nil
 		}
 	}
-	if st.dispute == nil && st.erasesFrom.IsZero() {
-		if st.erasesFrom = time.Now(); !isNew {
-			st.erasesFrom = st.erasesFrom.Add(probation)
+	if st.dispute == nil && st.graceEndsAt.IsZero() {
+		if st.graceEndsAt = time.Now(); !isNew {
+			st.graceEndsAt = st.graceEndsAt.Add(gracePeriod)
 		}
 	}
 	return nil
 }
 
-// isOfGroup reports whether a claim is this master's or one of its predecessors'.
-func (s *Store) isOfGroup(claim string) (is bool) {
+// isGroupClaim reports whether a claim is this master's or one of its predecessors'.
+func (s *Store) isGroupClaim(claim string) (is bool) {
 	s.ledger.use(func(c *ledgerContent) { is = slices.Contains(c.Claims, claim) || c.Member.Obsolete[claim] != "" })
 	return is
 }
@@ -194,7 +194,7 @@ func (s *Store) describeClaims(ctx context.Context, register archive.Register, i
 }
 
 // register returns the name of the folder with the group's claims. A restored broker has a group of its own.
-func (g *groupLedger) register() string {
+func (g *groupLedger) registerName() string {
 	if g.RestoredAt == 0 {
 		return g.Group
 	}
@@ -206,7 +206,7 @@ func (s *Store) registerOf(name string) archive.Register {
 }
 
 // register gives the group a name if it has none. isNew says that no other directory can have that name.
-func (s *Store) register(ctx context.Context) (_ archive.Register, isNew bool, err error) {
+func (s *Store) groupRegister(ctx context.Context) (_ archive.Register, isNew bool, err error) {
 	restoredAt, err := s.restoredAt()
 	if err != nil {
 		return archive.Register{}, false, err
@@ -214,7 +214,7 @@ func (s *Store) register(ctx context.Context) (_ archive.Register, isNew bool, e
 	var name string
 	s.ledger.use(func(c *ledgerContent) {
 		if c.Group != "" && c.RestoredAt == restoredAt {
-			name = c.register()
+			name = c.registerName()
 		}
 	})
 	if name != "" {
@@ -226,7 +226,7 @@ func (s *Store) register(ctx context.Context) (_ archive.Register, isNew bool, e
 	}
 	s.ledger.use(func(c *ledgerContent) {
 		c.Group, c.RestoredAt, c.Claims = group, restoredAt, nil
-		name = c.register()
+		name = c.registerName()
 	})
 	return s.registerOf(name), isNew, nil
 }
@@ -236,12 +236,12 @@ func (s *Store) register(ctx context.Context) (_ archive.Register, isNew bool, e
 func (s *Store) chooseGroup(ctx context.Context, restoredAt int64) (group string, isNew bool, _ error) {
 	var all, unnamed []archive.Generation
 	for _, t := range s.archivedTopics() {
-		if archive.IsID(t.own.ID) {
-			all = append(all, t.own)
+		if archive.IsID(t.generation.ID) {
+			all = append(all, t.generation)
 		}
 	}
 	for _, d := range s.deletions() {
-		all = append(all, s.generation(d.Topic, d.ID))
+		all = append(all, s.generationOf(d.Topic, d.ID))
 	}
 	slices.SortFunc(all, func(a, b archive.Generation) int { return strings.Compare(a.ID, b.ID) })
 	for _, g := range all {
@@ -281,11 +281,11 @@ func (s *Store) group() (name string) {
 }
 
 // claim makes a claim. If this master's earlier one has gone, a rival knows that one, so it draws another.
-func (s *Store) claim(ctx context.Context, register archive.Register, st *standing, rivals []string) error {
-	if st.claim == "" || st.isMade {
+func (s *Store) makeClaim(ctx context.Context, register archive.Register, st *ownership, foreign []string) error {
+	if st.claim == "" || st.isInArchive {
 		id, wait := archive.NewID(), requestTimeout
-		if len(rivals) > 0 {
-			wait = objectionWait
+		if len(foreign) > 0 {
+			wait = disputedPublishTimeout
 		}
 		publishing, cancel := context.WithTimeout(ctx, wait)
 		defer cancel()
@@ -298,13 +298,13 @@ func (s *Store) claim(ctx context.Context, register archive.Register, st *standi
 			})
 			return err
 		}
-		st.claim, st.isMade, st.slavesKnow = id, false, s.env.MarkChanges()
+		st.claim, st.isInArchive, st.isReplicated = id, false, s.env.MarkChanges()
 	}
 	// A master that the controller has replaced, and that does not know it yet, must not become its
 	// successor's rival. It cannot get the acks of the in-sync set. But a rival without controllers is
 	// no successor, and begins to erase unless it sees this claim soon.
 	isControlled := settings.ControllerMode.Of(s.env.Settings())
-	if isControlled && !st.slavesKnow(ctx) && !areUncontrolled(ctx, register, rivals) {
+	if isControlled && !st.isReplicated(ctx) && !areUncontrolled(ctx, register, foreign) {
 		return errAwaitsSlaves
 	}
 	c := archive.Claim{ID: st.claim, Address: s.env.Address, Dir: s.Dir(), Time: s.env.Now(), Uncontrolled: !isControlled}
@@ -340,23 +340,23 @@ func (s *Store) publishLedger(ctx context.Context, change func(*ledgerContent)) 
 // succeed is for a promoted slave, which may have missed the last claims of its master. If one standing
 // claim descends from all others, there is no dispute, and the unknown ones are withdrawn. Their notes
 // never count: they are changes that the fail-over has lost, or those of a copy.
-func (s *Store) succeed(ctx context.Context, register archive.Register, standing []string) error {
+func (s *Store) discardMissedClaims(ctx context.Context, register archive.Register, active []string) error {
 	followed := false
 	s.ledger.use(func(c *ledgerContent) { followed = c.Member.Followed })
 	if !followed {
 		return nil
 	}
-	unknown, isOneLine := slices.DeleteFunc(slices.Clone(standing), s.ledger.Has), false
+	unknown, isOneChain := slices.DeleteFunc(slices.Clone(active), s.ledger.Has), false
 	for _, id := range unknown {
 		c, err := register.Read(ctx, id)
 		if err != nil && !archive.IsDamage(err) {
 			return err
 		}
-		isOneLine = isOneLine || err == nil && !slices.ContainsFunc(standing, func(other string) bool { return other != id && !slices.Contains(c.Earlier, other) })
+		isOneChain = isOneChain || err == nil && !slices.ContainsFunc(active, func(other string) bool { return other != id && !slices.Contains(c.Earlier, other) })
 	}
 	s.ledger.use(func(c *ledgerContent) { // the claim that follows saves it
 		for _, id := range unknown {
-			if isOneLine {
+			if isOneChain {
 				c.noteObsolete(id)
 			}
 		}
@@ -367,7 +367,7 @@ func (s *Store) succeed(ctx context.Context, register archive.Register, standing
 
 // watchClaims keeps looking while a pass takes long, so that a copy is noticed within the probation.
 func (s *Store) watchClaims(ctx context.Context) {
-	if s.standing().isKnown && s.env.MayWrite() && (s.InUse() || len(s.deletions()) > 0) {
+	if s.ownership().isKnown && s.env.MayWrite() && (s.InUse() || len(s.deletions()) > 0) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		_ = s.checkOwner(ctx) // the next pass reports it
@@ -393,34 +393,34 @@ func (s *Store) withdrawObsolete(ctx context.Context) error {
 
 // Own names this master's group as the owner of its archive, and describes the brokers that are
 // dismissed. They stay so after a restart.
-func (s *Store) Own(ctx context.Context) (rivals string, err error) {
+func (s *Store) Own(ctx context.Context) (foreign string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if rivals, err = s.dismissRivals(ctx); err != nil {
+	if foreign, err = s.dismissForeignClaims(ctx); err != nil {
 		return "", err
 	}
 	defer s.TopicsChanged()
 	if err := s.awaitOwner(ctx); err != nil {
-		return rivals, err
+		return foreign, err
 	}
-	return rivals, s.removeStrangers(ctx)
+	return foreign, s.removeForeignNotes(ctx)
 }
 
-func (s *Store) dismissRivals(ctx context.Context) (names string, err error) {
+func (s *Store) dismissForeignClaims(ctx context.Context) (names string, err error) {
 	if !s.claiming.Acquire(ctx.Done()) {
 		return "", ctx.Err()
 	}
 	defer s.claiming.Release()
-	st := s.standing()
-	st.lookedAt = time.Time{}
-	s.lastLook.Store(&st)
-	register, _, err := s.register(ctx)
+	st := s.ownership()
+	st.checkedAt = time.Time{}
+	s.lastOwnership.Store(&st)
+	register, _, err := s.groupRegister(ctx)
 	if err != nil {
 		return "", err
 	}
-	standing, dismissed, err := register.List(ctx)
-	rivals := slices.DeleteFunc(standing, s.ledger.Has)
-	for _, id := range rivals {
+	active, dismissed, err := register.List(ctx)
+	foreign := slices.DeleteFunc(active, s.ledger.Has)
+	for _, id := range foreign {
 		err = cmp.Or(err, register.Dismiss(ctx, id))
 	}
 	for _, id := range dismissed {
@@ -428,10 +428,10 @@ func (s *Store) dismissRivals(ctx context.Context) (names string, err error) {
 			err = register.Readmit(ctx, id)
 		}
 	}
-	if err != nil || len(rivals) == 0 {
+	if err != nil || len(foreign) == 0 {
 		return "", err
 	}
-	names = s.describeClaims(ctx, register, rivals)
+	names = s.describeClaims(ctx, register, foreign)
 	s.env.Log.Warn("an operator has named this broker as the owner of its archive", "dismissed", names)
 	return names, nil
 }

@@ -310,9 +310,9 @@ func TestPurgeOfACopyHidesNothingFromARestoredBroker(t *testing.T) {
 				original.pass(time.Minute)
 				switch state {
 				case "dismissed": // and its notes are still there
-					must(original.dismissRivals(background))
+					must(original.dismissForeignClaims(background))
 				case "with a damaged claim":
-					name := original.objects(original.standing().claim)[0]
+					name := original.objects(original.ownership().claim)[0]
 					original.check(original.bucket.Delete(background, name))
 					original.check(original.bucket.Create(background, name, []byte("?")))
 				}
@@ -359,7 +359,7 @@ func TestRestoredBrokerNoticesThatItsOriginalCompacts(t *testing.T) {
 }
 
 func TestControlledMasterClaimsItsArchiveBack(t *testing.T) {
-	for name, c := range map[string]struct{ isRivalControlled, areSlavesSilent, objects bool }{
+	for name, c := range map[string]struct{ isTwinControlled, areSlavesSilent, objects bool }{
 		"while changes never pause":                   {true, false, true},
 		"from a lone copy, while its slaves are away": {false, true, true},
 		"but not from its successor":                  {true, true, false},
@@ -368,16 +368,16 @@ func TestControlledMasterClaimsItsArchiveBack(t *testing.T) {
 			withRig(t, forADay, func(original *rig) {
 				original.set("enableControllerMode", "true")
 				original.archiveNumbers(0, 20)
-				rival := original.copyOfDirectory()
-				rival.set("enableControllerMode", fmt.Sprint(c.isRivalControlled))
-				rival.set("archiveUndoTime", "0")
+				twin := original.copyOfDirectory()
+				twin.set("enableControllerMode", fmt.Sprint(c.isTwinControlled))
+				twin.set("archiveUndoTime", "0")
 				original.slavesBehind.Store(true)
 				original.slavesSilent.Store(c.areSlavesSilent)
-				rival.open()
-				rival.check(rival.purge(Purge{}))
-				rival.pass(time.Minute)
-				if dispute := rival.Status().Dispute; (dispute != "") != c.objects {
-					t.Fatalf("the rival's dispute is %q", dispute)
+				twin.open()
+				twin.check(twin.purge(Purge{}))
+				twin.pass(time.Minute)
+				if dispute := twin.Status().Dispute; (dispute != "") != c.objects {
+					t.Fatalf("the twin's dispute is %q", dispute)
 				}
 				if c.objects {
 					original.want(numbers(0, 20))

@@ -2,11 +2,15 @@ package archived
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"math"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -21,9 +25,9 @@ type Purge struct {
 	DryRun, Erase bool
 }
 
-// rescuePatience is how long a purge or a deletion copies messages from the log, so that they can be
+// lastCopyTimeout is how long a purge or a deletion copies messages from the log, so that they can be
 // brought back too. It is below the timeout of RocketMQ's tools.
-const rescuePatience = 2 * time.Second
+const lastCopyTimeout = 2 * time.Second
 
 // PurgeArchive ends a topic's archived messages, and returns the number of those that the log no
 // longer has. Only a master may call it.
@@ -31,12 +35,12 @@ func (s *Store) PurgeArchive(ctx context.Context, p Purge) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if s.Covers(p.Topic) {
-		s.lookAtDisk(ctx)
+		s.checkDiskUsage(ctx)
 	}
 	var counts sync.Map // by queue id, because a queue is purged again if its topic changes meanwhile
-	rescueUntil := time.Now().Add(rescuePatience)
+	copyUntil := time.Now().Add(lastCopyTimeout)
 	err := s.eachQueue(ctx, p.Topic, func(q *queue) error {
-		n, err := q.purge(ctx, p, rescueUntil)
+		n, err := q.purge(ctx, p, copyUntil)
 		if n > 0 {
 			counts.Store(q.id, n)
 		}
@@ -51,7 +55,7 @@ func (s *Store) PurgeArchive(ctx context.Context, p Purge) (int64, error) {
 }
 
 // purge is PurgeArchive for one queue. The caller holds q.work.
-func (q *queue) purge(ctx context.Context, p Purge, rescueUntil time.Time) (messages int64, err error) {
+func (q *queue) purge(ctx context.Context, p Purge, copyUntil time.Time) (messages int64, err error) {
 	if err := q.check(ctx); err != nil {
 		return 0, err
 	}
@@ -67,7 +71,7 @@ func (q *queue) purge(ctx context.Context, p Purge, rescueUntil time.Time) (mess
 	e, inOld := q.onlyArchived(v, to), store.Expiry{Topic: q.name, QueueID: q.id, Purged: true}
 	inOld.From, inOld.To = uncopied.Within(0, to).Range()
 	messages = int64(e.To - e.From + inOld.To - inOld.From)
-	n := archive.Note{Kind: archive.Purged, To: to, Ran: q.s.ran()}
+	n := archive.Note{Kind: archive.Purged, To: to, Ran: q.s.runningTime()}
 	if p.Erase || isFull {
 		n.Ran = archive.Erased
 	}
@@ -84,11 +88,11 @@ func (q *queue) purge(ctx context.Context, p Purge, rescueUntil time.Time) (mess
 		return 0, err
 	}
 	if n.Ran != archive.Erased && q.s.undoTime() != 0 {
-		if err := q.rescue(ctx, to, rescueUntil); err != nil {
+		if err := q.copyBeforeEnding(ctx, to, copyUntil); err != nil {
 			return 0, err
 		}
 	}
-	if err = q.end(ctx, n); q.s.noteIfFull(err) {
+	if err = q.endMessages(ctx, n); q.s.noteIfFull(err) {
 		n.Ran = archive.Erased
 		q.endInLedger(n)
 	} else if err != nil {
@@ -97,7 +101,7 @@ func (q *queue) purge(ctx context.Context, p Purge, rescueUntil time.Time) (mess
 	if inOld.From < inOld.To {
 		q.s.env.Expired([]store.Expiry{inOld})
 	}
-	q.rememberPurge(q.view.Load().state)
+	q.putLedgerPurge(q.view.Load().state)
 	return messages, q.finishPurge(ctx, n)
 }
 
@@ -111,7 +115,7 @@ func (q *queue) finishPurge(ctx context.Context, n archive.Note) error {
 	if err != nil && !q.s.noteIfFull(err) {
 		return err
 	}
-	if v := q.view.Load(); v.lacksPurge && v.state.Kept < n.To {
+	if v := q.view.Load(); v.lacksPurgeNote && v.state.Kept < n.To {
 		return q.s.publishLedger(ctx, func(*ledgerContent) {})
 	}
 	return nil
@@ -119,22 +123,22 @@ func (q *queue) finishPurge(ctx context.Context, n archive.Note) error {
 
 // purgedTo returns the offset of the first message that a purge keeps. uncopied is the result of uncopiedCommon.
 func (q *queue) purgedTo(ctx context.Context, v *view, uncopied archive.History, p Purge, isFull bool) (message.QueueOffset, error) {
-	inLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
+	firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
 	to, _, err := q.s.Store.OffsetByTime(q.name, q.id, p.Before, store.Lower)
 	// What an earlier purge has taken from the log may be young. That matters if it is back, or is to be erased.
 	allIsOlder := q.s.logBeginsBefore(p.Before) && !(q.s.HasPurged(q.name) && p.Erase) && !q.logHadYounger(v)
-	if err != nil || to > inLog || p.Before == math.MaxInt64 || allIsOlder {
+	if err != nil || to > firstInLog || p.Before == math.MaxInt64 || allIsOlder {
 		return to, err
 	}
 	// What is not copied yet could not be brought back. But a full archive cannot finish its copy from
 	// the old generations, and needs the purge for room.
-	if _, awaited := q.awaitedCommon(v.state); (v.hasJava || awaited && !isFull) && v.state.End < inLog {
+	if _, pending := q.pendingCommon(v.state); (v.hasJava || pending && !isFull) && v.state.End < firstInLog {
 		return 0, errNotCopied
 	}
 	if uncopied, err = q.withAbsences(ctx, uncopied, v.state.End); err != nil {
 		return 0, err
 	}
-	h := append(q.historyOf(v, v.state.WithEnded()).Within(0, inLog), uncopied...)
+	h := append(q.historyOf(v, v.state.WithEnded()).Within(0, firstInLog), uncopied...)
 	to, _, err = q.endOfOlder(ctx, h, p.Before, q.s.SearchTimes())
 	return to, err
 }
@@ -142,9 +146,9 @@ func (q *queue) purgedTo(ctx context.Context, v *view, uncopied archive.History,
 // logHadYounger reports whether the archive may serve messages from before the queue's part in the
 // log that are younger than the log's first record. That is so after a purge or a deletion was undone.
 func (q *queue) logHadYounger(v *view) bool {
-	inLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
+	firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
 	start, _ := q.s.Store.Range()
-	return v.state.First < inLog && (v.isRestored(v.state.First) || q.s.Replication().Removals()[q.name] > start)
+	return v.state.First < firstInLog && (v.isRestored(v.state.First) || q.s.Replication().Removals()[q.name] > start)
 }
 
 // logBeginsBefore reports whether the log's first record is from before a store time. All that has
@@ -156,9 +160,9 @@ func (s *Store) logBeginsBefore(ms int64) bool {
 
 // rescue copies the messages before an offset that only the log has, as far as it comes until a
 // deadline. It fails only if the state of the archive is not known afterwards.
-func (q *queue) rescue(ctx context.Context, to message.QueueOffset, deadline time.Time) error {
+func (q *queue) copyBeforeEnding(ctx context.Context, to message.QueueOffset, deadline time.Time) error {
 	v := q.view.Load()
-	if inLog, _, _ := q.s.Store.QueueRange(q.name, q.id); !q.copies || v.state.End >= to || v.state.End < inLog {
+	if firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id); !q.copies || v.state.End >= to || v.state.End < firstInLog {
 		return nil
 	}
 	limited, cancel := context.WithDeadline(ctx, deadline)
@@ -172,12 +176,12 @@ func (q *queue) rescue(ctx context.Context, to message.QueueOffset, deadline tim
 
 // Rescue copies the messages of topics that are about to be deleted from the log to the archive, for a
 // short time. What it does not reach is a gap if the deletion is undone.
-func (s *Store) Rescue(ctx context.Context, topics []string) {
+func (s *Store) CopyBeforeDeletion(ctx context.Context, topics []string) {
 	topics = slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return !s.Covers(name) })
 	if len(topics) == 0 || !s.env.MayWrite() || s.undoTime() == 0 || s.isFull() {
 		return
 	}
-	deadline := time.Now().Add(rescuePatience)
+	deadline := time.Now().Add(lastCopyTimeout)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	_ = s.Store.WaitDispatched(ctx)
@@ -187,7 +191,104 @@ func (s *Store) Rescue(ctx context.Context, topics []string) {
 			if err := q.check(ctx); err != nil {
 				return err
 			}
-			return q.rescue(ctx, noOffset, deadline)
+			return q.copyBeforeEnding(ctx, noOffset, deadline)
 		})
 	}
+}
+
+// A note that is absent would bring purged messages back, and so would a mark that is written again.
+// So the ledger repeats the last purge of each queue for as long as the topic has its generation.
+// While the archive's place has no room for the note, the ledger alone has the purge.
+
+// ledgerPurge returns that of the queue in its own generation.
+func (q *queue) ledgerPurge() (n archive.Note, ok bool) {
+	q.s.ledger.use(func(c *ledgerContent) { n, ok = c.Purges[q.generation.ID][q.id] })
+	return n, ok && n.Kind == archive.Purged
+}
+
+// putLedgerPurge keeps the highest purge among some notes, or forgets one that is not among them and
+// that no mark has replaced. The caller has the ledger saved.
+func (q *queue) putLedgerPurge(state archive.State) {
+	var last archive.Note
+	if old, ok := q.ledgerPurge(); ok && old.To <= state.Kept {
+		last = old
+	}
+	for _, n := range state.Notes.Of(archive.Purged) {
+		if n.To > last.To || n.To == last.To && n.Ran < last.Ran {
+			last = n
+		}
+	}
+	q.s.ledger.use(func(c *ledgerContent) { c.Purges.put(q.generation.ID, q.id, last, last.To > 0) })
+	q.s.ledgerChanged.Store(true)
+}
+
+// endInLedger is end for a purge whose note has found no room. The caller has the ledger published.
+func (q *queue) endInLedger(n archive.Note) {
+	v := q.view.Load()
+	n.Claim = q.s.ownership().claim
+	q.putLedgerPurge(q.setState(v.state.With(q.completeEndingNote(v, n))).state)
+	q.changeView(func(v *view) { v.lacksPurgeNote = true })
+	q.s.ledger.use(func(c *ledgerContent) { c.Notifications++ }) // the slaves read their views again
+	q.checked = false                                            // each check tries to write the note
+	q.reportEnded(v, n.To)
+}
+
+// othersKnowPurge reports whether the next master will know that the purged messages have ended.
+// Otherwise their segments must stay, or its readers would meet a hole.
+func (q *queue) othersKnowPurge(ctx context.Context) bool {
+	if !q.view.Load().lacksPurgeNote {
+		return true
+	}
+	err := q.s.publishLedger(ctx, func(*ledgerContent) {})
+	// A lone broker's ledger may be on the same full disk, and only the segments can make room for it.
+	isOnlyWayOut := errors.Is(err, base.ErrDiskFull) && !q.s.env.HasReplicas()
+	return isOnlyWayOut || err == nil && q.s.env.ChangesReplicated(ctx)
+}
+
+// rewritePurgeNote creates the note of a remembered purge, in case it is absent.
+func (q *queue) rewritePurgeNote(ctx context.Context, v *view) error {
+	if n, ok := q.ledgerPurge(); ok && v.lacksPurgeNote && slices.Contains(v.state.Notes, n) {
+		return q.archive.AddNote(ctx, n)
+	}
+	return nil
+}
+
+// forgetGenerations drops the purges and marks of generations that neither a topic nor a deletion has.
+func (s *Store) forgetGenerations(topics []*topic) {
+	var ids []string
+	s.ledger.use(func(c *ledgerContent) {
+		ids = slices.AppendSeq(slices.Collect(maps.Keys(c.Purges)), maps.Keys(c.Marks))
+	})
+	if len(ids) == 0 || !s.env.MayWrite() {
+		return
+	}
+	isOwn, isInherited := make(map[string]bool), make(map[string]bool)
+	for _, t := range topics {
+		isOwn[t.generation.ID] = true
+		for _, g := range t.oldGenerations {
+			isInherited[g.ID] = true
+		}
+	}
+	s.ledger.use(func(c *ledgerContent) {
+		for _, d := range c.Deleted {
+			if isOwn[d.ID] = true; d.Config != nil { // the deletion may be undone
+				_, inherited := metadata.SplitArchiveID(d.Config.Attributes[metadata.AttrArchiveID])
+				for _, id := range inherited {
+					isInherited[id] = true
+				}
+			}
+		}
+		before := len(c.Purges) + len(c.Marks)
+		for _, id := range ids {
+			if !isOwn[id] {
+				delete(c.Purges, id)
+			}
+			if !isOwn[id] && !isInherited[id] {
+				delete(c.Marks, id)
+			}
+		}
+		if len(c.Purges)+len(c.Marks) < before {
+			s.ledgerChanged.Store(true)
+		}
+	})
 }

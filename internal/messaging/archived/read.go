@@ -37,35 +37,35 @@ func (s *Store) queueOf(topic string, queueID int32) *queue {
 func (s *Store) QueueRange(topic string, queueID int32) (first, end message.QueueOffset, err error) {
 	first, end, err = s.Store.QueueRange(topic, queueID)
 	if q := s.queueOf(topic, queueID); q != nil && err == nil {
-		first = min(q.first(q.view.Load(), first), end)
+		first = min(q.firstOffset(q.view.Load(), first), end)
 	}
 	return first, end, err
 }
 
 // first returns the first offset of the queue, given that of the log.
-func (q *queue) first(v *view, inLog message.QueueOffset) message.QueueOffset {
+func (q *queue) firstOffset(v *view, firstInLog message.QueueOffset) message.QueueOffset {
 	switch {
 	case v == nil, v.hasJava && !v.state.Begun:
 		return 0
 	case len(v.history) > 0 && q.prefersArchive(v):
-		return max(v.history[0].From, v.firstKept)
+		return max(v.history[0].From, v.firstRecord)
 	case q.prefersArchive(v):
 		return v.state.End
 	case len(v.history) > 0:
-		return min(max(v.history[0].From, v.firstKept), inLog)
+		return min(max(v.history[0].From, v.firstRecord), firstInLog)
 	case q.ids == "":
 		if from, ok := q.firstUnsettled(); ok {
-			return min(from, inLog)
+			return min(from, firstInLog)
 		}
-	case q.own.ID != "" && q.copies:
-		return min(v.state.End, inLog)
+	case q.generation.ID != "" && q.copies:
+		return min(v.state.End, firstInLog)
 	}
-	return inLog
+	return firstInLog
 }
 
 // prefersArchive reports whether the archive is read even where the log has the messages.
 func (q *queue) prefersArchive(v *view) bool {
-	return q.compacts && q.copies && v.state.Begun && !v.foreign && !v.ahead
+	return q.compacts && q.copies && v.state.Begun && !v.diverged && !v.aheadOfLog
 }
 
 // PhysicalOffsetOf is that of store.Store, with ErrArchived.
@@ -146,20 +146,20 @@ type reader struct {
 
 func (r *reader) read() (Wait, error) {
 	for {
-		inLog, end, err := r.s.Store.QueueRange(r.name, r.id)
+		firstInLog, end, err := r.s.Store.QueueRange(r.name, r.id)
 		if err != nil {
 			return nil, err
 		}
 		v := r.view.Load()
-		fromLog := r.next >= inLog && (v == nil || !r.prefersArchive(v) || r.next >= min(v.state.End, end) || time.Now().UnixNano() < r.preferLogUntil.Load())
+		fromLog := r.next >= firstInLog && (v == nil || !r.prefersArchive(v) || r.next >= min(v.state.End, end) || time.Now().UnixNano() < r.preferLogUntil.Load())
 		if fromLog || r.next >= end {
 			if ok, err := r.readLog(); ok || err != nil {
 				return nil, err
 			}
-			inLog = max(inLog, r.next+1)
+			firstInLog = max(firstInLog, r.next+1)
 		}
-		w, again, err := r.readArchive(inLog, end)
-		if w != nil && hasFailed(w) && r.next >= inLog { // the log has more than is asked for, but no less
+		w, again, err := r.readArchive(firstInLog, end)
+		if w != nil && hasFailed(w) && r.next >= firstInLog { // the log has more than is asked for, but no less
 			r.watch(w)
 			r.preferLogUntil.Store(time.Now().Add(preferLogFor).UnixNano())
 		} else if !again {
@@ -187,35 +187,35 @@ func (r *reader) readLog() (ok bool, err error) {
 }
 
 // readArchive reports again if it has only passed offsets without messages.
-func (r *reader) readArchive(inLog, end message.QueueOffset) (_ Wait, again bool, err error) {
+func (r *reader) readArchive(firstInLog, end message.QueueOffset) (_ Wait, again bool, err error) {
 	v := r.currentView()
 	if v == nil {
 		return r.askForView(), false, nil
 	}
-	if r.next >= inLog && !r.prefersArchive(v) { // the view has just changed
+	if r.next >= firstInLog && !r.prefersArchive(v) { // the view has just changed
 		return nil, true, nil
 	}
 	if s := r.leftOut(); max(r.next, s.From) < s.To {
 		return nil, false, errNotCopied
 	}
-	if (!v.state.Begun || v.foreign) && r.s.env.IsMaster() {
+	if (!v.state.Begun || v.diverged) && r.s.env.IsMaster() {
 		// What a full disk has just removed is not counted yet, and the history may have other messages there.
-		for _, d := range r.departures() {
+		for _, d := range r.evictions() {
 			if !d.Settled && d.From <= r.next && r.next < d.To {
 				return nil, false, errNotCopied
 			} else if !d.Settled && r.next < d.From {
-				inLog = min(inLog, d.From)
+				firstInLog = min(firstInLog, d.From)
 			}
 		}
 	}
-	if first := min(r.first(v, inLog), end); r.next < first {
+	if first := min(r.firstOffset(v, firstInLog), end); r.next < first {
 		if r.next = first; !r.compacts { // the offsets of a compaction topic are never too small
 			r.res = store.GetResult{Status: store.OffsetTooSmall, NextOffset: first}
 		}
 		return nil, r.compacts, nil
 	}
-	if !v.state.Begun || v.foreign || v.ahead { // the history of another broker is this one's only up to its log
-		end = inLog
+	if !v.state.Begun || v.diverged || v.aheadOfLog { // the history of another broker is this one's only up to its log
+		end = firstInLog
 	}
 	h := v.history.Within(0, end)
 	_, archived := h.Range()
@@ -224,10 +224,10 @@ func (r *reader) readArchive(inLog, end message.QueueOffset) (_ Wait, again bool
 		return r.collect(h)
 	case r.next < v.state.End:
 		r.next = min(v.state.End, end)
-	case r.copies && (r.own.ID != "" || v.hasJava), v.absent != nil:
+	case r.copies && (r.generation.ID != "" || v.hasJava), v.absent != nil:
 		return nil, false, errNotCopied
 	default:
-		r.next = inLog
+		r.next = firstInLog
 	}
 	return nil, true, nil
 }

@@ -73,7 +73,7 @@ func TestInterruptedDeletionExcusesNoLaterMessage(t *testing.T) {
 		r.send(5, 10)
 		r.cleanByForce()
 		r.wantLogFrom(10)
-		r.check(r.NoteDeletion([]string{"T"}, false)) // this drops the departure, which would close the hole
+		r.check(r.NoteDeletion([]string{"T"}, false)) // this drops the eviction, which would close the hole
 		r.restartAsMaster()
 		r.wantError(nil, "offset 5")
 	})

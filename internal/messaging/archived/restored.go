@@ -2,16 +2,21 @@ package archived
 
 import (
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
-// A restoreMark caches the file checkpoint.RestoredName.
-type restoreMark struct {
+// A restoreCache caches the file checkpoint.RestoredName.
+type restoreCache struct {
 	loading sync.Mutex // keeps a read of the old file from outlasting a change
 	content atomic.Pointer[archive.Restore]
 	changes atomic.Uint64
@@ -47,4 +52,85 @@ func (s *Store) RestoredMarkChanged() {
 	m.content.Store(nil)
 	m.changes.Add(1)
 	s.TopicsChanged()
+}
+
+// A restored broker may read its original's archive, in which messages go on ending. Its readers skip
+// those too, although no rule of its own has ended them. So it reports them once, as it reports a purge.
+// The ledger has the offsets that need no further report. A restore notes those before each queue's first offset.
+
+// An offsetRange is a first offset and an end.
+type offsetRange [2]message.QueueOffset
+
+// NoteShared gives a restored directory the first offsets that its queues had, by topic and queue id.
+func NoteShared(fsys vfs.FS, dir string, firsts map[string]map[int32]message.QueueOffset) error {
+	l, err := loadLedger(fsys, dir)
+	if err != nil {
+		return err
+	}
+	return l.change(func(c *ledgerContent) {
+		for topic, queues := range firsts {
+			for id, first := range queues {
+				if first > 0 {
+					c.EndedAtOriginal.put(topic, id, []offsetRange{{0, first}}, true)
+				}
+			}
+		}
+	})
+}
+
+// originalViewAge is how long a master takes at most to notice what has ended in the original's archive.
+const originalViewAge = 10 * time.Minute
+
+// mayLagOriginal reports whether a master has to read its view again. The original also goes on compacting.
+func (q *queue) mayLagOriginal(v *view) bool {
+	age := time.Since(v.readAt)
+	return v.old.AnyOfOriginal && age > originalViewAge || q.compacts && v.old.OfOriginal && age > readOnlyViewAge
+}
+
+// reportEndedAtOriginal reports what is new among withdrawn, which is the part of old.Withdrawn that this broker would read.
+// A slave only warns. It cannot leave that to its master, which misses a purge that is undone before it looks.
+func (q *queue) reportEndedAtOriginal(old archive.Inheritance, ended archive.History) {
+	if !old.AnyOfOriginal {
+		return
+	}
+	isMaster := q.s.env.IsMaster()
+	var now []offsetRange
+	for _, p := range ended {
+		now = append(now, offsetRange{p.From, p.To})
+	}
+	q.s.ledger.use(func(c *ledgerContent) {
+		known := c.EndedAtOriginal[q.name][q.id]
+		if !isMaster {
+			known = slices.Concat(known, q.warnedAsSlave)
+		}
+		for _, r := range known {
+			ended = ended.Without(r[0], r[1])
+		}
+		switch {
+		case len(ended) == 0 && len(old.History.Absences()) > 0:
+			// What an absent generation skips is not known, and must not be reported again when it is back.
+		case !isMaster:
+			q.warnedAsSlave = now
+		case !slices.Equal(known, now):
+			c.EndedAtOriginal.put(q.name, q.id, now, len(now) > 0)
+			q.s.ledgerChanged.Store(true)
+		}
+	})
+	if isMaster {
+		for _, p := range ended {
+			q.s.env.Expired([]store.Expiry{{Topic: q.name, QueueID: q.id, From: p.From, To: p.To, Purged: true}})
+		}
+	}
+	for _, state := range old.States { // what is too old for this broker too needs no warning
+		for _, n := range slices.DeleteFunc(state.Notes.Of(archive.Expired), q.isPremature) {
+			ended = ended.Without(0, n.To)
+		}
+	}
+	for _, p := range ended {
+		q.s.env.Log.Warn("readers skip messages that have ended in the original's archive; a restore without --share-archive brings back those that the back-up has",
+			"topic", q.name, "queueID", q.id, "queueOffset", p.From, "messages", p.To-p.From)
+	}
+	if isMaster && len(ended) > 0 {
+		q.s.mustNotifySlaves.Store(true) // this takes the ledger to the slaves, which would report them again
+	}
 }

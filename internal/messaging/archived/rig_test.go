@@ -225,8 +225,8 @@ func (r *rig) archiveNumbers(from, to int) {
 		r.send(from, min(from+10, to))
 		r.expireLog()
 	}
-	if inLog, end, _ := r.Store.Store.QueueRange("T", 0); inLog != end {
-		r.t.Fatalf("the log keeps the offsets from %d to %d: %+v", inLog, end, r.Status())
+	if firstInLog, end, _ := r.Store.Store.QueueRange("T", 0); firstInLog != end {
+		r.t.Fatalf("the log keeps the offsets from %d to %d: %+v", firstInLog, end, r.Status())
 	}
 }
 
@@ -289,7 +289,7 @@ func (r *rig) purge(p Purge) error {
 // deleteTopic does what the operation does.
 func (r *rig) deleteTopic(erase bool) {
 	topics := []string{"T"}
-	r.Rescue(background, topics)
+	r.CopyBeforeDeletion(background, topics)
 	r.check(r.NoteDeletion(topics, erase))
 	must(r.env.Topics.Delete("T"))
 	r.env.Offsets.DeleteTopics(topics)

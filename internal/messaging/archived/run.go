@@ -33,8 +33,8 @@ const (
 
 	// New ids rewrite all of topics.json. So the interval between two rounds of them grows with the
 	// number of topics, and the bytes that are written in a second do not.
-	namingIntervalPerTopic = 5 * time.Millisecond
-	maxNamingInterval      = time.Minute
+	creationIntervalPerTopic = 5 * time.Millisecond
+	maxCreationInterval      = time.Minute
 )
 
 // progress is what the background work remembers about a queue, until its view is read again.
@@ -52,37 +52,37 @@ type progress struct {
 func (s *Store) Run(ctx context.Context) {
 	p := &pass{Store: s, countedAt: time.Now()}
 	// Compactions and deletions may take long or fail, and must not hold up the copies that retention waits for.
-	var tidying sync.WaitGroup
-	var compacted, swept, patrolled uint64
-	tidying.Go(func() {
+	var loops sync.WaitGroup
+	var compacted, swept, scanned uint64
+	loops.Go(func() {
 		base.Every(ctx.Done(), compactInterval, func() { p.compactTopics(ctx, p.dueQueues(&compacted)) })
 	})
-	tidying.Go(func() { base.Every(ctx.Done(), passInterval, func() { p.sweep(ctx, p.dueQueues(&swept)) }) })
-	tidying.Go(func() {
+	loops.Go(func() { base.Every(ctx.Done(), passInterval, func() { p.sweep(ctx, p.dueQueues(&swept)) }) })
+	loops.Go(func() {
 		var left []*queue
-		base.Every(ctx.Done(), patrolInterval, func() {
-			if due := p.dueQueues(&patrolled); due != nil || !p.rest.isResting.Load() {
+		base.Every(ctx.Done(), scanInterval, func() {
+			if due := p.dueQueues(&scanned); due != nil || !p.idle.isIdle.Load() {
 				left = due
 			}
-			left = p.patrolQueues(ctx, left)
+			left = p.scanQueues(ctx, left)
 		})
 	})
-	tidying.Go(func() { base.Every(ctx.Done(), passInterval, func() { s.watchClaims(ctx) }) })
+	loops.Go(func() { base.Every(ctx.Done(), passInterval, func() { s.watchClaims(ctx) }) })
 	timer := time.NewTimer(0)
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 		case <-timer.C:
 		case <-s.wake:
-			p.rest.stir()
+			p.idle.noteActivity()
 		}
 		for ctx.Err() == nil && p.run(ctx) {
-			p.rest.stir()
+			p.idle.noteActivity()
 		}
 		timer.Reset(passInterval)
 	}
-	tidying.Wait()
-	if err := s.ledger.change(s.addRan); err != nil {
+	loops.Wait()
+	if err := s.ledger.change(s.addRunningTime); err != nil {
 		s.env.Log.Warn("ended messages stay in the archive for up to ten minutes longer", "err", err)
 	}
 	s.startMu.Lock()
@@ -97,7 +97,7 @@ type pass struct {
 	*Store
 	pauses    sync.Map  // the time.Time until which a piece of work is left alone
 	countedAt time.Time // up to here the running time is counted
-	namedAt   time.Time // when topics last got generations
+	createdAt time.Time // when topics last got generations
 }
 
 // run reports whether work is left.
@@ -136,12 +136,12 @@ func (p *pass) run(ctx context.Context) bool {
 		})
 		return nil
 	})
-	if p.wantsHelp.Swap(false) && p.publishLedger(ctx, func(c *ledgerContent) { c.Calls++ }) != nil {
-		p.wantsHelp.Store(p.env.IsMaster())
+	if p.mustNotifySlaves.Swap(false) && p.publishLedger(ctx, func(c *ledgerContent) { c.Notifications++ }) != nil {
+		p.mustNotifySlaves.Store(p.env.IsMaster())
 	}
 	p.listTopics(ctx, topics)
-	p.tidyLedger(topics)
-	p.rest.endRound(len(queues))
+	p.pruneLedger(topics)
+	p.idle.endRound(len(queues))
 	return more.Load()
 }
 
@@ -164,16 +164,16 @@ func (p *pass) prepareTopics(ctx context.Context, topics []*topic) (queues []*qu
 	}
 	var interval time.Duration
 	if n := p.env.Topics.Len(); n >= smallTable {
-		interval = min(time.Duration(n)*namingIntervalPerTopic, maxNamingInterval)
+		interval = min(time.Duration(n)*creationIntervalPerTopic, maxCreationInterval)
 	}
-	if len(unnamed) > 0 && time.Since(p.namedAt) >= interval {
-		p.try(ctx, &p.namedAt, "", func() error {
+	if len(unnamed) > 0 && time.Since(p.createdAt) >= interval {
+		p.try(ctx, &p.createdAt, "", func() error {
 			return p.beginGenerations(ctx, unnamed, func(t *topic, begin func() error) error {
 				p.try(ctx, t, t.name, begin)
 				return nil
 			})
 		})
-		p.namedAt = time.Now()
+		p.createdAt = time.Now()
 	}
 	return queues
 }
@@ -185,7 +185,7 @@ func (p *pass) listTopics(ctx context.Context, topics []*topic) {
 	due := slices.DeleteFunc(slices.Clone(topics), func(t *topic) bool { return t.listedIn == promotion || !t.writable.Load() })
 	_ = base.Parallel(ctx, viewsAtOnce, len(due), func(_, i int) error { // the tasks report their own errors
 		if t := due[i]; time.Since(began) > passInterval {
-			p.rest.stir()
+			p.idle.noteActivity()
 		} else if p.try(ctx, &t.listedIn, t.name, func() error { return t.reportUnstoredQueues(ctx) }) {
 			t.listedIn = promotion
 		}
@@ -196,22 +196,22 @@ func (p *pass) listTopics(ctx context.Context, topics []*topic) {
 // smallTable is the number of topics below which a new generation waits for no interval.
 const smallTable = 64
 
-// tidyLedger drops what the ledger no longer needs, and saves it.
-func (p *pass) tidyLedger(topics []*topic) {
+// pruneLedger drops what the ledger no longer needs, and saves it.
+func (p *pass) pruneLedger(topics []*topic) {
 	for _, t := range topics {
-		if _, unchecked := t.uncheckedFrom(); unchecked && t.isCompared() {
-			p.ledger.use(func(c *ledgerContent) { delete(c.Member.Unchecked, t.name) })
+		if _, uncompared := t.uncomparedFrom(); uncompared && t.isCompared() {
+			p.ledger.use(func(c *ledgerContent) { delete(c.Member.Uncompared, t.name) })
 			p.ledgerChanged.Store(true)
 		}
 	}
 	p.forgetGenerations(p.archivedTopics())
-	var departed []string
-	p.ledger.use(func(c *ledgerContent) { departed = slices.Collect(maps.Keys(c.Member.Departures)) })
-	for _, name := range slices.DeleteFunc(departed, p.Covers) {
-		p.ledger.use(func(c *ledgerContent) { delete(c.Member.Departures, name) })
+	var evicted []string
+	p.ledger.use(func(c *ledgerContent) { evicted = slices.Collect(maps.Keys(c.Member.Evictions)) })
+	for _, name := range slices.DeleteFunc(evicted, p.Covers) {
+		p.ledger.use(func(c *ledgerContent) { delete(c.Member.Evictions, name) })
 		p.ledgerChanged.Store(true)
 	}
-	p.shareDepartures()
+	p.shareEvictions()
 	p.saveChangedLedger()
 }
 
@@ -235,7 +235,7 @@ func (p *pass) try(ctx context.Context, key any, topic string, f func() error) b
 	}
 	err := f()
 	if err != nil {
-		p.rest.stir()
+		p.idle.noteActivity()
 	}
 	switch {
 	case errors.Is(err, errReplaced):
@@ -334,7 +334,7 @@ func (q *queue) advance(ctx context.Context) (more bool, err error) {
 // follow is advance for a broker that does not write the archive.
 func (q *queue) follow(ctx context.Context) (err error) {
 	v := q.view.Load()
-	if v == nil || v.term != q.s.term.Load() || time.Since(v.readAt) > q.viewInterval(v) {
+	if v == nil || v.viewEpoch != q.s.viewEpoch.Load() || time.Since(v.readAt) > q.viewInterval(v) {
 		if v, err = q.readView(ctx); err != nil {
 			return err
 		}
@@ -342,11 +342,11 @@ func (q *queue) follow(ctx context.Context) (err error) {
 	if q.s.env.IsMaster() {
 		return nil
 	}
-	return q.helpMaster(ctx, v)
+	return q.copyWantedOffsets(ctx, v)
 }
 
 func (q *queue) viewInterval(v *view) time.Duration {
-	if _, end, _ := q.s.Store.QueueRange(q.name, q.id); v.ahead || v.wanted != noOffset || q.copies && q.due(v, end) != nil {
+	if _, end, _ := q.s.Store.QueueRange(q.name, q.id); v.aheadOfLog || v.suspectFrom != noOffset || q.copies && q.dueRecords(v, end) != nil {
 		return dueViewInterval
 	}
 	return viewInterval

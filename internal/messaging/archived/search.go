@@ -48,19 +48,19 @@ func (s *Store) search(ctx context.Context, topic string, f func(ctx context.Con
 }
 
 // before returns the history of the messages that have left the log.
-func (q *queue) before(ctx context.Context) (archive.History, error) {
-	inLog, _, err := q.s.Store.QueueRange(q.name, q.id)
-	if err != nil || inLog == 0 {
+func (q *queue) historyBeforeLog(ctx context.Context) (archive.History, error) {
+	firstInLog, _, err := q.s.Store.QueueRange(q.name, q.id)
+	if err != nil || firstInLog == 0 {
 		return nil, err
 	}
 	v, err := q.awaitView(ctx)
 	if err != nil {
 		return nil, err
 	}
-	h := v.history.Within(0, inLog)
+	h := v.history.Within(0, firstInLog)
 	// A search must not take the messages for ended that are neither here nor in the archive yet.
-	if end := v.state.End; q.copies && end < inLog && (v.state.Begun || v.hasJava || q.own.ID != "" && v.absent == nil) {
-		h = append(h.Within(0, end), q.archive.Absent(end, inLog, errNotCopied))
+	if end := v.state.End; q.copies && end < firstInLog && (v.state.Begun || v.hasJava || q.generation.ID != "" && v.absent == nil) {
+		h = append(h.Within(0, end), q.archive.Absent(end, firstInLog, errNotCopied))
 	}
 	return h, nil
 }
@@ -84,12 +84,12 @@ func (s *Store) OffsetByTime(ctx context.Context, topic string, queueID int32, m
 	if err != nil || q == nil {
 		return off, err
 	}
-	inLog, _, _ := s.Store.QueueRange(topic, queueID)
-	if first, _, _ := s.QueueRange(topic, queueID); first >= inLog || off > inLog || bound == store.Upper && found {
+	firstInLog, _, _ := s.Store.QueueRange(topic, queueID)
+	if first, _, _ := s.QueueRange(topic, queueID); first >= firstInLog || off > firstInLog || bound == store.Upper && found {
 		return max(off, first), nil
 	}
 	err = s.search(ctx, topic, func(ctx context.Context) error {
-		h, err := q.before(ctx)
+		h, err := q.historyBeforeLog(ctx)
 		if err != nil {
 			return err
 		}
@@ -148,7 +148,7 @@ func (s *Store) QueryArchive(ctx context.Context, topic, key string, opts store.
 	}
 	err = s.search(ctx, topic, func(ctx context.Context) error {
 		return base.Parallel(ctx, s.queuesAtOnce(), len(queues), func(_, i int) error {
-			h, err := queues[i].before(ctx)
+			h, err := queues[i].historyBeforeLog(ctx)
 			if err != nil {
 				return err
 			}
@@ -174,8 +174,8 @@ func (s *Store) QueryArchive(ctx context.Context, topic, key string, opts store.
 	return hits, err
 }
 
-// positionPatience is how long the search for a position may take. A consumer gives up on its send-back soon.
-const positionPatience = 5 * time.Second
+// positionTimeout is how long the search for a position may take. A consumer gives up on its send-back soon.
+const positionTimeout = 5 * time.Second
 
 // ArchivedRecord returns the record that had a position which the log no longer has, or
 // store.ErrNotFound. The topic named hint is searched first. The caller must not change the bytes.
@@ -204,7 +204,7 @@ func (s *Store) ArchivedRecord(at message.PhysicalOffset, hint string) ([]byte, 
 		}
 	}
 	if record == nil {
-		ctx, cancel := context.WithTimeout(context.Background(), positionPatience)
+		ctx, cancel := context.WithTimeout(context.Background(), positionTimeout)
 		defer cancel()
 		var found sync.Once
 		errFound := errors.New("the record is found")
@@ -247,7 +247,7 @@ func (s *Store) queueOfUndone(at message.PhysicalOffset) []*queue {
 	if first, _, _ := s.QueueRange(m.Topic, m.QueueID); q == nil || m.QueueOffset < first {
 		return nil
 	}
-	if inLog, _, _ := s.Store.QueueRange(m.Topic, m.QueueID); m.QueueOffset >= inLog {
+	if firstInLog, _, _ := s.Store.QueueRange(m.Topic, m.QueueID); m.QueueOffset >= firstInLog {
 		return nil
 	}
 	return []*queue{q}
@@ -255,7 +255,7 @@ func (s *Store) queueOfUndone(at message.PhysicalOffset) []*queue {
 
 // recordAt returns nil if the queue's history has no record with this position.
 func (q *queue) recordAt(ctx context.Context, at message.PhysicalOffset) ([]byte, error) {
-	h, err := q.before(ctx)
+	h, err := q.historyBeforeLog(ctx)
 	if err != nil {
 		return nil, err
 	}

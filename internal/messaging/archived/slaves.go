@@ -34,7 +34,7 @@ type slaveLog struct {
 type FirstOffsets map[string]message.QueueOffset
 
 // wantedKey names a queue in FirstOffsets. The generation tells its topic from a later one of that name.
-func (q *queue) wantedKey() string { return q.own.ID + "/" + strconv.Itoa(int(q.id)) }
+func (q *queue) wantedKey() string { return q.generation.ID + "/" + strconv.Itoa(int(q.id)) }
 
 // noteAsked tells a slave whether its master wants offsets of a queue.
 func (q *queue) noteAsked(isAsked bool) {
@@ -91,14 +91,14 @@ func (s *Store) aSlaveLacks(at message.PhysicalOffset) bool {
 // lostTo returns the offset before which the messages of a departure have ended for the whole group.
 // Every slave must have said that it lacks them. One that is away, or is a Java broker, may have
 // them. So may the former master of a promoted slave.
-func (q *queue) lostTo(ctx context.Context, d departure) message.QueueOffset {
+func (q *queue) lostTo(ctx context.Context, d eviction) message.QueueOffset {
 	s := q.s
 	if d.Settled || !s.env.HasReplicas() && !d.AsSlave {
 		return d.To
 	}
-	silent, to := s.env.Slaves(ctx), d.To
+	unanswered, to := s.env.Slaves(ctx), d.To
 	if d.AsSlave {
-		silent = max(silent, 1)
+		unanswered = max(unanswered, 1)
 	}
 	l := &s.slaveLogs
 	l.mu.Lock()
@@ -110,9 +110,9 @@ func (q *queue) lostTo(ctx context.Context, d departure) message.QueueOffset {
 		if log.start < d.LogStart {
 			to = min(to, log.firsts[q.wantedKey()])
 		}
-		silent--
+		unanswered--
 	}
-	if silent > 0 || ctx.Err() != nil {
+	if unanswered > 0 || ctx.Err() != nil {
 		return d.From
 	}
 	return to

@@ -70,8 +70,8 @@ const maxHoleTopics = 20
 // Status returns what is known without a request.
 func (s *Store) Status() Status {
 	now := s.env.Now()
-	status := Status{Errors: s.errors.Load(), Dropped: s.dropped.total.Load(), Failures: s.incidents.All(now)}
-	status.Losses, status.Erased = s.dropped.incidents.All(now), s.dropped.erased.All(now)
+	status := Status{Errors: s.errors.Load(), Dropped: s.losses.total.Load(), Failures: s.incidents.All(now)}
+	status.Losses, status.Erased = s.losses.incidents.All(now), s.losses.erased.All(now)
 	if err := s.dispute(); errors.Is(err, ErrDisputed) {
 		status.Dispute = err.Error()
 	}

@@ -82,29 +82,29 @@ type Store struct {
 
 	topics     sync.Map      // *topic by name
 	promotions atomic.Uint64 // counts them
-	term       atomic.Uint64 // counts the promotions, and other events after which all views are read again
+	viewEpoch  atomic.Uint64 // counts the promotions, and other events after which all views are read again
 	wake       chan struct{}
-	// termBegan is where the log ended when this broker became the master.
-	termBegan atomic.Int64
+	// logEndAtPromotion is where the log ended when this broker became the master.
+	logEndAtPromotion atomic.Int64
 
 	ledger        *ledger
 	ledgerChanged atomic.Bool // its departures are not saved yet
 
 	masterIsJava atomic.Bool // see NoteMaster
 
-	slaveLogs slaveLogs
-	wantsHelp atomic.Bool // a note wants offsets, and the slaves are not told yet
+	slaveLogs        slaveLogs
+	mustNotifySlaves atomic.Bool // a note wants offsets, and the slaves are not told yet
 
-	claiming base.Semaphore // held during a look at the claims
-	lastLook atomic.Pointer[standing]
+	claiming      base.Semaphore // held during a look at the claims
+	lastOwnership atomic.Pointer[ownership]
 
-	undoing       base.Semaphore            // held while ended messages come back, or a deletion becomes final
-	unsavedRan    atomic.Int64              // ms of running time that the ledger lacks
-	waitedAt      atomic.Pointer[time.Time] // when something last waited for the running time
-	diskIsFull    atomic.Bool
-	rest          rest
-	refusedAt     atomic.Pointer[time.Time] // when the place last had no room for a write
-	deletionWaits base.RefusalLog
+	undoing            base.Semaphore            // held while ended messages come back, or a deletion becomes final
+	unsavedRunningTime atomic.Int64              // ms of running time that the ledger lacks
+	waitedAt           atomic.Pointer[time.Time] // when something last waited for the running time
+	diskIsFull         atomic.Bool
+	idle               idleState
+	refusedAt          atomic.Pointer[time.Time] // when the place last had no room for a write
+	deletionWaits      base.RefusalLog
 
 	// ctx ends with Run, and with it the goroutines that readers have started.
 	ctx     context.Context
@@ -112,26 +112,26 @@ type Store struct {
 	startMu sync.Mutex
 	started sync.WaitGroup
 
-	naming   base.Semaphore // held while topics get generations
+	creating base.Semaphore // held while topics get generations
 	writers  base.Semaphore // bounds the memory of open segments
 	searches base.Semaphore
 	listed   topicList
 	clock    lifetime.ClockWatch
-	restored restoreMark
+	restored restoreCache
 
 	failures  base.RefusalLog
 	errors    atomic.Int64
 	incidents base.Incidents // of the errors
-	dropped   losses
+	losses    losses
 }
 
 // New returns a store that has not looked at the archive yet.
 func New(env Env) *Store {
 	s := &Store{
 		Store: env.Store, env: env, fs: env.Store.Options().FS, cache: archive.NewCache(env.Memory), wake: make(chan struct{}, 1),
-		naming: make(base.Semaphore, 1), claiming: make(base.Semaphore, 1), undoing: make(base.Semaphore, 1),
+		creating: make(base.Semaphore, 1), claiming: make(base.Semaphore, 1), undoing: make(base.Semaphore, 1),
 		writers:  make(base.Semaphore, min(max(env.Memory/memoryOfWriter, 1), maxWriters)),
-		searches: make(base.Semaphore, archive.ReadsAtOnce(env.Memory/2, maxSearches)), dropped: losses{now: env.Now},
+		searches: make(base.Semaphore, archive.ReadsAtOnce(env.Memory/2, maxSearches)), losses: losses{now: env.Now},
 	}
 	s.slaveLogs.starts, s.slaveLogs.asked = make(map[string]slaveLog), make(map[string]*queue)
 	var err error
@@ -162,23 +162,23 @@ func (s *Store) Promoted() error {
 	_, end := s.Store.Range()
 	topics := s.archivedTopics()
 	s.ledger.use(func(c *ledgerContent) {
-		unchecked := make(map[string]message.PhysicalOffset)
+		uncompared := make(map[string]message.PhysicalOffset)
 		for _, t := range topics {
-			if earlier, ok := c.Member.Unchecked[t.name]; ok {
-				unchecked[t.name] = min(earlier, end)
-			} else if t.own.ID != "" && s.env.IsShared {
-				unchecked[t.name] = end
+			if earlier, ok := c.Member.Uncompared[t.name]; ok {
+				uncompared[t.name] = min(earlier, end)
+			} else if t.generation.ID != "" && s.env.IsShared {
+				uncompared[t.name] = end
 			}
 		}
-		c.Member.Unchecked = unchecked
+		c.Member.Uncompared = uncompared
 	})
 	for _, t := range topics {
-		t.inheritDepartures()
+		t.inheritEvictions()
 	}
 	s.ledgerChanged.Store(true)
-	s.termBegan.Store(int64(end))
+	s.logEndAtPromotion.Store(int64(end))
 	s.promotions.Add(1)
-	s.term.Add(1)
+	s.viewEpoch.Add(1)
 	s.TopicsChanged()
 	return s.ContinueUndone()
 }
@@ -191,12 +191,12 @@ func (s *Store) TopicsChanged() { base.Signal(s.wake) }
 
 // A policy is what a topic's attributes ask of the archive.
 type policy struct {
-	ids      string // the attribute archive.id
-	copies   bool   // new messages are copied
-	compacts bool   // the topic is a compaction topic
-	hours    int64  // after which archived messages end
-	exact    bool   // reserve.time is below fileReservedTime, so archived messages expire at that exact age
-	marks    uint64 // restoreMark.changes, because a topic's generations hold the mark
+	ids            string // the attribute archive.id
+	copies         bool   // new messages are copied
+	compacts       bool   // the topic is a compaction topic
+	hours          int64  // after which archived messages end
+	isShorter      bool   // reserve.time is below fileReservedTime, so archived messages expire at that exact age
+	restoreVersion uint64 // restoreCache.changes, because a topic's generations hold the mark
 }
 
 // policyOf returns false for a topic that has nothing to do with the archive.
@@ -205,7 +205,7 @@ func (s *Store) policyOf(c *remoting.TopicConfig) (p policy, ok bool) {
 		return p, false
 	}
 	life := lifetime.PolicyOf(c, s.Tuning().Reserved)
-	p = policy{ids: c.Attributes[metadata.AttrArchiveID], compacts: life.Compacted, hours: life.Hours, exact: life.Shorter, marks: s.restored.changes.Load()}
+	p = policy{ids: c.Attributes[metadata.AttrArchiveID], compacts: life.Compacted, hours: life.Hours, isShorter: life.Shorter, restoreVersion: s.restored.changes.Load()}
 	p.copies = life.Longer || life.Compacted && settings.Compaction.Of(s.env.Settings())
 	return p, (p.copies || p.ids != "") && !s.env.Topics.IsSystem(c.TopicName)
 }

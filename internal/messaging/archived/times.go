@@ -31,9 +31,9 @@ func (s *Store) AwaitRange(ctx context.Context, topic string, queueID int32) err
 	if w == nil && err == nil {
 		return nil
 	}
-	inLog, _, _ := s.Store.QueueRange(topic, queueID)
+	firstInLog, _, _ := s.Store.QueueRange(topic, queueID)
 	patience := Patience
-	if inLog == 0 {
+	if firstInLog == 0 {
 		patience = ShortPatience
 	}
 	if w != nil {
@@ -41,7 +41,7 @@ func (s *Store) AwaitRange(ctx context.Context, topic string, queueID int32) err
 		defer cancel()
 		err = s.await(ctx, w)
 	}
-	if err != nil && inLog > 0 {
+	if err != nil && firstInLog > 0 {
 		return fmt.Errorf("the first offset of %s/%d is not known: %w", topic, queueID, err)
 	}
 	return nil
@@ -82,7 +82,7 @@ const maxTimes = 64
 // storeTime returns 0 if the time is not known. It remembers the time when it arrives, because the
 // cache may have dropped the message before the next collection of metrics asks again.
 func (q *queue) storeTime(off message.QueueOffset) (int64, Wait) {
-	if v := q.view.Load(); v != nil && !v.foreign && v.state.Seal.Time > 0 && v.state.Seal.Offset == off {
+	if v := q.view.Load(); v != nil && !v.diverged && v.state.Seal.Time > 0 && v.state.Seal.Offset == off {
 		return v.state.Seal.Time, nil
 	}
 	q.mu.Lock()

@@ -21,13 +21,13 @@ type topic struct {
 	s    *Store
 	name string
 	// own is the generation that the master writes; its ID is "" before there is one.
-	own       archive.Generation
-	inherited archive.Lineage
+	generation     archive.Generation
+	oldGenerations archive.Lineage
 
-	queues      sync.Map                            // *queue by id
-	description atomic.Pointer[archive.Description] // of own, once that was found
-	writable    atomic.Bool                         // the last call of prepare has succeeded
-	diverged    atomic.Bool                         // own continues another log, so the topic needs a new generation
+	queues          sync.Map                            // *queue by id
+	description     atomic.Pointer[archive.Description] // of own, once that was found
+	writable        atomic.Bool                         // the last call of prepare has succeeded
+	needsGeneration atomic.Bool                         // own continues another log, so the topic needs a new generation
 	// listedIn is Store.promotions plus 1 when reportUnstoredQueues last succeeded. Only listTopics uses it.
 	listedIn uint64
 }
@@ -60,9 +60,9 @@ func (s *Store) topicOf(name string) *topic {
 
 func (s *Store) newTopic(name string, p policy) *topic {
 	own, inherited := metadata.SplitArchiveID(p.ids)
-	t := &topic{policy: p, s: s, name: name, own: s.generation(name, own)}
+	t := &topic{policy: p, s: s, name: name, generation: s.generationOf(name, own)}
 	for _, id := range slices.Backward(inherited) {
-		t.inherited = append(t.inherited, s.generation(name, id))
+		t.oldGenerations = append(t.oldGenerations, s.generationOf(name, id))
 	}
 	return t
 }
@@ -106,13 +106,13 @@ type queue struct {
 	// preferLogUntil is set when the archive of a compaction topic has failed, in ns since 1970.
 	preferLogUntil atomic.Int64
 	// doubted has the master read the view again, as after a reader has failed.
-	doubted atomic.Bool
+	mustReread atomic.Bool
 	// missed is set when a reader has not found a segment, so that the patrol begins again.
-	missed atomic.Bool
+	segmentWasMissing atomic.Bool
 	// copying is set while a copy runs, which may have read messages that then leave the log.
 	copying atomic.Bool
 	// unconfirmed is set while the archive may have a segment that the view lacks.
-	unconfirmed atomic.Bool
+	writeInDoubt atomic.Bool
 
 	swept archive.State // only sweep uses it
 	// warnedAsSlave stands in for the ledger's Withdrawn, which a slave may not change. The ledger's lock guards it.
@@ -120,25 +120,25 @@ type queue struct {
 
 	// work guards these.
 	progress
-	patrol     patrol
-	repairedAt time.Time
-	unseen     []archive.Gap       // ranges in which the next repair looks for holes
-	wasAbsent  bool                // a check has failed because something was missing
-	isNoted    bool                // the queue has its begin note
-	reportedTo message.QueueOffset // of a loss that is counted, and whose note has failed
+	scan         holeScan
+	repairedAt   time.Time
+	unscanned    []archive.Gap       // ranges in which the next repair looks for holes
+	wasAbsent    bool                // a check has failed because something was missing
+	hasBeginNote bool                // the queue has its begin note
+	reportedTo   message.QueueOffset // of a loss that is counted, and whose note has failed
 
 	mu        sync.Mutex
 	interrupt context.CancelFunc // of the background step that holds work, or nil
 	holes     []archive.Gap      // replaced, and never changed
 	reading   *viewRead
-	awaited   map[Wait]bool
+	watched   map[Wait]bool
 	times     map[message.QueueOffset]int64 // see storeTime
 }
 
 func (t *topic) queue(id int32) *queue {
 	q, ok := t.queues.Load(id)
 	if !ok {
-		q, _ = t.queues.LoadOrStore(id, &queue{topic: t, id: id, archive: t.own.Queue(id), work: make(base.Semaphore, 1)})
+		q, _ = t.queues.LoadOrStore(id, &queue{topic: t, id: id, archive: t.generation.Queue(id), work: make(base.Semaphore, 1)})
 	}
 	return q.(*queue)
 }

@@ -33,7 +33,7 @@ func (s *Store) Undo(ctx context.Context, name, id string, dryRun bool) (archive
 	}
 	defer s.undoing.Release()
 	deleted := slices.DeleteFunc(s.deletions(), func(d deletion) bool {
-		_, isBack := s.use(d) // the topic may have begun a new generation since
+		_, isBack := s.topicUses(d) // the topic may have begun a new generation since
 		return d.Topic != name || isBack || id != "" && d.ID != id || d.Config == nil || d.Ran == archive.Erased
 	})
 	if _, exists := s.env.Topics.Get(name); !exists {
@@ -70,7 +70,7 @@ func (s *Store) undoEndings(ctx context.Context, name string, dryRun bool) (arch
 			return err
 		}
 		v := q.view.Load()
-		inLog, _, _ := s.Store.QueueRange(name, q.id)
+		firstInLog, _, _ := s.Store.QueueRange(name, q.id)
 		undone := slices.DeleteFunc(v.state.Notes.Of(archive.Purged, archive.Expired), func(n archive.Note) bool {
 			return n.Ran == archive.Erased || n.Kind == archive.Expired && !q.isPremature(n)
 		})
@@ -79,8 +79,8 @@ func (s *Store) undoEndings(ctx context.Context, name string, dryRun bool) (arch
 		if first, _ := v.history.Range(); len(v.history) > 0 && first <= v.state.Began { // an old generation may have notes of its own
 			was = first
 		}
-		inherited, first := q.inheritedNotes(func(n archive.Note) bool { return !s.isDue(n.Ran) }), state.First
-		for _, g := range q.inherited {
+		inherited, first := q.oldEndingNotes(func(n archive.Note) bool { return !s.isDueForErasure(n.Ran) }), state.First
+		for _, g := range q.oldGenerations {
 			old := v.old.States[g.ID]
 			for _, in := range inherited {
 				old = old.Without(in.notes)
@@ -89,12 +89,12 @@ func (s *Store) undoEndings(ctx context.Context, name string, dryRun bool) (arch
 		}
 		// A short reserve.time hides archived messages by a purge of the log, also before a note says so.
 		if len(undone)+len(inherited) == 0 {
-			hides, err := q.hidesLast(ctx, v, inLog)
+			hides, err := q.hidesLast(ctx, v, firstInLog)
 			if err != nil {
 				return err
 			}
 			if was = first; hides {
-				was = min(inLog, v.state.End)
+				was = min(firstInLog, v.state.End)
 			}
 		}
 		for _, n := range state.Notes.Of(archive.Lost) { // these were sent between the purge of the archive and that of the log
@@ -102,9 +102,9 @@ func (s *Store) undoEndings(ctx context.Context, name string, dryRun bool) (arch
 				gaps.add(q, n.From, n.To, whyNotCopied)
 			}
 		}
-		q.describe(state, undone, first, was, &back, &gaps)
+		q.describeUndo(state, undone, first, was, &back, &gaps)
 		if first < was && !q.copies {
-			gaps.add(q, v.state.End, inLog, whyNotCopied)
+			gaps.add(q, v.state.End, firstInLog, whyNotCopied)
 		}
 		erased := state.Without(state.Notes.Of(archive.Expired)).First
 		expired.add(q, erased, state.First, "they are older than the topic's reserve.time; raise that")
@@ -120,7 +120,7 @@ func (s *Store) undoEndings(ctx context.Context, name string, dryRun bool) (arch
 }
 
 // hidesLast reports whether a purge of the log hides the newest message of the archive.
-func (q *queue) hidesLast(ctx context.Context, v *view, inLog message.QueueOffset) (bool, error) {
+func (q *queue) hidesLast(ctx context.Context, v *view, firstInLog message.QueueOffset) (bool, error) {
 	if len(v.history) == 0 || !q.s.HasPurged(q.name) {
 		return false, nil
 	}
@@ -136,13 +136,13 @@ func (q *queue) hidesLast(ctx context.Context, v *view, inLog message.QueueOffse
 		}
 		seal = archive.Seal{Offset: last.Offset, Position: header.PhysicalOffset, Time: header.StoreTimestamp}
 	}
-	return seal.Time > 0 && seal.Offset >= v.state.First && seal.Offset < inLog && q.isPurged(seal.Offset, seal.Position), nil
+	return seal.Time > 0 && seal.Offset >= v.state.First && seal.Offset < firstInLog && q.isPurged(seal.Offset, seal.Position), nil
 }
 
 const whyNotCopied = "they were only in the log"
 
 // describe lists which of the offsets from one to before another come back, and which do not.
-func (q *queue) describe(state archive.State, undone archive.Notes, from, to message.QueueOffset, back, gaps *rangeList) {
+func (q *queue) describeUndo(state archive.State, undone archive.Notes, from, to message.QueueOffset, back, gaps *rangeList) {
 	var skipped []archive.Gap
 	for _, n := range slices.Concat(undone, state.Notes.Of(archive.Lost)) {
 		skipped = append(skipped, archive.Gap{From: max(n.From, from), To: min(n.To, to)})
@@ -158,15 +158,15 @@ func (q *queue) describe(state archive.State, undone archive.Notes, from, to mes
 // bringBack takes notes back that have ended messages. The caller holds q.work, and has checked the queue.
 func (q *queue) bringBack(ctx context.Context, notes archive.Notes, inherited []oldNotes) error {
 	v := q.view.Load()
-	inLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
-	if q.s.HasPurged(q.name) && !v.state.Notes.Of(archive.Restored).Cover(0, inLog) {
-		if err := q.addNote(ctx, archive.Note{Kind: archive.Restored, To: inLog}); err != nil {
+	firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
+	if q.s.HasPurged(q.name) && !v.state.Notes.Of(archive.Restored).Cover(0, firstInLog) {
+		if err := q.addNote(ctx, archive.Note{Kind: archive.Restored, To: firstInLog}); err != nil {
 			return err
 		}
 	}
 	for _, n := range notes {
 		skipped := archive.Note{Kind: archive.Lost, From: n.From, To: n.To, Seal: n.Seal}
-		if n.To > inLog { // the purge of the log has failed, so they can be copied
+		if n.To > firstInLog { // the purge of the log has failed, so they can be copied
 			skipped.Kind = archive.Wanted
 		}
 		if n.From < n.To {
@@ -176,8 +176,8 @@ func (q *queue) bringBack(ctx context.Context, notes archive.Notes, inherited []
 		}
 	}
 	if len(notes.Of(archive.Purged)) > 0 { // first, or the ledger would bring the purge back after a crash
-		q.rememberPurge(v.state.Without(notes))
-		if err := q.s.publishLedger(ctx, func(c *ledgerContent) { c.Calls++ }); err != nil {
+		q.putLedgerPurge(v.state.Without(notes))
+		if err := q.s.publishLedger(ctx, func(c *ledgerContent) { c.Notifications++ }); err != nil {
 			return err
 		}
 	}
@@ -189,7 +189,7 @@ func (q *queue) bringBack(ctx context.Context, notes archive.Notes, inherited []
 			return err
 		}
 	}
-	q.patrol.restart()
+	q.scan.restart()
 	if len(inherited) > 0 {
 		q.oldest = 0
 	}
@@ -206,12 +206,12 @@ type oldNotes struct {
 	notes archive.Notes
 }
 
-// inheritedNotes returns those for which choose is true. A restored broker leaves its original's alone.
-func (q *queue) inheritedNotes(choose func(archive.Note) bool) (all []oldNotes) {
+// oldEndingNotes returns those for which choose is true. A restored broker leaves its original's alone.
+func (q *queue) oldEndingNotes(choose func(archive.Note) bool) (all []oldNotes) {
 	v := q.view.Load()
-	for _, g := range q.inherited {
+	for _, g := range q.oldGenerations {
 		notes := slices.DeleteFunc(v.old.States[g.ID].Notes.Of(archive.Purged, archive.Expired), func(n archive.Note) bool {
-			return n.Claim != "" && !q.s.ledger.Has(n.Claim) || n.Claim == "" && v.old.Borrowed || n.To <= v.state.Kept || !choose(n)
+			return n.Claim != "" && !q.s.ledger.Has(n.Claim) || n.Claim == "" && v.old.OfOriginal || n.To <= v.state.Kept || !choose(n)
 		})
 		if len(notes) > 0 {
 			all = append(all, oldNotes{g.Queue(q.id), notes})
@@ -256,7 +256,7 @@ func (s *Store) undoDeletion(ctx context.Context, d deletion, dryRun bool) (arch
 		}
 		purges := slices.DeleteFunc(state.Notes.Of(archive.Purged), func(n archive.Note) bool { return n.Ran == archive.Erased })
 		hasPurges = hasPurges || len(purges) > 0
-		q.describe(state, purges, state.Without(purges).First, state.End, &back, &gaps)
+		q.describeUndo(state, purges, state.Without(purges).First, state.End, &back, &gaps)
 		gaps.add(q, state.End, end, whyNotCopied)
 		if state.End < end {
 			notes[id] = append(notes[id], archive.Note{Kind: archive.Lost, From: state.End, To: end, Seal: lostSeal(end - 1)})
@@ -271,8 +271,8 @@ func (s *Store) undoDeletion(ctx context.Context, d deletion, dryRun bool) (arch
 	}
 	for _, id := range slices.Sorted(maps.Keys(notes)) {
 		for _, n := range notes[id] {
-			n.Claim, n.Ran = s.standing().claim, s.ran()
-			if err := t.own.Queue(id).AddNote(ctx, n); err != nil {
+			n.Claim, n.Ran = s.ownership().claim, s.runningTime()
+			if err := t.generation.Queue(id).AddNote(ctx, n); err != nil {
 				return archivewire.Restored{}, err
 			}
 		}
@@ -294,14 +294,14 @@ func (s *Store) createAgain(d deletion) error {
 	if _, exists := s.env.Topics.Get(d.Topic); exists {
 		return fmt.Errorf("%w: a client has just created %s", ErrNewerTopic, d.Topic)
 	}
-	d.Undone, d.Ran = true, s.ran()
+	d.Undone, d.Ran = true, s.runningTime()
 	if err := s.ledger.change(func(c *ledgerContent) {
 		c.putDeletion(d)
-		c.Calls++
+		c.Notifications++
 	}); err != nil {
 		return err
 	}
-	s.term.Add(1) // a view from before the deletion lacks the new notes
+	s.viewEpoch.Add(1) // a view from before the deletion lacks the new notes
 	// The store may have the ends of a later topic of that name, which the archive does not continue.
 	if err := s.Replication().ForgetFormerEnds(d.Topic); err != nil {
 		return err
@@ -334,7 +334,7 @@ func (d deletion) queueEnds() (ends []store.QueueEnd) {
 // have those, so a slave calls it when it has repeated its master's deletions.
 func (s *Store) ContinueUndone() (err error) {
 	for _, d := range s.deletions() {
-		if _, isRead := s.use(d); d.Undone && isRead && d.Config != nil {
+		if _, isRead := s.topicUses(d); d.Undone && isRead && d.Config != nil {
 			err = errors.Join(err, s.Replication().ContinueQueues(d.queueEnds()))
 		}
 	}

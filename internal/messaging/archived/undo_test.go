@@ -277,7 +277,7 @@ func TestPurgeSucceedsOnAShareThatStaysFull(t *testing.T) {
 		full.Remove()
 		r.archiveNumbers(30, 40)
 		r.want(numbers(30, 40))
-		state := must(r.generation("T", r.generationIDs()[0]).Queue(0).State(background))
+		state := must(r.generationOf("T", r.generationIDs()[0]).Queue(0).State(background))
 		if s := r.Status(); state.Kept != 30 || s.Dropped > 0 || len(s.Holes) > 0 {
 			t.Errorf("the mark is at %d, and the status is %+v", state.Kept, s)
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/message"
@@ -21,24 +22,24 @@ type view struct {
 	old   archive.Inheritance
 	// history is what readers get. A part that is missing stays in it, and fails when it is read.
 	history archive.History
-	// firstKept is the offset of the first record of a compaction topic, and otherwise 0.
-	firstKept message.QueueOffset
+	// firstRecord is the offset of the first record of a compaction topic, and otherwise 0.
+	firstRecord message.QueueOffset
 	// wanted is the first offset that the log has and the archive may lack although it is before
 	// state.End, or noOffset.
-	wanted message.QueueOffset
+	suspectFrom message.QueueOffset
 	// absent says that the queue has begun, and that none of its objects is there.
 	absent error
 	// foreign says that the archive continues another log. It counts only for the offsets before this one.
-	foreign bool
+	diverged bool
 	// ahead says that the archive went beyond the log, as on a slave that lags. It may turn out to be foreign.
-	ahead bool
+	aheadOfLog bool
 	// overtaken says that keys may be missing before the log, and that no note says so yet.
-	overtaken bool
-	// lacksPurge says that the note of the remembered purge is absent. It is in state all the same.
-	lacksPurge bool
-	hasJava    bool // a Java broker has left a compaction log
-	term       uint64
-	readAt     time.Time
+	mayLackKeys bool
+	// lacksPurgeNote says that the note of the remembered purge is absent. It is in state all the same.
+	lacksPurgeNote bool
+	hasJava        bool // a Java broker has left a compaction log
+	viewEpoch      uint64
+	readAt         time.Time
 }
 
 const noOffset message.QueueOffset = math.MaxInt64
@@ -49,7 +50,7 @@ func (v *view) isRestored(off message.QueueOffset) bool { return off < v.old.Res
 // suspectNotes returns the notes whose offsets may have no segment. A note of another writer does not
 // count, so what that writer has skipped is missing for this broker.
 func suspectNotes(s archive.State) archive.Notes {
-	return slices.Concat(s.Notes.Of(archive.Wanted), s.Strangers.Of(archive.Wanted, archive.Lost, archive.Purged, archive.Expired))
+	return slices.Concat(s.Notes.Of(archive.Wanted), s.ForeignNotes.Of(archive.Wanted, archive.Lost, archive.Purged, archive.Expired))
 }
 
 // historyOf returns what readers would get with another state of the generation.
@@ -76,8 +77,8 @@ func (q *queue) changeView(change func(*view)) *view {
 
 // addNote creates a note of this master, and publishes it. The caller holds q.work.
 func (q *queue) addNote(ctx context.Context, n archive.Note) error {
-	if n.Claim = q.s.standing().claim; isLasting(n) {
-		n.Ran = q.s.ran()
+	if n.Claim = q.s.ownership().claim; outlivesClaim(n) {
+		n.Ran = q.s.runningTime()
 	}
 	if n.Claim == "" && q.s.env.IsShared || !q.s.env.MayWrite() {
 		return errNotMaster
@@ -101,17 +102,17 @@ func (q *queue) deleteNotes(ctx context.Context, notes archive.Notes) error {
 	return nil
 }
 
-// borrowedViewAge is how long a broker serves readers from a view of an archive that another broker
+// readOnlyViewAge is how long a broker serves readers from a view of an archive that another broker
 // writes. That broker may have purged since.
-const borrowedViewAge = 10 * time.Second
+const readOnlyViewAge = 10 * time.Second
 
 // currentView returns nil if readers have to wait for a new view.
 func (q *queue) currentView() *view {
 	v := q.view.Load()
-	if v == nil || v.term != q.s.term.Load() {
+	if v == nil || v.viewEpoch != q.s.viewEpoch.Load() {
 		return nil
 	}
-	if time.Since(v.readAt) > borrowedViewAge && (!q.s.env.IsMaster() || q.s.dispute() != nil) {
+	if time.Since(v.readAt) > readOnlyViewAge && (!q.s.env.IsMaster() || q.s.dispute() != nil) {
 		return nil
 	}
 	return v
@@ -119,49 +120,49 @@ func (q *queue) currentView() *view {
 
 // readView reads the view from the archive, and publishes it. The caller holds q.work.
 func (q *queue) readView(ctx context.Context) (_ *view, err error) {
-	v := &view{term: q.s.term.Load(), wanted: noOffset}
-	q.doubted.Store(false)
-	inLog, logEnd, _ := q.s.Store.QueueRange(q.name, q.id) // before the comparison, which it must not outrun
-	if q.own.ID != "" {
-		if err := q.readState(ctx, v, inLog); err != nil {
+	v := &view{viewEpoch: q.s.viewEpoch.Load(), suspectFrom: noOffset}
+	q.mustReread.Store(false)
+	firstInLog, logEnd, _ := q.s.Store.QueueRange(q.name, q.id) // before the comparison, which it must not outrun
+	if q.generation.ID != "" {
+		if err := q.readNewestState(ctx, v, firstInLog); err != nil {
 			return nil, err
 		}
 	}
-	if v.state.Kept < v.state.Began || q.own.ID == "" {
-		if v.old, err = q.inherited.Inherit(ctx, q.id); err != nil {
+	if v.state.Kept < v.state.Began || q.generation.ID == "" {
+		if v.old, err = q.oldGenerations.Inherit(ctx, q.id); err != nil {
 			return nil, err
 		}
 	}
 	if v.hasJava, err = q.hasJavaLog(); err != nil {
 		return nil, err
 	}
-	v.foreign, v.ahead = q.own.ID != "" && q.isForeign(v), v.state.End > logEnd
+	v.diverged, v.aheadOfLog = q.generation.ID != "" && q.hasDiverged(v), v.state.End > logEnd
 	switch {
 	case v.state.Begun:
 		v.history = q.historyOf(v, v.state)
 	case v.absent != nil:
-		v.history = archive.History{q.archive.Absent(0, inLog, v.absent)}.Within(0, inLog)
+		v.history = archive.History{q.archive.Absent(0, firstInLog, v.absent)}.Within(0, firstInLog)
 	default:
-		v.history = v.old.History.Within(0, inLog)
+		v.history = v.old.History.Within(0, firstInLog)
 	}
-	if err := q.findOvertaken(ctx, v, inLog); err != nil {
+	if err := q.blockIfKeysMayLack(ctx, v, firstInLog); err != nil {
 		return nil, err
 	}
 	for _, n := range suspectNotes(v.state) {
-		if from := max(n.From, inLog, v.state.First); from < n.To {
-			v.wanted = min(v.wanted, from)
+		if from := max(n.From, firstInLog, v.state.First); from < n.To {
+			v.suspectFrom = min(v.suspectFrom, from)
 		}
 	}
 	// Segments have appeared that this master has not written, as when a directory arrives bit by bit.
-	if known := q.view.Load(); known != nil && known.term == v.term && q.s.env.IsMaster() && max(known.state.End, inLog) < v.state.End {
-		from := max(known.state.End, inLog)
-		v.wanted, q.unseen = min(v.wanted, from), append(q.unseen, archive.Gap{From: from, To: v.state.End})
+	if known := q.view.Load(); known != nil && known.viewEpoch == v.viewEpoch && q.s.env.IsMaster() && max(known.state.End, firstInLog) < v.state.End {
+		from := max(known.state.End, firstInLog)
+		v.suspectFrom, q.unscanned = min(v.suspectFrom, from), append(q.unscanned, archive.Gap{From: from, To: v.state.End})
 		q.repairedAt = time.Time{}
-	} else if len(q.unseen) > 0 {
-		v.wanted = min(v.wanted, q.unseen[0].From)
+	} else if len(q.unscanned) > 0 {
+		v.suspectFrom = min(v.suspectFrom, q.unscanned[0].From)
 	}
 	if q.compacts {
-		v.findFirstKept(ctx)
+		v.findFirstRecord(ctx)
 		// Nothing tells a slave that its master has compacted. A block that is read all the time
 		// would keep its old values, even after the message that deletes their key has ended.
 		for _, p := range v.history {
@@ -169,35 +170,35 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 		}
 	}
 	if v.state.Begun { // before a reader can skip them
-		q.reportWithdrawn(v.old, v.old.Withdrawn.InheritedBy(v.state))
+		q.reportEndedAtOriginal(v.old, v.old.EndedAtOriginal.InheritedBy(v.state))
 	} else {
-		q.reportWithdrawn(v.old, v.old.Withdrawn.Within(0, inLog))
+		q.reportEndedAtOriginal(v.old, v.old.EndedAtOriginal.Within(0, firstInLog))
 	}
-	if err := q.reportStrangeMarks(ctx, q.states(v), q.first(v, inLog)); err != nil {
+	if err := q.reportForeignMarks(ctx, q.states(v), q.firstOffset(v, firstInLog)); err != nil {
 		return nil, err
 	}
 	v.readAt = time.Now()
 	q.assertValid(v)
 	known, oldest := q.view.Swap(v), q.oldest
-	q.unconfirmed.Store(false)
+	q.writeInDoubt.Store(false)
 	q.progress = progress{}
-	if known != nil && known.term == v.term && known.state.First == v.state.First {
+	if known != nil && known.viewEpoch == v.viewEpoch && known.state.First == v.state.First {
 		q.oldest = oldest // otherwise expiry would write a note after each reading
 	}
 	return v, nil
 }
 
-// readState sets v.state and v.absent.
+// readNewestState sets v.state and v.absent.
 //
 // A queue without a mark has either not begun or lost its directory. A begin note tells which. An
 // earlier release has written none, and has begun each queue before its first message left the log.
-func (q *queue) readState(ctx context.Context, v *view, inLog message.QueueOffset) error {
+func (q *queue) readNewestState(ctx context.Context, v *view, firstInLog message.QueueOffset) error {
 	if _, err := q.findGeneration(ctx); err != nil {
 		return err
 	}
 	found, err := q.archive.State(ctx)
-	v.state = q.completed(found)
-	if v.lacksPurge = len(v.state.Notes) > len(found.Notes); err != nil || v.state.Begun {
+	v.state = q.completeState(found)
+	if v.lacksPurgeNote = len(v.state.Notes) > len(found.Notes); err != nil || v.state.Begun {
 		return q.explain(err)
 	}
 	q.description.Store(nil) // the whole generation may have gone since it was found
@@ -210,11 +211,11 @@ func (q *queue) readState(ctx context.Context, v *view, inLog message.QueueOffse
 		noted = true
 	}
 	if noted && !q.s.env.IsMaster() { // the master may have begun the queue between the two requests
-		if v.state, err = q.state(ctx); err != nil || v.state.Begun {
+		if v.state, err = q.fetchState(ctx); err != nil || v.state.Begun {
 			return q.explain(err)
 		}
 	}
-	if err == nil && (noted || d.Group == "" && inLog > 0 && !q.wasRestored(d)) {
+	if err == nil && (noted || d.Group == "" && firstInLog > 0 && !q.wasRestored(d)) {
 		v.absent = q.archive.ErrAbsent()
 	}
 	return err
@@ -228,49 +229,49 @@ func (t *topic) wasRestored(d *archive.Description) bool {
 
 // state reads the extent of the generation. If its newest segments are gone, it ends where the
 // log can replace them. What is older stays a hole, at which readers get an error.
-func (q *queue) state(ctx context.Context) (archive.State, error) {
+func (q *queue) fetchState(ctx context.Context) (archive.State, error) {
 	s, err := q.archive.State(ctx)
-	return q.completed(s), err
+	return q.completeState(s), err
 }
 
 // completed is state for one that was read. It adds the remembered purge.
-func (q *queue) completed(s archive.State) archive.State {
-	if n, ok := q.rememberedPurge(); ok && s.Begun {
+func (q *queue) completeState(s archive.State) archive.State {
+	if n, ok := q.ledgerPurge(); ok && s.Begun {
 		s = s.With(n)
 	}
-	inLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
-	s.End, s.Missing = min(max(inLog, s.End-s.Missing, s.First), s.End), 0
+	firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
+	s.End, s.Missing = min(max(firstInLog, s.End-s.Missing, s.First), s.End), 0
 	return s
 }
 
-// findOvertaken makes the history before the log an error if keys may be missing there.
-func (q *queue) findOvertaken(ctx context.Context, v *view, inLog message.QueueOffset) (err error) {
-	before := inLog
+// blockIfKeysMayLack makes the history before the log an error if keys may be missing there.
+func (q *queue) blockIfKeysMayLack(ctx context.Context, v *view, firstInLog message.QueueOffset) (err error) {
+	before := firstInLog
 	switch {
-	case v.foreign:
-		v.overtaken, err = q.isOvertaken(ctx, archive.Lineage{q.own}, archive.Inheritance{States: map[string]archive.State{q.own.ID: v.state}}, before, false)
+	case v.diverged:
+		v.mayLackKeys, err = q.compactedByOtherLog(ctx, archive.Lineage{q.generation}, archive.Inheritance{States: map[string]archive.State{q.generation.ID: v.state}}, before, false)
 	case len(v.state.Notes.Of(archive.Overtaken, archive.Accepted)) == 0:
 		if v.state.Begun {
 			before = v.state.Began
 		}
-		v.overtaken, err = q.isOvertaken(ctx, q.inherited, v.old, before, false)
+		v.mayLackKeys, err = q.compactedByOtherLog(ctx, q.oldGenerations, v.old, before, false)
 	}
-	if v.overtaken = v.overtaken && v.state.First < before; v.overtaken {
+	if v.mayLackKeys = v.mayLackKeys && v.state.First < before; v.mayLackKeys {
 		v.history = append(archive.History{q.archive.Absent(v.state.First, before, archive.ErrOvertaken)}, v.history.Without(0, before)...)
 	}
 	return err
 }
 
-// findFirstKept leaves an error to the reader who meets it, so that copies go on.
-func (v *view) findFirstKept(ctx context.Context) {
+// findFirstRecord leaves an error to the reader who meets it, so that copies go on.
+func (v *view) findFirstRecord(ctx context.Context) {
 	r, found, err := v.history.Search(ctx, archive.ByTime, math.MinInt64)
-	if _, v.firstKept = v.history.Range(); found || err != nil {
-		v.firstKept = r.Offset
+	if _, v.firstRecord = v.history.Range(); found || err != nil {
+		v.firstRecord = r.Offset
 	}
 }
 
-// isForeign reports whether the generation of a view continues another log than this broker's.
-func (q *queue) isForeign(v *view) bool {
+// hasDiverged reports whether the generation of a view continues another log than this broker's.
+func (q *queue) hasDiverged(v *view) bool {
 	state := v.state
 	if !q.logHas(state.Seal) {
 		return true
@@ -278,14 +279,14 @@ func (q *queue) isForeign(v *view) bool {
 	if !q.s.env.IsMaster() { // a slave may lag behind the archive, or have more log than its master
 		return false
 	}
-	inLog, end, _ := q.s.Store.QueueRange(q.name, q.id)
-	if state.Kept > inLog && q.hasStrangeMark(q.own, state) { // otherwise they would leave the log without a copy
+	firstInLog, end, _ := q.s.Store.QueueRange(q.name, q.id)
+	if state.Kept > firstInLog && q.hasForeignMark(q.generation, state) { // otherwise they would leave the log without a copy
 		return true
 	}
 	// A full disk has taken the record to compare. If it is newer than this master's term, in which
 	// the archive was not reached, another log has given it.
-	if since, unchecked := q.uncheckedFrom(); unchecked && state.Seal.Time != 0 && state.Seal.Position >= since &&
-		slices.ContainsFunc(q.departures(), func(d departure) bool { return !d.Settled && d.From <= state.Seal.Offset && state.Seal.Offset < d.To }) {
+	if since, uncompared := q.uncomparedFrom(); uncompared && state.Seal.Time != 0 && state.Seal.Position >= since &&
+		slices.ContainsFunc(q.evictions(), func(d eviction) bool { return !d.Settled && d.From <= state.Seal.Offset && state.Seal.Offset < d.To }) {
 		return true
 	}
 	// An archive that ends with offsets which its writer had lost has no record to compare. If this
@@ -325,4 +326,28 @@ func (t *topic) explain(err error) error {
 		}
 	}
 	return err
+}
+
+// assertValid checks a view before it is published. Retention releases the log up to its end, and
+// the sweep deletes the segments before its mark.
+func (q *queue) assertValid(v *view) {
+	if !base.Asserting() {
+		return
+	}
+	state := v.state
+	base.Assert(len(q.work) > 0, "the view of %s changes without the work lock", q)
+	base.Assert(state.Begun || state.End == 0, "the archive of %s has the extent %+v, but no mark", q, state)
+	base.Assert(state.Kept <= state.First && state.First <= state.End && state.Began <= state.End, "the archive of %s ends before its mark: %+v", q, state)
+	for i, p := range v.history {
+		base.Assert(p.From < p.To && (i == 0 || v.history[i-1].To <= p.From), "part %d of the history of %s, from %d to %d, is out of order", i, q, p.From, p.To)
+		base.Assert(!state.Begun || p.From >= state.First, "the history of %s has offset %d, which ended with the mark at %d", q, p.From, state.First)
+	}
+}
+
+// assertAdvances checks a change that this broker has made to its generation. Only reading the
+// archive again may show less than before, when objects were lost.
+func (q *queue) assertAdvances(from, to archive.State) {
+	if from.Begun && (to.Kept < from.Kept || to.End < from.End || to.Began != from.Began) {
+		base.Assert(false, "the archive of %s goes back from %+v to %+v", q, from, to)
+	}
 }

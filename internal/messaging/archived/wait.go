@@ -71,11 +71,11 @@ func (noRoom) Fits(int) bool { return false }
 // lets the time pass in which a read would only get the same one.
 func (q *queue) watch(w Wait) {
 	q.mu.Lock()
-	known := q.awaited[w]
-	if q.awaited == nil {
-		q.awaited = make(map[Wait]bool)
+	known := q.watched[w]
+	if q.watched == nil {
+		q.watched = make(map[Wait]bool)
 	}
-	q.awaited[w] = true
+	q.watched[w] = true
 	q.mu.Unlock()
 	if known {
 		return
@@ -86,7 +86,7 @@ func (q *queue) watch(w Wait) {
 			base.Sleep(ctx, archive.RetryAfter)
 		}
 		q.mu.Lock()
-		delete(q.awaited, w)
+		delete(q.watched, w)
 		q.mu.Unlock()
 		if ctx.Err() == nil { // after Run every read fails at once, and a waiting pop would spin
 			q.s.env.Readable(q.name, q.id)
@@ -96,9 +96,9 @@ func (q *queue) watch(w Wait) {
 
 func (q *queue) readerFailed(err error) {
 	q.s.fail(q.name, q.explain(err))
-	q.missed.Store(errors.Is(err, objects.ErrNotFound))
-	q.doubted.Store(true)
-	q.s.rest.stir()
+	q.segmentWasMissing.Store(errors.Is(err, objects.ErrNotFound))
+	q.mustReread.Store(true)
+	q.s.idle.noteActivity()
 }
 
 // A viewRead is a Wait for a new view.

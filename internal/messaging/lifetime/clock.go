@@ -9,10 +9,10 @@ import (
 // A ClockWatch notices that the clock was set forward. If that was a mistake, expiry would delete
 // what nothing can bring back. So for a day it goes by the time before the jump.
 type ClockWatch struct {
-	mu       sync.Mutex
-	trusted  int64 // ms, at lookedAt; 0: there is no such time yet
-	lookedAt time.Time
-	since    time.Time // of the doubt; zero: there is none
+	mu        sync.Mutex
+	trusted   int64 // ms, at checkedAt; 0: there is no such time yet
+	checkedAt time.Time
+	since     time.Time // of the doubt; zero: there is none
 }
 
 const (
@@ -25,17 +25,17 @@ const (
 func (c *ClockWatch) StartAt(ms int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.trusted, c.lookedAt = ms, time.Now()
+	c.trusted, c.checkedAt = ms, time.Now()
 }
 
 // Trusted returns the time in ms by which messages expire, given that of the clock.
 func (c *ClockWatch) Trusted(now int64, log *slog.Logger) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	expected := c.trusted + time.Since(c.lookedAt).Milliseconds()
+	expected := c.trusted + time.Since(c.checkedAt).Milliseconds()
 	switch jump := now - expected; {
 	case c.trusted == 0, jump <= suspectJump.Milliseconds(), !c.since.IsZero() && time.Since(c.since) >= suspectPause:
-		c.trusted, c.lookedAt, c.since = now, time.Now(), time.Time{}
+		c.trusted, c.checkedAt, c.since = now, time.Now(), time.Time{}
 		return now
 	case c.since.IsZero():
 		c.since = time.Now()

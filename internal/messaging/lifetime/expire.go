@@ -47,7 +47,7 @@ func (k *Keeper) expire(ctx context.Context) error {
 	if len(topics) == 0 {
 		return nil
 	}
-	now, unread := k.now(), k.oldestUnread()
+	now, unread := k.trustedNow(), k.oldestUnread()
 	var due []store.Purge
 	var errs []error
 	for topic, hours := range topics {

@@ -18,7 +18,7 @@ func TestExpiryByReserveTime(t *testing.T) {
 		"the role ends meanwhile":   {func(r *rig) { r.beforeChange = func() { r.slave = true } }, 0},
 		"the clock is set back":     {func(r *rig) { r.beforeChange = func() { r.ahead.Store(0) } }, 0},
 		"the attribute is removed":  {func(r *rig) { r.topic("T", "-reserve.time") }, 0},
-		"after a jump of the clock": {func(r *rig) { r.now(); r.jump(48 * time.Hour) }, 3},
+		"after a jump of the clock": {func(r *rig) { r.trustedNow(); r.jump(48 * time.Hour) }, 3},
 		"a group has not started":   {func(r *rig) { r.group("G", "+keep.unread.topics=T") }, 0},
 		"a group keeps another topic": {func(r *rig) {
 			r.group("G", "+keep.unread.topics=U")

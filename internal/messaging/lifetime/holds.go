@@ -12,9 +12,9 @@ import (
 const (
 	// shownPerKind bounds the result of Holds. Each popped topic of each group may have a hold.
 	shownPerKind = 5
-	// reportRest is how many times longer than it took to make a result of Holds is reused. With
+	// reportReuse is how many times longer than it took to make a result of Holds is reused. With
 	// very many offsets that takes seconds, and each scrape asks for it.
-	reportRest = 10
+	reportReuse = 10
 )
 
 // report is the last result of Holds.
@@ -26,7 +26,7 @@ type report struct {
 
 // KeepFrom implements store.Options.KeepFrom. The store adds its own needs.
 func (k *Keeper) KeepFrom() message.PhysicalOffset {
-	holds := k.partsHolds()
+	holds := k.componentHolds()
 	k.warnOfUnread(holds)
 	return Oldest(holds)
 }
@@ -39,14 +39,14 @@ func (k *Keeper) Holds() []Hold {
 	defer r.Unlock()
 	if began := time.Now(); !began.Before(r.validUntil) {
 		r.holds = k.describeHolds()
-		r.validUntil = time.Now().Add(reportRest * time.Since(began))
+		r.validUntil = time.Now().Add(reportReuse * time.Since(began))
 	}
 	return r.holds
 }
 
 func (k *Keeper) describeHolds() (shown []Hold) {
 	all, timersWaitSince := k.storeHolds()
-	all = append(all, k.partsHolds()...)
+	all = append(all, k.componentHolds()...)
 	slices.SortFunc(all, func(a, b Hold) int {
 		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Group, b.Group), cmp.Compare(a.Who, b.Who))
 	})
@@ -72,8 +72,8 @@ func (k *Keeper) describeHolds() (shown []Hold) {
 	return shown
 }
 
-// partsHolds returns all holds but those of the store.
-func (k *Keeper) partsHolds() []Hold {
+// componentHolds returns all holds but those of the store.
+func (k *Keeper) componentHolds() []Hold {
 	retries := slices.DeleteFunc(k.RetryHolds(), func(h Hold) bool { // the archive has its own hold for those that it copies
 		config, ok := k.env.Topics.Get(h.Topic)
 		return ok && k.env.IsCopied(config)

@@ -119,7 +119,7 @@ func (k *Keeper) MayDelete(ctx context.Context, r Range) error {
 		return ErrCatchingUp
 	case r.Shared && !k.env.KnowsInFlight(): // a group with keep.unread may need them
 		return ErrRecovering
-	case r.DueAt != 0 && k.now() < r.DueAt:
+	case r.DueAt != 0 && k.trustedNow() < r.DueAt:
 		return ErrNotDue
 	case r.ReplacedTo != 0 && k.Replicated(ctx) < r.ReplacedTo:
 		return ErrNotReplicated
@@ -142,4 +142,4 @@ func (k *Keeper) Replicated(ctx context.Context) message.PhysicalOffset {
 }
 
 // now returns the time in ms by which messages expire.
-func (k *Keeper) now() int64 { return k.clock.Trusted(k.env.Now(), k.env.Log) }
+func (k *Keeper) trustedNow() int64 { return k.clock.Trusted(k.env.Now(), k.env.Log) }

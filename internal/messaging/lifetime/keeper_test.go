@@ -159,7 +159,7 @@ func TestMayDelete(t *testing.T) {
 		{"by a change that a slave lacks", func(r *rig) { r.changeUnsafe = true }, Range{ByChange: true}, ErrNotReplicated},
 		{"by a change, at a former master", func(r *rig) { r.slave = true }, Range{ByChange: true}, nil},
 		{"not old enough", func(*rig) {}, Range{DueAt: 1}, ErrNotDue},
-		{"old only by a jump of the clock", func(r *rig) { r.now(); r.jump(48 * time.Hour) }, Range{DueAt: hour}, ErrNotDue},
+		{"old only by a jump of the clock", func(r *rig) { r.trustedNow(); r.jump(48 * time.Hour) }, Range{DueAt: hour}, ErrNotDue},
 	} {
 		withRig(t, func(r *rig) {
 			r.put("T", 100)

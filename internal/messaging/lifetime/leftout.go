@@ -54,7 +54,7 @@ var waitingKinds = []Kind{Delayed, InFlight, Timers, Transactions}
 // do not count: they may wait for days, and a member that has them keeps them whatever its master does.
 func (k *Keeper) WaitingFrom() message.PhysicalOffset {
 	holds, _ := k.storeHolds()
-	return Oldest(slices.DeleteFunc(append(holds, k.partsHolds()...), func(h Hold) bool {
+	return Oldest(slices.DeleteFunc(append(holds, k.componentHolds()...), func(h Hold) bool {
 		return h.Kind == Timers || !slices.Contains(waitingKinds, h.Kind)
 	}))
 }
@@ -179,7 +179,7 @@ func (k *Keeper) DescribeLeftOut(ctx context.Context, knownFrom, to message.Phys
 	first, _ := k.env.Store.Range()
 	p, own := LeftOut{From: first, To: to, Stored: k.env.Now()}, k.LeftOut()
 	if own != nil {
-		p.From, p.Waiting, p.Untold = min(own.From, first), k.waitingIn(own), own.Untold
+		p.From, p.Waiting, p.Untold = min(own.From, first), k.stillWaiting(own), own.Untold
 	}
 	if p.From >= to {
 		return LeftOut{From: to, To: to}, nil

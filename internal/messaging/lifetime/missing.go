@@ -31,8 +31,8 @@ const Possibly = "possibly "
 // maxMissingTopics bounds the result of MissingTopics.
 const maxMissingTopics = 20
 
-// ownerOf returns the topic whose rules hold for a queue of this name.
-func ownerOf(name string) string {
+// parentOf returns the topic whose rules hold for a queue of this name.
+func parentOf(name string) string {
 	if parent, _, ok := message.ParseLiteQueue(name); ok {
 		return parent
 	}
@@ -59,9 +59,9 @@ func (k *Keeper) awaitsArchive(p *LeftOut) bool {
 	})
 }
 
-// spanIn is offsetsIn for a topic without an archive, and empty for any other.
-func (k *Keeper) spanIn(p *LeftOut, topic string, queueID int32) Span {
-	if p == nil || k.env.HasArchive(ownerOf(topic)) {
+// missingIn is offsetsIn for a topic without an archive, and empty for any other.
+func (k *Keeper) missingIn(p *LeftOut, topic string, queueID int32) Span {
+	if p == nil || k.env.HasArchive(parentOf(topic)) {
 		return Span{}
 	}
 	return k.offsetsIn(p, topic, queueID)
@@ -69,13 +69,13 @@ func (k *Keeper) spanIn(p *LeftOut, topic string, queueID int32) Span {
 
 // offsetsIn returns the offsets of a queue that are in a part, and that have not been ended.
 func (k *Keeper) offsetsIn(p *LeftOut, topic string, queueID int32) Span {
-	owner := ownerOf(topic)
-	if p == nil || k.env.Topics.IsSystem(owner) || k.hasEnded(owner) || k.env.Store.IsPurged(owner, p.To-1) {
+	parent := parentOf(topic)
+	if p == nil || k.env.Topics.IsSystem(parent) || k.hasEnded(parent) || k.env.Store.IsPurged(parent, p.To-1) {
 		return Span{}
 	}
 	first, _, _ := k.env.Store.QueueRange(topic, queueID) // a missing queue is empty
 	if p.Queues == nil || message.IsLight(topic) {
-		if k.hasPassed(p) { // the queue's first offset no longer tells where the part ended
+		if k.retentionHasPassed(p) { // the queue's first offset no longer tells where the part ended
 			return Span{}
 		}
 		return Span{0, first}
@@ -86,19 +86,19 @@ func (k *Keeper) offsetsIn(p *LeftOut, topic string, queueID int32) Span {
 	return Span{}
 }
 
-// hasPassed reports whether retention has removed a later file, and so would have removed the part.
-func (k *Keeper) hasPassed(p *LeftOut) bool {
+// retentionHasPassed reports whether retention has removed a later file, and so would have removed the part.
+func (k *Keeper) retentionHasPassed(p *LeftOut) bool {
 	first, _ := k.env.Store.Range()
 	return first > p.To
 }
 
 func (k *Keeper) isOlder(p *LeftOut, age time.Duration) bool {
-	return age >= 0 && k.now()-p.Stored >= age.Milliseconds()
+	return age >= 0 && k.trustedNow()-p.Stored >= age.Milliseconds()
 }
 
 // hasExpired reports whether retention would have ended the messages of a topic in a part.
 func (k *Keeper) hasExpired(p *LeftOut, topic string) bool {
-	if k.hasPassed(p) {
+	if k.retentionHasPassed(p) {
 		return true
 	}
 	age := k.env.Store.Tuning().Reserved
@@ -107,42 +107,42 @@ func (k *Keeper) hasExpired(p *LeftOut, topic string) bool {
 			age = time.Duration(policy.Hours) * time.Hour
 		}
 	}
-	return k.isOlder(p, age) && len(k.waitingFor(p, k.keepers(func(name string) bool { return ownerOf(name) == topic }))[topic]) == 0
+	return k.isOlder(p, age) && len(k.groupsNeeding(p, k.keepingGroups(func(name string) bool { return parentOf(name) == topic }))[topic]) == 0
 }
 
-// waitingIn returns the Waiting of a part, unless that was given up or can wait no longer.
-func (k *Keeper) waitingIn(p *LeftOut) []Kind {
+// stillWaiting returns the Waiting of a part, unless that was given up or can wait no longer.
+func (k *Keeper) stillWaiting(p *LeftOut) []Kind {
 	if k.hasEnded(WaitingTopic) || k.isOlder(p, k.env.Store.Tuning().Reserved) && (!slices.Contains(p.Waiting, Timers) || k.isOlder(p, k.env.Store.Options().TimerMaxDelay)) {
 		return nil
 	}
 	return slices.Clone(p.Waiting)
 }
 
-// isNew reports whether a group has begun to read a topic only under this master.
-func (k *Keeper) isNew(group, topic string) bool {
+// isNewReader reports whether a group has begun to read a topic only under this master.
+func (k *Keeper) isNewReader(group, topic string) bool {
 	since, ok := k.env.Offsets.ConsumesSince(group, topic)
 	return !ok || since > 0 || metadata.IsSystemGroup(group)
 }
 
 // needs reports whether a group has yet to consume an offset of a queue that is in a part.
-func (k *Keeper) needs(p *LeftOut, group, topic string, queueID int32) bool {
-	s := k.spanIn(p, topic, queueID)
-	if s.From >= s.To || k.isNew(group, topic) {
+func (k *Keeper) groupNeeds(p *LeftOut, group, topic string, queueID int32) bool {
+	s := k.missingIn(p, topic, queueID)
+	if s.From >= s.To || k.isNewReader(group, topic) {
 		return false
 	}
 	_, exists := k.env.Groups.Get(group)
 	return exists && k.unconsumed(group, topic, queueID) < s.To
 }
 
-// waitingFor returns those of some readers, sorted and by ownerOf, that need a message of a part.
-func (k *Keeper) waitingFor(p *LeftOut, readers map[string][]string) map[string][]string {
+// groupsNeeding returns those of some readers, sorted and by parentOf, that need a message of a part.
+func (k *Keeper) groupsNeeding(p *LeftOut, readers map[string][]string) map[string][]string {
 	waiting := make(map[string][]string)
 	for topic, groups := range readers {
-		owner, queues := ownerOf(topic), k.env.Store.TopicQueues(topic)
+		parent, queues := parentOf(topic), k.env.Store.TopicQueues(topic)
 		for _, group := range groups {
-			i, listed := slices.BinarySearch(waiting[owner], group)
-			if !listed && slices.ContainsFunc(queues, func(q store.QueueInfo) bool { return k.needs(p, group, topic, q.QueueID) }) {
-				waiting[owner] = slices.Insert(waiting[owner], i, group)
+			i, listed := slices.BinarySearch(waiting[parent], group)
+			if !listed && slices.ContainsFunc(queues, func(q store.QueueInfo) bool { return k.groupNeeds(p, group, topic, q.QueueID) }) {
+				waiting[parent] = slices.Insert(waiting[parent], i, group)
 			}
 		}
 	}
@@ -151,16 +151,16 @@ func (k *Keeper) waitingFor(p *LeftOut, readers map[string][]string) map[string]
 
 // FirstMissing returns the first offset of a queue that a group is owed and this master lacks.
 func (k *Keeper) FirstMissing(group, topic string, queueID int32) (_ message.QueueOffset, ok bool) {
-	s := k.spanIn(k.LeftOut(), topic, queueID)
-	return s.From, s.From < s.To && k.env.IsMaster() && !k.isNew(group, topic)
+	s := k.missingIn(k.LeftOut(), topic, queueID)
+	return s.From, s.From < s.To && k.env.IsMaster() && !k.isNewReader(group, topic)
 }
 
 // CheckSkip returns an error that wraps ErrMissing unless a master may let a group skip from an
 // offset to the first message of a queue. The caller may hold the lock of a popped topic.
 func (k *Keeper) CheckSkip(group, topic string, queueID int32, off message.QueueOffset) error {
-	s := k.spanIn(k.LeftOut(), topic, queueID)
+	s := k.missingIn(k.LeftOut(), topic, queueID)
 	// A new group asks for 0 to begin at the first message, whichever that is.
-	if max(off, s.From) >= s.To || off == 0 && k.isNew(group, topic) {
+	if max(off, s.From) >= s.To || off == 0 && k.isNewReader(group, topic) {
 		return nil
 	}
 	l := &k.leftOut
@@ -169,7 +169,7 @@ func (k *Keeper) CheckSkip(group, topic string, queueID int32, off message.Queue
 	if l.refused == nil {
 		l.refused = make(map[string]bool)
 	}
-	l.refused[ownerOf(topic)] = true
+	l.refused[parentOf(topic)] = true
 	return fmt.Errorf("the offsets %d to %d of %s/%d are missing: %w", max(off, s.From), s.To-1, topic, queueID, ErrMissing)
 }
 
@@ -177,7 +177,7 @@ func (k *Keeper) CheckSkip(group, topic string, queueID int32, off message.Queue
 // have been stored at a time in ms or later. A client would take the result of its search for all.
 func (k *Keeper) CheckSearch(topic string, from int64) error {
 	p := k.LeftOut()
-	if p == nil || from > p.Stored || !k.env.IsMaster() || len(k.missingOf(p, ownerOf(topic))) == 0 {
+	if p == nil || from > p.Stored || !k.env.IsMaster() || len(k.missingOf(p, parentOf(topic))) == 0 {
 		return nil
 	}
 	return fmt.Errorf("messages of %s from before %s are missing, so only a search that begins later is complete: %w",
@@ -193,7 +193,7 @@ func (k *Keeper) IsMissing(at message.PhysicalOffset) bool {
 // missingOf returns the missing offsets of a topic and its lite topics.
 func (k *Keeper) missingOf(p *LeftOut, topic string) (ranges []store.Expiry) {
 	for _, q := range slices.Concat(k.env.Store.TopicQueues(topic), k.env.Store.LightQueues(message.LiteQueue(topic, ""))) {
-		if s := k.spanIn(p, q.Topic, q.QueueID); s.From < s.To {
+		if s := k.missingIn(p, q.Topic, q.QueueID); s.From < s.To {
 			ranges = append(ranges, store.Expiry{Topic: q.Topic, QueueID: q.QueueID, From: s.From, To: s.To})
 		}
 	}
@@ -201,8 +201,8 @@ func (k *Keeper) missingOf(p *LeftOut, topic string) (ranges []store.Expiry) {
 }
 
 // blocked returns the topics whose missing messages are wanted, with the groups that are known to need them.
-func (k *Keeper) blocked(p *LeftOut) map[string][]string {
-	topics := k.waitingFor(p, k.Readers(func(string) bool { return true }))
+func (k *Keeper) blockedTopics(p *LeftOut) map[string][]string {
+	topics := k.groupsNeeding(p, k.Readers(func(string) bool { return true }))
 	k.leftOut.mu.Lock()
 	defer k.leftOut.mu.Unlock()
 	for topic := range k.leftOut.refused { // a broadcasting consumer has no offset here
@@ -220,10 +220,10 @@ func (k *Keeper) MissingTopics() (all []base.Incident) {
 	if p == nil || !k.env.IsMaster() {
 		return nil
 	}
-	if kinds := k.waitingIn(p); len(kinds) > 0 {
+	if kinds := k.stillWaiting(p); len(kinds) > 0 {
 		all = append(all, base.Incident{Topic: WaitingTopic, At: k.env.Now(), Error: p.joinKinds(kinds)})
 	}
-	blocked := k.blocked(p)
+	blocked := k.blockedTopics(p)
 	for _, topic := range slices.Sorted(maps.Keys(blocked)) {
 		ranges := k.missingOf(p, topic)
 		if len(ranges) == 0 {
@@ -262,16 +262,16 @@ func (k *Keeper) GiveUp(topic string, confirm bool) (ranges []archivewire.Range,
 	if p == nil {
 		return nil, nil
 	}
-	if kinds := k.waitingIn(p); topic == WaitingTopic && len(kinds) > 0 {
+	if kinds := k.stillWaiting(p); topic == WaitingTopic && len(kinds) > 0 {
 		ranges = append(ranges, archivewire.Range{Why: "this master has joined after messages that still waited, and does not deliver them: " + p.joinKinds(kinds)})
 	}
-	readers := k.Readers(func(name string) bool { return ownerOf(name) == topic })
+	readers := k.Readers(func(name string) bool { return parentOf(name) == topic })
 	for _, r := range k.missingOf(p, topic) {
 		why := "this master has joined after them"
 		if r.Topic != topic {
 			why += ", in " + r.Topic
 		}
-		if groups := slices.DeleteFunc(slices.Clone(readers[r.Topic]), func(g string) bool { return !k.needs(p, g, r.Topic, r.QueueID) }); len(groups) > 0 {
+		if groups := slices.DeleteFunc(slices.Clone(readers[r.Topic]), func(g string) bool { return !k.groupNeeds(p, g, r.Topic, r.QueueID) }); len(groups) > 0 {
 			slices.Sort(groups)
 			why += "; not all are consumed by " + strings.Join(groups, ", ")
 		}
@@ -282,14 +282,14 @@ func (k *Keeper) GiveUp(topic string, confirm bool) (ranges []archivewire.Range,
 	}
 	if len(ranges) > 0 {
 		k.env.Log.Warn("an operator gives up what this master has left out when it joined", "topic", topic)
-		k.end(p, topic)
+		k.endMissing(p, topic)
 	}
 	return ranges, k.saveLeftOut()
 }
 
 // end lets readers skip the messages of a topic in a part. It counts the unread ones first, because
 // the offsets of their groups move afterwards.
-func (k *Keeper) end(p *LeftOut, topic string) {
+func (k *Keeper) endMissing(p *LeftOut, topic string) {
 	l := &k.leftOut
 	l.saving.Lock()
 	defer l.saving.Unlock()
@@ -306,12 +306,12 @@ func (k *Keeper) expireLeftOut() error {
 	if p == nil || !k.env.IsMaster() || !k.env.KnowsInFlight() {
 		return k.saveLeftOut()
 	}
-	isOver := (k.hasPassed(p) || k.isOlder(p, k.env.Store.Tuning().Reserved)) && len(k.waitingIn(p)) == 0 && !k.awaitsArchive(p)
-	for _, topic := range slices.Sorted(maps.Keys(k.blocked(p))) {
+	isOver := (k.retentionHasPassed(p) || k.isOlder(p, k.env.Store.Tuning().Reserved)) && len(k.stillWaiting(p)) == 0 && !k.awaitsArchive(p)
+	for _, topic := range slices.Sorted(maps.Keys(k.blockedTopics(p))) {
 		switch {
 		case k.hasEnded(topic):
 		case k.hasExpired(p, topic):
-			k.end(p, topic)
+			k.endMissing(p, topic)
 		default:
 			isOver = false
 		}

@@ -19,7 +19,7 @@ const unreadWarningInterval = time.Hour
 // or math.MaxInt64 if there is no such group.
 func (k *Keeper) KeptOffset(topic string, queueID int32) message.QueueOffset {
 	from := message.QueueOffset(math.MaxInt64)
-	for _, group := range k.keepers(func(name string) bool { return name == topic })[topic] {
+	for _, group := range k.keepingGroups(func(name string) bool { return name == topic })[topic] {
 		from = min(from, k.unconsumed(group, topic, queueID))
 	}
 	return from
@@ -39,12 +39,12 @@ func (k *Keeper) KeepsByName(group, topic string) bool {
 // in the topic, and those for which it is kept without one. It may leave out topics that are not wanted.
 func (k *Keeper) Readers(wanted func(topic string) bool) map[string][]string {
 	readers := k.env.Offsets.Readers(func(_, topic string) bool { return wanted(topic) })
-	k.addKeepers(readers, k.env.Groups.KeepingUnread())
+	k.addKeepingGroups(readers, k.env.Groups.KeepingUnread())
 	return readers
 }
 
 // keepers returns, by topic, the groups for which expiry waits. It may leave out topics that are not wanted.
-func (k *Keeper) keepers(wanted func(topic string) bool) map[string][]string {
+func (k *Keeper) keepingGroups(wanted func(topic string) bool) map[string][]string {
 	groups := k.env.Groups.KeepingUnread()
 	if len(groups) == 0 {
 		return nil
@@ -60,14 +60,14 @@ func (k *Keeper) keepers(wanted func(topic string) bool) map[string][]string {
 		}
 		return len(only) == 0 || slices.Contains(only, origin) || slices.Contains(only, topic)
 	})
-	k.addKeepers(readers, groups)
+	k.addKeepingGroups(readers, groups)
 	return readers
 }
 
-// addKeepers adds groups with keep.unread to the readers of the topics that are kept for them even
+// addKeepingGroups adds groups with keep.unread to the readers of the topics that are kept for them even
 // without an offset: their retry topics, and those that they name.
-func (k *Keeper) addKeepers(readers, keepers map[string][]string) {
-	for group, only := range keepers {
+func (k *Keeper) addKeepingGroups(readers, keeping map[string][]string) {
+	for group, only := range keeping {
 		var bound metadata.LiteGroup // it reads lite topics, never the queues of their parent
 		if g, ok := k.env.Groups.Get(group); ok {
 			bound, _ = metadata.LiteGroupOf(g)
@@ -117,7 +117,7 @@ func (u unreadMessages) from(topic string) message.PhysicalOffset {
 // oldestUnread looks at the groups that have the attribute keep.unread.
 func (k *Keeper) oldestUnread() unreadMessages {
 	oldest, leftOut := make(unreadMessages), k.LeftOut()
-	for topic, groups := range k.keepers(func(string) bool { return true }) {
+	for topic, groups := range k.keepingGroups(func(string) bool { return true }) {
 		name := k.env.CountedAs(topic)
 		if oldest[name] == nil {
 			oldest[name] = make(map[string]unreadMessage)
@@ -126,7 +126,7 @@ func (k *Keeper) oldestUnread() unreadMessages {
 			for _, group := range groups {
 				m := unreadMessage{topic: topic, queueID: q.QueueID}
 				m.at, m.err = FirstRecord(k.env.Store, q, k.unconsumed(group, topic, q.QueueID))
-				if m.err == nil && k.needs(leftOut, group, topic, q.QueueID) { // the removal of any file would end them too
+				if m.err == nil && k.groupNeeds(leftOut, group, topic, q.QueueID) { // the removal of any file would end them too
 					m.at = leftOut.To
 				}
 				if other, ok := oldest[name][group]; m.at != Nothing && (!ok || m.at < other.at) {

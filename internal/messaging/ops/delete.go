@@ -19,7 +19,7 @@ import (
 // The messages can be found by id and key until they expire; beginTopics decides where a new topic
 // of such a name begins. If one name is refused, nothing is deleted.
 func (b *Broker) DeleteTopic(ctx context.Context, topics ...string) error {
-	b.queues.Rescue(ctx, topics)
+	b.queues.CopyBeforeDeletion(ctx, topics)
 	return b.deleteMakingRoom(ctx, topics, false)
 }
 

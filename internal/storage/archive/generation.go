@@ -38,7 +38,7 @@ type Generation struct {
 	// Claims decides whose notes count. With nil, all do.
 	Claims Claims
 	// Restore is that of the reader. A generation from before it is the original's, and there
-	// Claims does not decide; see borrower.
+	// Claims does not decide; see restoredReader.
 	Restore
 }
 

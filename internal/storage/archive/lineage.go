@@ -19,10 +19,10 @@ type Inheritance struct {
 	Known      bool
 	First, End message.QueueOffset
 	// Borrowed says that this generation is of the broker from which the reader was restored.
-	// AnyBorrowed says that one of the generations is.
-	Borrowed, AnyBorrowed bool
-	// Withdrawn has the offsets that the generations of that broker skip, unless the reader's own have ended them too.
-	Withdrawn History
+	// AnyOfOriginal says that one of the generations is.
+	OfOriginal, AnyOfOriginal bool
+	// EndedAtOriginal has the offsets that the generations of that broker skip, unless the reader's own have ended them too.
+	EndedAtOriginal History
 	// States has the state of each generation in which the queue has begun, by id.
 	States map[string]State
 }
@@ -35,23 +35,23 @@ func (l Lineage) Inherit(ctx context.Context, queueID int32) (in Inheritance, er
 	in.States = make(map[string]State)
 	for _, g := range l {
 		q := g.Queue(queueID)
-		state, borrowed, err := g.queueState(ctx, queueID)
+		state, ofOriginal, err := g.queueState(ctx, queueID)
 		if err == nil && !state.Begun && len(in.States) == 0 && len(in.History) == 0 {
 			err = q.ErrAbsent()
 		}
 		switch {
 		case IsDamage(err):
-			in.History, in.Withdrawn, in.Known = History{q.Absent(0, highestOffset, err)}, nil, false
+			in.History, in.EndedAtOriginal, in.Known = History{q.Absent(0, highestOffset, err)}, nil, false
 		case err != nil:
 			return Inheritance{}, err
 		case state.Begun:
 			in.Known, in.First, in.End, in.States[g.ID] = true, state.First, state.End, state
-			in.Borrowed, state.End = borrowed, highestOffset
-			in.History, in.Withdrawn = in.History.Extend(q, state), in.Withdrawn.InheritedBy(state)
-			if borrowed {
-				in.AnyBorrowed, in.Withdrawn = true, History{{q, 0, highestOffset}}
+			in.OfOriginal, state.End = ofOriginal, highestOffset
+			in.History, in.EndedAtOriginal = in.History.Extend(q, state), in.EndedAtOriginal.InheritedBy(state)
+			if ofOriginal {
+				in.AnyOfOriginal, in.EndedAtOriginal = true, History{{q, 0, highestOffset}}
 				for _, p := range in.History {
-					in.Withdrawn = in.Withdrawn.Without(p.From, p.To)
+					in.EndedAtOriginal = in.EndedAtOriginal.Without(p.From, p.To)
 				}
 			}
 		}
@@ -77,29 +77,29 @@ func (in Inheritance) RestoredTo(s State) (to message.QueueOffset) {
 }
 
 // queueState fails with ErrMissing if the generation is not there, or a queue that has begun.
-func (g Generation) queueState(ctx context.Context, queueID int32) (_ State, borrowed bool, _ error) {
+func (g Generation) queueState(ctx context.Context, queueID int32) (_ State, ofOriginal bool, _ error) {
 	d, err := g.Describe(ctx)
 	if err != nil {
 		return State{}, false, err
 	}
 	q := g.Queue(queueID)
-	if borrowed = d.Created < g.RestoredAt; borrowed {
+	if ofOriginal = d.Created < g.RestoredAt; ofOriginal {
 		undisputed, err := g.undisputedClaims(ctx, d)
 		if err != nil {
 			return State{}, true, err
 		}
-		q.reader = &borrower{g.KnownClaims, undisputed}
+		q.reader = &restoredReader{g.KnownClaims, undisputed}
 	}
 	for again := true; ; again = false { // the queue may begin between the two requests
 		state, err := q.State(ctx)
 		if err != nil || state.Begun {
-			return state, borrowed, err
+			return state, ofOriginal, err
 		}
 		if !again {
-			return state, borrowed, q.ErrAbsent()
+			return state, ofOriginal, q.ErrAbsent()
 		}
 		if begun, err := q.HasBegun(ctx); !begun {
-			return state, borrowed, err
+			return state, ofOriginal, err
 		}
 	}
 }

@@ -48,8 +48,8 @@ type State struct {
 	Seal Seal
 	// Missing is the number of offsets just before End whose segments are gone.
 	Missing message.QueueOffset
-	// Notes are those that count for the reader, and Strangers those of other writers.
-	Notes, Strangers Notes
+	// Notes are those that count for the reader, and ForeignNotes those of other writers.
+	Notes, ForeignNotes Notes
 }
 
 // NewState returns the state of a queue that has only a mark.
@@ -76,7 +76,7 @@ func (s State) With(n Note) State {
 // Without returns the state after notes were deleted. Its End stays.
 func (s State) Without(deleted Notes) State {
 	isDeleted := func(n Note) bool { return slices.Contains(deleted, n) }
-	s.Notes, s.Strangers = slices.DeleteFunc(slices.Clone(s.Notes), isDeleted), slices.DeleteFunc(slices.Clone(s.Strangers), isDeleted)
+	s.Notes, s.ForeignNotes = slices.DeleteFunc(slices.Clone(s.Notes), isDeleted), slices.DeleteFunc(slices.Clone(s.ForeignNotes), isDeleted)
 	s.First = s.Kept
 	for _, n := range s.Notes.Of(Purged, Expired) {
 		s.First = max(s.First, n.To)
@@ -87,7 +87,7 @@ func (s State) Without(deleted Notes) State {
 // MarkedAt returns the state after a mark was set at an offset.
 func (s State) MarkedAt(first message.QueueOffset) State {
 	s.Kept = first
-	return s.Without(slices.DeleteFunc(slices.Concat(s.Notes, s.Strangers), func(n Note) bool { return n.To > first }))
+	return s.Without(slices.DeleteFunc(slices.Concat(s.Notes, s.ForeignNotes), func(n Note) bool { return n.To > first }))
 }
 
 // WithEnded returns the state in which all messages are read whose segments are still there.
@@ -146,7 +146,7 @@ func (q Queue) State(ctx context.Context) (State, error) {
 		if q.counts(n) {
 			s = s.With(n)
 		} else if n.To > s.Kept {
-			s.Strangers = append(s.Strangers, n)
+			s.ForeignNotes = append(s.ForeignNotes, n)
 		}
 	}
 	return s, nil

@@ -102,7 +102,7 @@ func (n *nemesis) eraseAtCopy(h *host) {
 		return n.operator.ask(twin.Addr, remoting.ReqPurgeTopic, &remoting.PurgeTopicRequest{Topic: name, Before: math.MaxInt64, Erase: true}, "", nil)
 	})
 	n.note(twin.name, "erases", name, "with the result", err)
-	time.Sleep(15 * time.Second) // it erases only after ten seconds without a rival
+	time.Sleep(15 * time.Second) // it erases only after ten seconds without a foreign claim
 	twin.kill()
 	n.wasErasedByCopy = true
 	h.start()

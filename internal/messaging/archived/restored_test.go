@@ -31,7 +31,7 @@ func TestWarningsOfWhatTheOriginalHasEnded(t *testing.T) {
 		}, nil, "queueOffset=0 messages=20"},
 		"a purge under a running broker": {func(original, restored *rig) {
 			original.check(original.purge(Purge{}))
-			restored.pass(sharedViewAge)
+			restored.pass(originalViewAge)
 		}, nil, "queueOffset=0 messages=20"},
 		"a purge under a broker that may not write": {func(original, restored *rig) {
 			restored.stop()
@@ -110,11 +110,11 @@ func TestSlaveWarnsOfWhatTheOriginalHasEnded(t *testing.T) {
 		for range 2 {
 			original.check(original.purge(Purge{}))
 			for range 2 {
-				slave.pass(2 * borrowedViewAge)
+				slave.pass(2 * readOnlyViewAge)
 				slave.want()
 			}
 			original.undo()
-			slave.pass(2 * borrowedViewAge)
+			slave.pass(2 * readOnlyViewAge)
 			slave.want(numbers(0, 20))
 		}
 		slave.stop()

@@ -26,13 +26,13 @@ type Restore struct {
 	KnownClaims []string `json:"claims,omitempty"`
 }
 
-// A borrower is a restored broker as the reader of its original's notes. An empty field excludes no claim.
-type borrower struct {
+// A restoredReader is a restored broker as the reader of its original's notes. An empty field excludes no claim.
+type restoredReader struct {
 	known      []string
 	undisputed claimSet
 }
 
-func (b *borrower) trusts(n Note) bool {
+func (b *restoredReader) trusts(n Note) bool {
 	switch {
 	case n.Kind == Restored || n.Kind == Wanted || n.Kind == Overtaken || n.Kind == Accepted: // they hide no message
 		return true

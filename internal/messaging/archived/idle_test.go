@@ -22,18 +22,18 @@ func TestPassesSkipManyQueuesUntilTheLogRolls(t *testing.T) {
 				t.Fatalf("%s, the pass skips the queues: %v", when, !want)
 			}
 			if !want {
-				p.rest.endRound(queues)
+				p.idle.endRound(queues)
 			}
 		}
 		wantSkip("at first", false)
-		time.Sleep(restAfter)
+		time.Sleep(idleAfter)
 		wantSkip("when nothing has happened", true)
-		time.Sleep(queues*restPerQueue - restAfter)
+		time.Sleep(queues*idlePerQueue - idleAfter)
 		wantSkip("when a round is due", false)
 		wantSkip("after that round", true)
 		r.closeLogFile()
 		wantSkip("after a roll", false)
-		time.Sleep(restAfter)
+		time.Sleep(idleAfter)
 		wantSkip("later", true)
 		r.change("T", "+reserve.time=48")
 		wantSkip("after a change of the topic", false)

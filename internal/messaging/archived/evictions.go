@@ -18,7 +18,7 @@ import (
 //
 // A hole in the archive looks the same whether its messages were never copied or their segments are
 // absent. Only a departure shows that they have ended, so the ledger has it until the hole is closed.
-type departure struct {
+type eviction struct {
 	From message.QueueOffset `json:"from"`
 	To   message.QueueOffset `json:"to"`
 	// Settled says that a rule has ended the messages, or that their loss has been reported.
@@ -35,14 +35,14 @@ func (t *topic) oldestID() string {
 }
 
 // departures returns those of the queue, in their order.
-func (q *queue) departures() (all []departure) {
-	q.s.ledger.use(func(c *ledgerContent) { all = slices.Clone(c.Member.Departures[q.name][q.id]) })
+func (q *queue) evictions() (all []eviction) {
+	q.s.ledger.use(func(c *ledgerContent) { all = slices.Clone(c.Member.Evictions[q.name][q.id]) })
 	return q.withoutEarlierTopics(all)
 }
 
 // withoutEarlierTopics deletes the departures of a deleted topic of the same name.
-func (t *topic) withoutEarlierTopics(all []departure) []departure {
-	return slices.DeleteFunc(all, func(d departure) bool { return d.Oldest != "" && d.Oldest != t.oldestID() })
+func (t *topic) withoutEarlierTopics(all []eviction) []eviction {
+	return slices.DeleteFunc(all, func(d eviction) bool { return d.Oldest != "" && d.Oldest != t.oldestID() })
 }
 
 // leftOut returns the offsets that this member has never had, until the topic has a generation. In
@@ -59,7 +59,7 @@ func (q *queue) firstUnsettled() (message.QueueOffset, bool) {
 	if s := q.leftOut(); s.From < s.To {
 		return s.From, true
 	}
-	for _, d := range q.departures() {
+	for _, d := range q.evictions() {
 		if !d.Settled {
 			return d.From, true
 		}
@@ -67,19 +67,19 @@ func (q *queue) firstUnsettled() (message.QueueOffset, bool) {
 	return 0, false
 }
 
-// changeDepartures replaces them in memory.
-func (q *queue) changeDepartures(change func([]departure) []departure) {
+// changeEvictions replaces them in memory.
+func (q *queue) changeEvictions(change func([]eviction) []eviction) {
 	q.s.ledger.use(func(c *ledgerContent) {
-		next := change(c.Member.Departures[q.name][q.id])
-		c.Member.Departures.put(q.name, q.id, next, len(next) > 0)
+		next := change(c.Member.Evictions[q.name][q.id])
+		c.Member.Evictions.put(q.name, q.id, next, len(next) > 0)
 	})
 	q.s.ledgerChanged.Store(true)
 }
 
-func (q *queue) addDeparture(from, to message.QueueOffset, settled bool) {
+func (q *queue) addEviction(from, to message.QueueOffset, settled bool) {
 	logStart, _ := q.s.Store.Range()
-	d := departure{from, to, settled, !q.s.env.IsMaster(), logStart, q.oldestID()}
-	q.changeDepartures(func(all []departure) []departure {
+	d := eviction{from, to, settled, !q.s.env.IsMaster(), logStart, q.oldestID()}
+	q.changeEvictions(func(all []eviction) []eviction {
 		all = q.withoutEarlierTopics(all)
 		if last := len(all) - 1; last >= 0 && all[last].To == from && all[last].Settled == settled && all[last].AsSlave == d.AsSlave {
 			d.From, all = all[last].From, all[:last]
@@ -88,61 +88,61 @@ func (q *queue) addDeparture(from, to message.QueueOffset, settled bool) {
 	})
 }
 
-// forgetDepartures drops the departures that end before the archive does, and that open does not keep.
-func (q *queue) forgetDepartures(v *view, open func(departure) bool) {
-	isOver := func(d departure) bool { return d.To <= v.state.End && !open(d) }
-	if v.state.Begun && !v.foreign && !v.ahead && slices.ContainsFunc(q.departures(), isOver) {
-		q.changeDepartures(func(all []departure) []departure { return slices.DeleteFunc(all, isOver) })
+// forgetEvictions drops the departures that end before the archive does, and that open does not keep.
+func (q *queue) forgetEvictions(v *view, open func(eviction) bool) {
+	isOver := func(d eviction) bool { return d.To <= v.state.End && !open(d) }
+	if v.state.Begun && !v.diverged && !v.aheadOfLog && slices.ContainsFunc(q.evictions(), isOver) {
+		q.changeEvictions(func(all []eviction) []eviction { return slices.DeleteFunc(all, isOver) })
 	}
 }
 
-// shareDepartures has a master's open departures taken to its slaves. Without them, a member that
+// shareEvictions has a master's open departures taken to its slaves. Without them, a member that
 // replaces this one and lacks those messages too could not tell their loss from absent segments.
-func (s *Store) shareDepartures() {
+func (s *Store) shareEvictions() {
 	if !s.env.IsMaster() {
 		return
 	}
 	s.ledger.use(func(c *ledgerContent) {
-		var open byQueue[[]departure]
-		for name, queues := range c.Member.Departures {
+		var open byQueue[[]eviction]
+		for name, queues := range c.Member.Evictions {
 			for id, all := range queues {
-				all = slices.DeleteFunc(slices.Clone(all), func(d departure) bool { return d.Settled })
+				all = slices.DeleteFunc(slices.Clone(all), func(d eviction) bool { return d.Settled })
 				open.put(name, id, all, len(all) > 0)
 			}
 		}
-		if !reflect.DeepEqual(open, c.Departed) {
-			c.Departed = open
+		if !reflect.DeepEqual(open, c.MasterEvictions) {
+			c.MasterEvictions = open
 			s.ledgerChanged.Store(true)
-			s.wantsHelp.Store(true)
+			s.mustNotifySlaves.Store(true)
 		}
 	})
 }
 
-// inheritDepartures takes over the former master's departures, as far as this log lacks their
+// inheritEvictions takes over the former master's departures, as far as this log lacks their
 // offsets and no departure of its own has them.
-func (t *topic) inheritDepartures() {
-	var theirs map[int32][]departure
+func (t *topic) inheritEvictions() {
+	var theirs map[int32][]eviction
 	wasSlave := false
-	t.s.ledger.use(func(c *ledgerContent) { theirs, wasSlave = maps.Clone(c.Departed[t.name]), c.Member.Followed })
+	t.s.ledger.use(func(c *ledgerContent) { theirs, wasSlave = maps.Clone(c.MasterEvictions[t.name]), c.Member.Followed })
 	logStart, _ := t.s.Store.Range()
 	for _, id := range slices.Sorted(maps.Keys(theirs)) {
-		inLog, _, err := t.s.Store.QueueRange(t.name, id)
+		firstInLog, _, err := t.s.Store.QueueRange(t.name, id)
 		if err != nil {
 			continue
 		}
 		q := t.queue(id)
-		all := q.departures()
+		all := q.evictions()
 		for _, d := range theirs[id] {
-			lacking := archive.History{{From: d.From, To: d.To}}.Within(0, inLog)
+			lacking := archive.History{{From: d.From, To: d.To}}.Within(0, firstInLog)
 			for _, own := range all {
 				lacking = lacking.Without(own.From, own.To)
 			}
 			for _, p := range lacking {
-				all = append(all, departure{From: p.From, To: p.To, AsSlave: d.AsSlave || wasSlave, LogStart: min(d.LogStart, logStart), Oldest: d.Oldest})
+				all = append(all, eviction{From: p.From, To: p.To, AsSlave: d.AsSlave || wasSlave, LogStart: min(d.LogStart, logStart), Oldest: d.Oldest})
 			}
 		}
-		slices.SortStableFunc(all, func(a, b departure) int { return cmp.Compare(a.From, b.From) })
-		q.changeDepartures(func([]departure) []departure { return all })
+		slices.SortStableFunc(all, func(a, b eviction) int { return cmp.Compare(a.From, b.From) })
+		q.changeEvictions(func([]eviction) []eviction { return all })
 	}
 }
 
@@ -157,7 +157,7 @@ func (s *Store) LeftLog(ranges []store.Expiry) (ended []store.Expiry) {
 			ended = append(ended, e)
 		}
 	}
-	s.shareDepartures()
+	s.shareEvictions()
 	s.saveChangedLedger()
 	return ended
 }
@@ -172,26 +172,26 @@ func (s *Store) saveChangedLedger() {
 // leftLog returns the offset from which the messages of a range are known to have ended.
 func (q *queue) leftLog(e store.Expiry) message.QueueOffset {
 	// A copy publishes its view before it clears these flags, so they are read first.
-	mayHaveMore := q.copying.Load() || q.unconfirmed.Load()
+	mayHaveMore := q.copying.Load() || q.writeInDoubt.Load()
 	v, from := q.view.Load(), e.From
-	if v != nil && !v.foreign {
-		from = max(from, min(v.state.End, v.wanted))
+	if v != nil && !v.diverged {
+		from = max(from, min(v.state.End, v.suspectFrom))
 	}
 	switch {
 	case from >= e.To:
 	case e.Purged || !q.copies:
 		if q.ids != "" || q.copies {
-			q.addDeparture(from, e.To, true)
+			q.addEviction(from, e.To, true)
 		}
 	case !q.s.env.IsMaster():
 		if q.ids != "" {
-			q.addDeparture(from, e.To, false)
+			q.addEviction(from, e.To, false)
 		}
 	case !q.s.env.HasReplicas() && (q.ids == "" || !mayHaveMore && q.isExactUpTo(v, e.To)):
-		q.addDeparture(from, e.To, true)
+		q.addEviction(from, e.To, true)
 		q.reportLoss(from, e.To)
 	default:
-		q.addDeparture(from, e.To, false)
+		q.addEviction(from, e.To, false)
 		q.s.env.Log.Warn("messages have left the log, and may not be in the archive; they are reported as lost when neither it nor a slave has them",
 			"topic", q.name, "queueID", q.id, "queueOffset", from, "messages", e.To-from)
 		return e.To
@@ -205,11 +205,11 @@ func (q *queue) leftLog(e store.Expiry) message.QueueOffset {
 // isExactUpTo reports whether a view shows all that the archive has before an offset. What it lacks
 // there is then certain to have no copy. An older or a partial view would report a loss that is none.
 func (q *queue) isExactUpTo(v *view, to message.QueueOffset) bool {
-	isCompared := v != nil && !v.foreign && v.term == q.s.term.Load()
-	return isCompared && q.own.ID != "" && v.absent == nil && v.wanted >= to
+	isCompared := v != nil && !v.diverged && v.viewEpoch == q.s.viewEpoch.Load()
+	return isCompared && q.generation.ID != "" && v.absent == nil && v.suspectFrom >= to
 }
 
 func (q *queue) reportLoss(from, to message.QueueOffset) {
-	q.s.dropped.Add(int64(to - from))
+	q.s.losses.Add(int64(to - from))
 	q.s.env.Log.Error("messages have left the log before they were known to be in the archive", "topic", q.name, "queueID", q.id, "queueOffset", from, "messages", to-from)
 }

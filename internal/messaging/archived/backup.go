@@ -10,15 +10,15 @@ import (
 // Holdings tells a back-up what is known of the archive. It makes no request.
 func (s *Store) Holdings() (all []archive.Holding) {
 	for _, t := range s.archivedTopics() {
-		h := archive.Holding{Topic: t.name, IDs: t.ids, Compacts: t.compacts, Grows: t.copies, Lineage: append(slices.Clone(t.inherited), t.own)}
+		h := archive.Holding{Topic: t.name, IDs: t.ids, Compacts: t.compacts, Grows: t.copies, Lineage: append(slices.Clone(t.oldGenerations), t.generation)}
 		for _, info := range s.Store.TopicQueues(t.name) {
 			held := archive.HeldQueue{ID: info.QueueID, InLog: info.MinOffset, LogEnd: info.MaxOffset}
 			q := t.queue(info.QueueID)
-			held.Departed = departedOf(q.departures())
+			held.Departed = forBackup(q.evictions())
 			switch v := q.currentView(); {
 			case v != nil && v.state.Begun:
 				held.Known, held.First, held.End, held.Restored = true, v.state.First, v.state.End, v.old.RestoredTo(v.state)
-			case t.ids == "", v != nil && len(t.inherited) == 0 && v.absent == nil: // nothing is archived yet
+			case t.ids == "", v != nil && len(t.oldGenerations) == 0 && v.absent == nil: // nothing is archived yet
 				held.Known = true
 			}
 			h.Queues = append(h.Queues, held)
@@ -28,8 +28,8 @@ func (s *Store) Holdings() (all []archive.Holding) {
 	return all
 }
 
-func departedOf(departures []departure) (all []archive.Departed) {
-	for _, d := range departures {
+func forBackup(evictions []eviction) (all []archive.Departed) {
+	for _, d := range evictions {
 		all = append(all, archive.Departed{From: d.From, To: d.To, Settled: d.Settled})
 	}
 	return all
@@ -41,26 +41,26 @@ func AddDeparted(fsys vfs.FS, dir string, holdings []archive.Holding) {
 	for _, h := range holdings {
 		t := topic{policy: policy{ids: h.IDs}}
 		for i, held := range h.Queues {
-			h.Queues[i].Departed = departedOf(t.withoutEarlierTopics(slices.Clone(l.content.Member.Departures[h.Topic][held.ID])))
+			h.Queues[i].Departed = forBackup(t.withoutEarlierTopics(slices.Clone(l.content.Member.Evictions[h.Topic][held.ID])))
 		}
 	}
 }
 
 // NoteDeparted gives a restored directory what had left its original's log, by topic and queue id.
 // The archive may not have been told yet, and the broker could not tell that loss from absent segments.
-func NoteDeparted(fsys vfs.FS, dir string, departed map[string]map[int32][]archive.Departed) error {
+func NoteDeparted(fsys vfs.FS, dir string, evicted map[string]map[int32][]archive.Departed) error {
 	l, err := loadLedger(fsys, dir)
 	if err != nil {
 		return err
 	}
 	return l.change(func(c *ledgerContent) {
-		for topic, queues := range departed {
+		for topic, queues := range evicted {
 			for id, ranges := range queues {
-				var all []departure
+				var all []eviction
 				for _, d := range ranges {
-					all = append(all, departure{From: d.From, To: d.To, Settled: d.Settled})
+					all = append(all, eviction{From: d.From, To: d.To, Settled: d.Settled})
 				}
-				c.Member.Departures.put(topic, id, all, len(all) > 0)
+				c.Member.Evictions.put(topic, id, all, len(all) > 0)
 			}
 		}
 	})

@@ -19,9 +19,9 @@ func (r *rig) eraseAtCopy(from, to int) {
 }
 
 func (r *rig) eraseAll() {
-	r.pass(2 * probation)
+	r.pass(2 * gracePeriod)
 	r.check(r.purge(Purge{Erase: true}))
-	r.pass(2 * probation)
+	r.pass(2 * gracePeriod)
 }
 
 func (r *rig) wantLost(want int64) {
@@ -99,7 +99,7 @@ func TestOriginalReportsWhatLeavesItsLogBeforeAnOperatorActs(t *testing.T) {
 
 // eraseAsFirstRelease does to the archive of a stopped broker what a purge of 0.1.0 does.
 func (r *rig) eraseAsFirstRelease(to message.QueueOffset) {
-	q := r.generation("T", r.generationIDs()[0]).Queue(0)
+	q := r.generationOf("T", r.generationIDs()[0]).Queue(0)
 	r.check(q.SetMark(background, archive.Mark{First: to}))
 	r.check(q.Sweep(background, to))
 }

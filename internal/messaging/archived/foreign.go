@@ -4,9 +4,12 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"maps"
 	"slices"
+	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -27,7 +30,7 @@ func (s *Store) writer() string {
 
 // signed returns a mark that names this master. An archive without claims has no other writer.
 func (s *Store) signed(m archive.Mark) archive.Mark {
-	if m.Claim = s.standing().claim; m.Claim != "" {
+	if m.Claim = s.ownership().claim; m.Claim != "" {
 		m.Writer = s.writer()
 	}
 	return m
@@ -49,9 +52,9 @@ func (s *Store) isOfMissedRun(m archive.Mark) (is bool) {
 	return is || m.Writer == s.writer()
 }
 
-// hasStrangeMark reports whether the mark of a generation is of a writer that this group does not know.
+// hasForeignMark reports whether the mark of a generation is of a writer that this group does not know.
 // 0.1.0 names no writer, so such a mark is strange if it has risen since this group has seen it.
-func (q *queue) hasStrangeMark(g archive.Generation, state archive.State) bool {
+func (q *queue) hasForeignMark(g archive.Generation, state archive.State) bool {
 	if state.Claim != "" {
 		return !q.s.ledger.Has(state.Claim)
 	}
@@ -85,10 +88,10 @@ func (q *queue) accountForOwnMark(g archive.Generation, first message.QueueOffse
 	}
 }
 
-// reportStrangeMarks has a master report what other writers have erased. states are by generation id,
+// reportForeignMarks has a master report what other writers have erased. states are by generation id,
 // and first is the first offset that readers get. What the log still has is reported only if it leaves
 // the log before a new generation has begun.
-func (q *queue) reportStrangeMarks(ctx context.Context, states map[string]archive.State, first message.QueueOffset) error {
+func (q *queue) reportForeignMarks(ctx context.Context, states map[string]archive.State, first message.QueueOffset) error {
 	if !q.s.env.IsMaster() {
 		return nil
 	}
@@ -98,14 +101,14 @@ func (q *queue) reportStrangeMarks(ctx context.Context, states map[string]archiv
 		to := min(state.Kept, first)
 		switch accounted, _ := q.accountedMark(g); {
 		case !state.Begun:
-		case !q.hasStrangeMark(g, state):
+		case !q.hasForeignMark(g, state):
 			q.accountForOwnMark(g, state.Kept)
 		case to > max(ended, accounted) && !q.s.mayBeSuccessor(ctx, state.Claim):
 			d, err := g.Describe(ctx)
 			if err != nil {
 				return err
 			}
-			// reportWithdrawn tells of a restored broker's original.
+			// reportEndedAtOriginal tells of a restored broker's original.
 			if from := max(ended, q.accountForMark(g, to)); from < to && d.Created >= g.RestoredAt {
 				q.reportErased(state.Mark, from, to)
 			}
@@ -124,7 +127,7 @@ func (s *Store) mayBeSuccessor(ctx context.Context, claim string) bool {
 		return false
 	}
 	var name string
-	s.ledger.use(func(c *ledgerContent) { name = c.register() })
+	s.ledger.use(func(c *ledgerContent) { name = c.registerName() })
 	c, err := s.registerOf(name).Read(ctx, claim)
 	return err == nil && !c.Uncontrolled
 }
@@ -137,15 +140,64 @@ func (q *queue) reportErased(m archive.Mark, from, to message.QueueOffset) {
 		log.Info("archived messages have expired or were purged in a run that this directory has missed")
 	} else {
 		log.Error("a broker that this one does not know has erased archived messages; only a back-up may have them. If that is a copy of this directory, stop it")
-		s.dropped.addErased(q.name, int64(to-from))
+		s.losses.addErased(q.name, int64(to-from))
 	}
 	s.env.Expired([]store.Expiry{{Topic: q.name, QueueID: q.id, From: from, To: to, Purged: true}})
-	s.wantsHelp.Store(true) // this takes the ledger to the slaves, which would report them again after a fail-over
+	s.mustNotifySlaves.Store(true) // this takes the ledger to the slaves, which would report them again after a fail-over
 }
 
 // states returns those of all generations that a view has read, by id.
 func (q *queue) states(v *view) map[string]archive.State {
-	states := map[string]archive.State{q.own.ID: v.state}
+	states := map[string]archive.State{q.generation.ID: v.state}
 	maps.Copy(states, v.old.States)
 	return states
+}
+
+// The notes of other writers do not count for this group. But the tools that read an archive without its
+// store know no claims. For them a copy's purge would hide messages, so the owner removes such notes.
+// repair does that in the newest generation.
+
+// removeForeignNotes does it for all queues at once. It leaves a damaged queue to the passes, which report it.
+func (s *Store) removeForeignNotes(ctx context.Context) error {
+	topics := s.archivedTopics()
+	err := base.Parallel(ctx, viewsAtOnce, len(topics), func(_, i int) error {
+		return ignoreDamage(s.eachQueue(ctx, topics[i].name, func(q *queue) error {
+			q.checked = false
+			if err := q.check(ctx); err != nil || len(q.view.Load().state.ForeignNotes) == 0 {
+				return ignoreDamage(err)
+			}
+			q.repairedAt = time.Time{}
+			return ignoreDamage(q.repair(ctx))
+		}))
+	})
+	if err != nil {
+		return fmt.Errorf("this broker owns its archive, and goes on to undo what the other has noted there; repeat the command to wait for that: %w", err)
+	}
+	return nil
+}
+
+func ignoreDamage(err error) error {
+	if archive.IsDamage(err) {
+		return nil
+	}
+	return err
+}
+
+// removeOldForeignNotes does it in the old generations that this group has created. Their
+// requests stay: a slave that has not learnt of the new generation keeps its log only for them.
+func (q *queue) removeOldForeignNotes(ctx context.Context, v *view) error {
+	for _, g := range q.oldGenerations {
+		notes := v.old.States[g.ID].ForeignNotes.Of(archive.Purged, archive.Expired, archive.Restored, archive.Lost)
+		if len(notes) == 0 {
+			continue
+		}
+		d, err := g.Describe(ctx)
+		if err == nil && q.s.hasCreated(g, d) {
+			err = g.Queue(q.id).DeleteNotes(ctx, notes)
+		}
+		if ignoreDamage(err) != nil {
+			return err
+		}
+	}
+	return nil
 }
