@@ -36,7 +36,7 @@ func (t *topic) findGeneration(ctx context.Context) (*archive.Description, error
 	}
 	d, err := t.generation.Describe(ctx)
 	if errors.Is(err, archive.ErrMissing) {
-		return nil, fmt.Errorf("%w; set archiveLocation to the place that has it, on all replicas, %s", err, t.orGiveUp())
+		return nil, fmt.Errorf("%w; set archiveLocation to the place that has it, on all replicas, or give it up with %w %s", err, errGiveUpAdvice, t.name)
 	}
 	if err != nil {
 		return nil, err
@@ -45,11 +45,8 @@ func (t *topic) findGeneration(ctx context.Context) (*archive.Description, error
 	return &d, nil
 }
 
-const giveUpCommand = "gantry admin giveUpArchive -t "
-
-func (t *topic) orGiveUp() string {
-	return "or give it up with " + giveUpCommand + t.name
-}
+// errGiveUpAdvice is wrapped by the errors that advise this command.
+var errGiveUpAdvice = errors.New("gantry admin giveUpArchive -t")
 
 // errNeedsGeneration says that a topic has no generation which this broker may continue.
 var errNeedsGeneration = errors.New("the topic needs a new generation of its archive")

@@ -50,7 +50,7 @@ func (t *topic) whyHeld() (why, lift string) {
 		return err.Error(), "Stop the copy of this broker, and name the owner with gantry admin ownArchive."
 	}
 	now := t.s.env.Now()
-	for _, n := range t.s.incidents.All(now) {
+	for _, n := range t.s.errors.incidents.All(now) {
 		if n.Topic == t.name && now-n.At < 2*requestTimeout.Milliseconds() {
 			why = n.Error
 		}

@@ -93,7 +93,7 @@ func (s *Store) checkOwner(ctx context.Context) error {
 		if before != nil && st.dispute == nil {
 			s.env.Log.Info("this broker owns its archive again")
 			s.viewEpoch.Add(1)
-			s.incidents.Forget(func(n base.Incident) bool { return strings.HasPrefix(n.Error, ErrDisputed.Error()) })
+			s.errors.forget(func(_ string, err error) bool { return errors.Is(err, ErrDisputed) })
 		}
 	}
 	return cmp.Or(st.dispute, st.failure)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -30,18 +30,46 @@ func (l *losses) addErased(topic string, messages int64) {
 	l.erased.Note(base.Incident{Topic: topic, Count: messages, At: l.now()})
 }
 
+// An errorLog has the newest error of each topic, for the doctor.
+type errorLog struct {
+	total     atomic.Int64
+	incidents base.Incidents
+
+	mu     sync.Mutex
+	newest map[string]error // by topic, for each of the incidents, which have only the text
+}
+
+func (l *errorLog) note(topic string, err error, now int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.total.Add(1)
+	l.incidents.Note(base.Incident{Topic: topic, Count: 1, At: now, Error: err.Error()})
+	newest := make(map[string]error)
+	for _, n := range l.incidents.All(now) {
+		newest[n.Topic] = l.newest[n.Topic]
+	}
+	newest[topic], l.newest = err, newest
+}
+
+// forget drops the errors for which isOver is true.
+func (l *errorLog) forget(isOver func(topic string, err error) bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.incidents.Forget(func(n base.Incident) bool { return isOver(n.Topic, l.newest[n.Topic]) })
+}
+
 // fail reports an error of the archive.
 func (s *Store) fail(topic string, err error) {
 	if s.ctx.Err() == nil {
-		s.errors.Add(1)
-		s.incidents.Note(base.Incident{Topic: topic, Count: 1, At: s.env.Now(), Error: err.Error()})
+		s.errors.note(topic, err, s.env.Now())
 		s.failures.Note(s.env.Log, slog.LevelError, topic, "the archive cannot be used; its readers wait, and the log is kept until the disk is full", "topic", topic, "err", err)
 	}
 }
 
-// forgetAbsences keeps the doctor from repeating an advice that has worked. What is still missing fails again soon.
+// forgetAbsences drops a topic's error about something missing, so that the doctor does not repeat advice that has
+// worked. What is still missing fails again soon.
 func (s *Store) forgetAbsences(topic string) {
-	s.incidents.Forget(func(n base.Incident) bool { return n.Topic == topic && strings.Contains(n.Error, giveUpCommand) })
+	s.errors.forget(func(of string, err error) bool { return of == topic && errors.Is(err, errGiveUpAdvice) })
 }
 
 // Status describes the archive for the metrics and the doctor.
@@ -70,7 +98,7 @@ const maxHoleTopics = 20
 // Status returns what is known without a request.
 func (s *Store) Status() Status {
 	now := s.env.Now()
-	status := Status{Errors: s.errors.Load(), Dropped: s.losses.total.Load(), Failures: s.incidents.All(now)}
+	status := Status{Errors: s.errors.total.Load(), Dropped: s.losses.total.Load(), Failures: s.errors.incidents.All(now)}
 	status.Losses, status.Erased = s.losses.incidents.All(now), s.losses.erased.All(now)
 	if err := s.dispute(); errors.Is(err, ErrDisputed) {
 		status.Dispute = err.Error()

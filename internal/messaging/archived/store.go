@@ -119,10 +119,9 @@ type Store struct {
 	clock    lifetime.ClockWatch
 	restored restoreCache
 
-	failures  base.RefusalLog
-	errors    atomic.Int64
-	incidents base.Incidents // of the errors
-	losses    losses
+	failures base.RefusalLog
+	errors   errorLog
+	losses   losses
 }
 
 // New returns a store that has not looked at the archive yet.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -319,10 +318,10 @@ func lostSeal(off message.QueueOffset) archive.Seal { return archive.Seal{Offset
 func (t *topic) explain(err error) error {
 	switch {
 	case errors.Is(err, archive.ErrOvertaken):
-		return fmt.Errorf("%w; go back to the newer directory, or accept that with %s", err, giveUpCommand+t.name)
+		return fmt.Errorf("%w; go back to the newer directory, or accept that with %w %s", err, errGiveUpAdvice, t.name)
 	case errors.Is(err, archive.ErrMissing), errors.Is(err, archive.ErrNoMark), errors.Is(err, objects.ErrNotFound):
-		if !strings.Contains(err.Error(), t.orGiveUp()) {
-			return fmt.Errorf("%w; put it back, %s", err, t.orGiveUp())
+		if !errors.Is(err, errGiveUpAdvice) {
+			return fmt.Errorf("%w; put it back, or give it up with %w %s", err, errGiveUpAdvice, t.name)
 		}
 	}
 	return err
