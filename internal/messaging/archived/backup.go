@@ -18,7 +18,7 @@ func (s *Store) Holdings() (all []archive.Holding) {
 			switch v := q.currentView(); {
 			case v != nil && v.state.Begun:
 				held.Known, held.First, held.End, held.Restored = true, v.state.First, v.state.End, v.old.RestoredTo(v.state)
-			case t.ids == "", v != nil && len(t.oldGenerations) == 0 && v.absent == nil: // nothing is archived yet
+			case !t.hasArchive(), v != nil && len(t.oldGenerations) == 0 && v.absent == nil: // nothing is archived yet
 				held.Known = true
 			}
 			h.Queues = append(h.Queues, held)
@@ -28,6 +28,7 @@ func (s *Store) Holdings() (all []archive.Holding) {
 	return all
 }
 
+// forBackup converts evictions to the form that a back-up's catalog has.
 func forBackup(evictions []eviction) (all []archive.Departed) {
 	for _, d := range evictions {
 		all = append(all, archive.Departed{From: d.From, To: d.To, Settled: d.Settled})
@@ -35,7 +36,7 @@ func forBackup(evictions []eviction) (all []archive.Departed) {
 	return all
 }
 
-// AddDeparted completes the holdings of the store in dir, for a back-up that no broker makes.
+// AddDeparted adds the evictions of the store in dir to its holdings, for a back-up that no broker makes.
 func AddDeparted(fsys vfs.FS, dir string, holdings []archive.Holding) {
 	l, _ := loadLedger(fsys, dir) // without them, a restored broker leaves those holes to an operator
 	for _, h := range holdings {
@@ -46,8 +47,8 @@ func AddDeparted(fsys vfs.FS, dir string, holdings []archive.Holding) {
 	}
 }
 
-// NoteDeparted gives a restored directory what had left its original's log, by topic and queue id.
-// The archive may not have been told yet, and the broker could not tell that loss from absent segments.
+// NoteDeparted gives a restored directory its original's evictions, by topic and queue id. The archive may have no
+// note of them yet, and the broker could not tell that loss from absent segments.
 func NoteDeparted(fsys vfs.FS, dir string, evicted map[string]map[int32][]archive.Departed) error {
 	l, err := loadLedger(fsys, dir)
 	if err != nil {

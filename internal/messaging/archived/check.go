@@ -11,8 +11,9 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// check makes sure that the view is that of the archive, that the archive continues this broker's
-// log, and that the queue has begun. The caller holds q.work, and has prepared the topic.
+// check makes sure that the master may write the queue: the view is that of the archive, the archive continues this
+// broker's log, and the queue has begun. It writes the first mark if there is none. The caller holds q.work, and has
+// prepared the topic.
 func (q *queue) check(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -27,7 +28,7 @@ func (q *queue) check(ctx context.Context) (err error) {
 	switch {
 	case err != nil:
 		return err
-	case v.state.End > end || v.diverged || q.contradictsCommon(v.state, end):
+	case q.isOfOtherLog(v, end):
 		if !q.needsGeneration.Swap(true) {
 			q.s.env.Log.Warn("the archive has other messages than this log, which has lost its last messages or gone back in time; the topic begins a new generation",
 				"topic", q.name, "queueID", q.id, "archiveEnd", v.state.End, "queueEnd", end)
@@ -41,7 +42,11 @@ func (q *queue) check(ctx context.Context) (err error) {
 	}
 	if !v.state.Begun {
 		mark := archive.Mark{}
-		if d := q.description.Load(); d != nil && q.wasRestored(d) && len(q.evictions()) == 0 {
+		// A queue that a restore has left out had nothing archived before the log. Any other queue begins at 0, so that what
+		// the log has lost shows as a hole.
+		d := q.description.Load()
+		beginsWithLog := d != nil && q.wasRestored(d) && len(q.evictions()) == 0
+		if beginsWithLog {
 			mark = archive.Mark{First: firstInLog, Began: firstInLog}
 		}
 		if err := q.archive.Begin(ctx, mark); err != nil {
@@ -51,7 +56,8 @@ func (q *queue) check(ctx context.Context) (err error) {
 		v = q.setState(archive.NewState(mark))
 		q.hasBeginNote = true
 	}
-	if v.mayLackKeys { // the log shows it only until it expires
+	// The log proves this only until its records expire, so a note has to keep it.
+	if v.mayLackKeys {
 		if err := q.addNote(ctx, archive.Note{Kind: archive.Overtaken, To: v.state.Began}); err != nil {
 			return err
 		}
@@ -69,6 +75,12 @@ func (q *queue) check(ctx context.Context) (err error) {
 	}
 	q.checked = true
 	return nil
+}
+
+// isOfOtherLog reports whether a master must not continue the newest generation. A slave may lag behind the archive,
+// but a master that does has lost the end of its log, and would give those offsets to other messages.
+func (q *queue) isOfOtherLog(v *view, logEnd message.QueueOffset) bool {
+	return v.state.End > logEnd || v.diverged || q.contradictsCommon(v.state, logEnd)
 }
 
 // reportUnstoredQueues warns of archived messages whose queue the store lacks.
@@ -108,7 +120,7 @@ func (t *topic) uncomparedFrom() (at message.PhysicalOffset, uncompared bool) {
 	return at, uncompared
 }
 
-// continuesLog reports whether this master has looked at the archive of every queue, and none is of another log.
+// continuesLog reports whether this master has read the archive of every queue, and none is of another log.
 func (t *topic) continuesLog() bool {
 	return t.writable.Load() && t.isCurrent() && !t.anyView(func(v *view) bool { return v.diverged || v.aheadOfLog })
 }
@@ -126,6 +138,7 @@ func (t *topic) anyView(f func(*view) bool) bool {
 	})
 }
 
+// completeNotes writes the queue's begin note and end note, which show later that objects are missing.
 func (q *queue) completeNotes(ctx context.Context, state archive.State) error {
 	if !q.hasBeginNote {
 		if err := q.archive.NoteBegun(ctx, archive.Mark{First: state.Kept, Began: state.Began}); err != nil {

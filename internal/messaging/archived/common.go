@@ -10,12 +10,12 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// A new generation copies the whole log again, also the part that the old ones have. A slave may
-// have let that part go. If it takes over before the copy is done, those messages are in the archive,
-// but no reader would get them. So the generation notes up to where the old ones agree with its log,
-// and such a master copies from them.
+// A new generation copies the whole log again, also the part that the old generations have. A slave may have released
+// that part of its log. If it takes over before the copy is done, those messages are in the archive, but no reader
+// would get them. So a "common" note says up to where the old generations agree with the log, and such a master copies
+// from them.
 
-// findCommon returns that note for a generation that begins with the log, or one without offsets.
+// findCommon returns the common note for a new generation. Its To is 0 if there is nothing in common.
 func (q *queue) findCommon(ctx context.Context, old archive.Inheritance, firstInLog message.QueueOffset) (n archive.Note, _ error) {
 	_, end, _ := q.s.Store.QueueRange(q.name, q.id)
 	if !old.Known || old.OfOriginal {
@@ -36,13 +36,14 @@ func (q *queue) findCommon(ctx context.Context, old archive.Inheritance, firstIn
 		return n, ignoreDamage(err)
 	}
 	header, err := message.ParseHeader(last.Bytes)
-	if seal := q.sealAt(last.Offset); err == nil && seal == (archive.Seal{Offset: last.Offset, Position: header.PhysicalOffset, Time: header.StoreTimestamp}) {
+	seal := q.sealAt(last.Offset)
+	if err == nil && seal == (archive.Seal{Offset: last.Offset, Position: header.PhysicalOffset, Time: header.StoreTimestamp}) {
 		n = archive.Note{Kind: archive.Common, From: firstInLog, To: last.Next(), Seal: seal}
 	}
 	return n, nil
 }
 
-// pendingCommon returns the note while the generation has yet to copy some of its offsets.
+// pendingCommon returns the common note while the generation has yet to copy some of its offsets.
 func (q *queue) pendingCommon(state archive.State) (archive.Note, bool) {
 	for _, n := range state.Notes.Of(archive.Common) {
 		if q.copies && n.To > state.End {
@@ -73,7 +74,7 @@ func (q *queue) commonEnd(state archive.State, firstInLog message.QueueOffset) m
 	return to
 }
 
-// uncopiedCommon returns what the old generations have of those messages.
+// uncopiedCommon returns what the old generations have from state.End to commonEnd.
 func (q *queue) uncopiedCommon(ctx context.Context, state archive.State) (archive.History, error) {
 	firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
 	to := q.commonEnd(state, firstInLog)
@@ -134,11 +135,19 @@ func (q *queue) continueCompaction(ctx context.Context, old archive.Inheritance,
 	switch {
 	case err != nil || last.Time == 0:
 		return err == nil, err
-	case state.End > max(state.Began, state.First) && last.Offset >= state.End && state.Seal.Time < q.s.env.Now()-q.s.Tuning().Reserved.Milliseconds():
-		return false, nil // a value that is copied already may have lost the message that deletes it
+	case q.mayHaveDroppedDeletion(state, last):
+		return false, nil
 	}
 	err = q.archive.AddNote(ctx, archive.Note{Kind: archive.CompactedTo, To: last.Offset + 1, Seal: last})
 	return err == nil, err
+}
+
+// mayHaveDroppedDeletion reports whether the old generation may have compacted away a message that deletes a key,
+// after this generation has copied the key's value. Copying on would bring that value back. last is the newest record
+// that was compacted there.
+func (q *queue) mayHaveDroppedDeletion(state archive.State, last archive.Seal) bool {
+	hasCopies := state.End > max(state.Began, state.First)
+	return hasCopies && last.Offset >= state.End && state.Seal.Time < q.s.env.Now()-q.s.Tuning().Reserved.Milliseconds()
 }
 
 // recordsUntilGap yields the records from *next on, and moves *next past the offsets that it has covered.

@@ -29,11 +29,11 @@ func (p *pass) compactTopics(ctx context.Context, queues []*queue) {
 	}
 }
 
-// compact is a step of the queue.
+// compact runs one compaction of the queue, if that is due. The caller holds q.work.
 func (q *queue) compact(ctx context.Context) error {
 	s, v := q.s, q.currentView()
 	now := s.trustedNow()
-	if v == nil || !q.checked || now < q.compactAt || len(q.knownHoles()) > 0 || !s.mayErase() || !q.isCurrent() {
+	if !q.mayCompact(v, now) {
 		return nil
 	}
 	cfg := s.env.Settings()
@@ -47,7 +47,7 @@ func (q *queue) compact(ctx context.Context) error {
 	c.DirtyFrom = new(max(s.env.Replicated(ctx), logStart))
 	// An old generation may keep or bring back a value, so a record that deletes its key must stay while one is read.
 	reserved := s.Tuning().Reserved
-	dropsEmpty := reserved >= 0 && v.state.Kept >= v.state.Began
+	dropsEmpty := reserved >= 0 && !readsOldGenerations(v.state)
 	if dropsEmpty {
 		c.EmptyBefore, c.KeepEmptyFrom = now-reserved.Milliseconds(), s.env.KeptFrom(q.name, q.id)
 	}
@@ -72,10 +72,16 @@ func (q *queue) compact(ctx context.Context) error {
 	return nil
 }
 
+// mayCompact reports whether a compaction is due and allowed. It deletes segments, so it needs mayErase. It waits for
+// holes to close: a segment that is put back could have a value whose deletion was dropped meanwhile.
+func (q *queue) mayCompact(v *view, now int64) bool {
+	return v != nil && q.checked && now >= q.compactAt && len(q.knownHoles()) == 0 && q.s.mayErase() && q.isCurrent()
+}
+
 // compactOld drops the values in old generations that the messages before an offset replace. It
 // reports whether that is left for a later run. The caller holds q.work.
 func (q *queue) compactOld(ctx context.Context, v *view, c archive.Compaction, to message.QueueOffset) (isLeft bool, _ error) {
-	if v.state.Kept >= v.state.Began || to <= q.oldCompactedTo {
+	if !readsOldGenerations(v.state) || to <= q.oldCompactedTo {
 		return false, nil
 	}
 	now := q.s.trustedNow()
@@ -92,7 +98,7 @@ func (q *queue) compactOld(ctx context.Context, v *view, c archive.Compaction, t
 		q.s.cache.Forget(o.Queue)
 	}
 	if err != nil {
-		return true, ignoreDamage(err) // the patrol reports damage, and copies must go on
+		return true, ignoreDamage(err) // the scan for holes reports damage, and copies must go on
 	}
 	intervals := time.Duration(size / (oldSegmentsPerInterval * c.Limits.Size))
 	q.oldCompactedTo = to
@@ -100,8 +106,7 @@ func (q *queue) compactOld(ctx context.Context, v *view, c archive.Compaction, t
 	return false, nil
 }
 
-// changeableOldQueues returns the queue in those old generations that this group may change. A restored
-// broker leaves its original's alone.
+// changeableOldQueues returns the queue in the old generations that this group has created.
 func (q *queue) changeableOldQueues(ctx context.Context, v *view) (old []archive.OldQueue, _ error) {
 	for _, g := range q.oldGenerations {
 		state, begun := v.old.States[g.ID]

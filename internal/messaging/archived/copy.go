@@ -19,7 +19,7 @@ import (
 const (
 	// A copy waits until a queue has a segment's worth of messages, but no longer than this.
 	maxCopyDelay = time.Hour
-	// It does not wait when the disk is within so many percent of forced deletion.
+	// A copy does not wait when the disk is within so many percent of forced cleaning.
 	diskMargin = 10
 	// A compaction topic's newest messages stay in the log alone for this long, so that consumers
 	// which keep up never need the archive.
@@ -44,8 +44,8 @@ func (q *queue) copy(ctx context.Context) (more bool, err error) {
 // A flusher writes the open segment of w, which covers the offsets before end.
 type flusher func(ctx context.Context, w *archive.Writer, end message.QueueOffset) error
 
-// copyRecords copies the log's records from the end of w on, up to the first that takes refuses. It
-// stops after a number of segments, and then reports that there may be more.
+// copyRecords copies the log's records from the end of w on, up to the first for which takes is false. It stops after
+// a number of segments, and then reports that there may be more.
 func (q *queue) copyRecords(ctx context.Context, w *archive.Writer, takes func(*message.Header) bool, segments int, flush flusher) (more bool, err error) {
 	next := w.State().End
 	if more, err = q.write(ctx, w, q.logRecords(&next, takes), segments, flush, &next); errors.Is(err, errLeftLog) {
@@ -54,7 +54,7 @@ func (q *queue) copyRecords(ctx context.Context, w *archive.Writer, takes func(*
 	return more, err
 }
 
-// write is copyRecords for any records. The last segment ends at *end.
+// write is copyRecords for records from any source. The last segment ends at *end.
 func (q *queue) write(ctx context.Context, w *archive.Writer, records iter.Seq2[archive.Record, error], segments int, flush flusher, end *message.QueueOffset) (more bool, err error) {
 	if !q.s.writers.Acquire(ctx.Done()) {
 		return false, ctx.Err()
@@ -78,22 +78,23 @@ func (q *queue) write(ctx context.Context, w *archive.Writer, records iter.Seq2[
 	return false, flush(ctx, w, *end)
 }
 
-// flushedBefore takes the records before an offset that no crash can take from the log.
+// flushedBefore selects the records before an offset that are flushed, so that no crash can take them from the log.
 func (q *queue) flushedBefore(to message.QueueOffset) func(*message.Header) bool {
 	flushed := q.s.Replication().Flushed()
 	return func(h *message.Header) bool { return h.QueueOffset < to && h.PhysicalOffset < flushed }
 }
 
-// reachLog moves the end of the archive to the first message of the log, so that copies can go on.
-// The offsets in between come from an old generation or a Java broker's compaction log, or else they are a hole.
+// reachLog moves the end of the archive up to the first message of the log, so that copies can go on. The offsets in
+// between are copied from an old generation or from a Java broker's compaction log. What remains is skipped if a purge
+// or a deletion has ended it, and otherwise becomes a hole.
 func (q *queue) reachLog(ctx context.Context) error {
 	firstInLog, _, err := q.s.Store.QueueRange(q.name, q.id)
 	v := q.view.Load()
 	if err != nil || !q.copies || v.state.End >= firstInLog {
 		return err
 	}
-	// Another queue may yet show that the topic needs a new generation. That would begin at the
-	// departure, without what has been copied after it; see inheritedTo.
+	// Another queue may yet show that the topic needs a new generation. That one would begin at the evicted offsets, and
+	// hide what has been copied after them here; see inheritedTo.
 	if !q.continuesLog() {
 		return errNotCompared
 	}
@@ -101,7 +102,8 @@ func (q *queue) reachLog(ctx context.Context) error {
 		return err
 	}
 	v = q.view.Load()
-	if seal := v.state.Seal; v.hasJava && (seal.Time == 0 || seal.Position < 0) {
+	endsBeforeOwnLog := v.state.Seal.Time == 0 || v.state.Seal.Position < 0 // no record of the commit log is archived yet
+	if v.hasJava && endsBeforeOwnLog {
 		to := firstInLog
 		if evicted := q.evictions(); len(evicted) > 0 {
 			to = min(to, evicted[0].From)
@@ -115,16 +117,20 @@ func (q *queue) reachLog(ctx context.Context) error {
 	if from >= firstInLog {
 		return nil
 	}
-	if _, err := q.s.Store.PhysicalOffsetOf(q.name, q.id, firstInLog-1); errors.Is(err, store.ErrPurged) && !v.isRestored(from) {
+	// A purge of the log or a deletion of the topic has ended these messages, so skipping them is no loss. If an operator
+	// has undone that, they are missing like any others.
+	_, err = q.s.Store.PhysicalOffsetOf(q.name, q.id, firstInLog-1)
+	wasPurged, wasUndone := errors.Is(err, store.ErrPurged), v.isRestored(from)
+	if wasPurged && !wasUndone {
 		return q.noteLost(ctx, from, firstInLog, nil)
 	}
-	if to := q.removedTo(firstInLog); from < to && !v.isRestored(from) {
+	if to := q.removedTo(firstInLog); from < to && !wasUndone {
 		if err := q.noteLost(ctx, from, to, nil); err != nil || to == firstInLog {
 			return err
 		}
 		from = to
 	}
-	// The slaves are asked first. Once they see the new end, they would let their log go up to it.
+	// The slaves are asked first. Once they see the new end, they would release their log up to it.
 	if err := q.askSlaves(ctx, from, firstInLog); err != nil {
 		return err
 	}
@@ -139,11 +145,10 @@ func (q *queue) reachLog(ctx context.Context) error {
 }
 
 // removedTo returns the offset before which a deletion of the topic has taken the queue's messages.
-// firstInLog is the first offset of the log.
 //
-// A crash or a fail-over may come after a deletion has removed the queues and before the table of
-// topics has changed. The topic then keeps its generation, and its queues go on from their former
-// ends. No member will copy what the archive lacks before those, so a hole there would never close.
+// A crash or a fail-over may come after a deletion has removed the queues and before the table of topics has changed.
+// The topic then keeps its generation, and its queues go on from their former ends. No member will copy what the
+// archive lacks before those, so a hole there would never close.
 func (q *queue) removedTo(firstInLog message.QueueOffset) message.QueueOffset {
 	start, _ := q.s.Store.Range()
 	if at, ok := q.s.Replication().Removals()[q.name]; ok && at >= start { // the log has all later messages
@@ -161,19 +166,26 @@ var (
 	errNotMaster   = errors.Join(errReplaced, store.ErrFollower)
 	errLeftLog     = errors.New("the messages have left the log while they were copied")
 	errNotCompared = errors.New("the archive of some queues has not been compared with the log yet; try again in a few seconds")
-	// After errOtherWriter the queue is checked again, which tells whether that one has the same log.
+	// After errOtherWriter the queue is checked again, which tells whether the other broker has the same log.
 	errOtherWriter = errors.New("another broker has written to this archive")
 )
 
+// mayAppend reports whether the segment that a copy has built may still be written. The role, the owner or the topic
+// may have changed since the copy began. A topic that was deleted and created again has other messages at these
+// offsets.
+func (q *queue) mayAppend() bool {
+	return q.s.env.MayWrite() && q.s.dispute() == nil && q.currentView() != nil && q.isCurrent()
+}
+
+// flush is the flusher that adds a segment at the end of the archive.
 func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueOffset) error {
-	// A topic that was deleted and created again has other messages at these offsets.
-	if !q.s.env.MayWrite() || q.s.dispute() != nil || q.currentView() == nil || !q.isCurrent() {
+	if !q.mayAppend() {
 		return errNotMaster
 	}
 	if end <= w.State().End {
 		return nil
 	}
-	// The name of the next segment does not stop a second writer once compaction or expiry has freed it.
+	// As a rule a second writer fails, because the segment's name is taken. But compaction and expiry free names.
 	if now, err := q.fetchState(ctx); err != nil {
 		return err
 	} else if known := w.State(); now.End != known.End || now.Mark != known.Mark {
@@ -196,12 +208,13 @@ func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueO
 	return nil
 }
 
-// due returns which of the queue's next messages are to be copied now, or nil for none.
+// dueRecords returns a test that selects the records to copy now, or nil if none is due. Only flushed records are
+// copied, and as a rule only those of closed log files.
 func (q *queue) dueRecords(v *view, end message.QueueOffset) func(*message.Header) bool {
 	s := q.s
 	firstInLog, _, _ := s.Store.QueueRange(q.name, q.id)
 	next := firstInLog
-	if q.isCopiedToEndOf(v, end) {
+	if q.mayReleaseLog(v, end) {
 		next = max(next, v.state.End)
 	}
 	at, closed, flushed := max(q.positionFrom(next, end), 0), s.LastFileStart(), s.Replication().Flushed()
@@ -223,7 +236,8 @@ func (q *queue) dueRecords(v *view, end message.QueueOffset) func(*message.Heade
 			}
 		}
 	}
-	if at < closed && (age >= s.copyDelay() || int64(end-v.state.End)*int64(s.SizeAt(at)) >= s.env.Limits.RawSize || s.diskIsFilling() || s.aSlaveLacks(at)) {
+	fillsASegment := func() bool { return int64(end-v.state.End)*int64(s.SizeAt(at)) >= s.env.Limits.RawSize }
+	if at < closed && (age >= s.copyDelay() || fillsASegment() || s.diskIsFilling() || s.aSlaveLacks(at)) {
 		return func(h *message.Header) bool { return h.PhysicalOffset < min(closed, flushed) }
 	}
 	return nil
@@ -241,8 +255,8 @@ func (s *Store) diskIsFilling() bool {
 	return err != nil || used > s.Tuning().DiskCleanForciblyPercent-diskMargin
 }
 
-// logRecords yields the records from *next on, up to the first that takes refuses, and moves *next
-// past them. A record is valid until the next one.
+// logRecords yields the records from *next on, up to the first for which takes is false, and moves *next past them. A
+// record is valid until the next one.
 func (q *queue) logRecords(next *message.QueueOffset, takes func(*message.Header) bool) iter.Seq2[archive.Record, error] {
 	return func(yield func(archive.Record, error) bool) {
 		batched, ofJava := q.s.env.Topics.IsBatch(q.name), q.view.Load().hasJava
@@ -256,8 +270,10 @@ func (q *queue) logRecords(next *message.QueueOffset, takes func(*message.Header
 			if got.NextOffset <= *next {
 				return
 			}
-			// The store skips what a full disk has just removed, and the segment would hide that.
-			if firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id); firstInLog > *next && (len(got.Records) == 0 || got.Records[0].QueueOffset > *next) {
+			// The store skips what a full disk has just removed. A segment that covered those offsets would hide the loss.
+			firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
+			hasSkipped := firstInLog > *next && (len(got.Records) == 0 || got.Records[0].QueueOffset > *next)
+			if hasSkipped {
 				yield(archive.Record{}, errLeftLog)
 				return
 			}
@@ -268,7 +284,8 @@ func (q *queue) logRecords(next *message.QueueOffset, takes func(*message.Header
 					*next = max(*next, r.Offset)
 					return
 				}
-				if err == nil && ofJava && !archive.HasKey(&v) { // Java takes it in a batch, and shows it to no consumer
+				// Java accepts a message without a key in a batch, and shows it to no consumer.
+				if err == nil && ofJava && !archive.HasKey(&v) {
 					continue
 				}
 				if err == nil && batched {

@@ -15,7 +15,8 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// A deletion is a deleted topic whose generation is still in the archive. An earlier release has
+// A deletion is a deleted topic whose generation is still in the archive. It can be undone until it is due;
+// beginDeletions then sets Begun, and deleteGenerations deletes the objects and the entry. An earlier release has
 // noted only Topic and ID.
 type deletion struct {
 	Topic string `json:"topic"`
@@ -23,7 +24,7 @@ type deletion struct {
 	// Ran is the running time of the deletion, or archive.Erased. Time is its time in ms, for operators.
 	Ran  int64 `json:"ran,omitempty"`
 	Time int64 `json:"time,omitempty"`
-	// The topic comes back with these. Offsets are by group, and like Ends by queue id.
+	// An undo creates the topic from these. Offsets are by group, and like Ends by queue id.
 	Config  *remoting.TopicConfig         `json:"config,omitempty"`
 	Ends    map[int32]message.QueueOffset `json:"ends,omitempty"`
 	Offsets map[string]map[int32]int64    `json:"offsets,omitempty"`
@@ -141,7 +142,9 @@ func (s *Store) deleteGenerations(ctx context.Context) error {
 	var done []string
 	var err error
 	for _, d := range s.deletions() {
-		if _, isRead := s.topicUses(d); !d.Begun || isRead || err != nil || !s.mayErase() {
+		_, isRead := s.topicUses(d)
+		isUnused := d.Begun && !isRead // a topic may have been given the generation's id since the deletion began
+		if !isUnused || err != nil || !s.mayErase() {
 			continue
 		}
 		round, cancel := context.WithTimeout(ctx, deletionRound)
@@ -160,15 +163,19 @@ func (s *Store) deleteGenerations(ctx context.Context) error {
 	}))
 }
 
-// beginDeletions makes the deletions that are due final. It drops the entries of those that have
-// failed or were undone.
+// isDeletionDue reports whether advanceDeletion has to decide on a deletion now. An entry of an earlier release cannot
+// be undone, and is due at once. A generation stays while a later topic of that name reads it as an old one, which
+// happens if a tool has repeated its id.
+func (s *Store) isDeletionDue(d deletion) bool {
+	isNewest, isRead := s.topicUses(d)
+	return !d.Begun && (isNewest || !isRead) && (d.Config == nil || s.isDueForErasure(d.Ran))
+}
+
+// beginDeletions makes the deletions that are due final. It drops the entries of those that have failed or were
+// undone.
 func (s *Store) beginDeletions(ctx context.Context) error {
-	isDue := func(d deletion) bool {
-		own, isRead := s.topicUses(d) // a new topic of that name reads the generation if a tool has repeated its id
-		return !d.Begun && (own || !isRead) && (d.Config == nil || s.isDueForErasure(d.Ran))
-	}
 	all := s.deletions()
-	if !s.env.MayWrite() || !slices.ContainsFunc(all, isDue) {
+	if !s.env.MayWrite() || !slices.ContainsFunc(all, s.isDeletionDue) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -177,7 +184,8 @@ func (s *Store) beginDeletions(ctx context.Context) error {
 		return nil
 	}
 	defer s.undoing.Release()
-	due := slices.DeleteFunc(s.deletions(), func(d deletion) bool { return !isDue(d) })
+	due := slices.DeleteFunc(s.deletions(), func(d deletion) bool { return !s.isDeletionDue(d) })
+	// A fail-over to a slave that lacks the deletion would bring the topic back without its archive.
 	if len(due) > 0 && !s.env.ChangesReplicated(ctx) {
 		s.deletionWaits.Note(s.env.Log, slog.LevelInfo, due[0].Topic, "the archive of a deleted topic stays until the slaves have that change", "topic", due[0].Topic)
 		return nil
@@ -209,9 +217,9 @@ func (s *Store) beginDeletions(ctx context.Context) error {
 	})
 }
 
-// decide puts the next state of a deletion that is due into next, unless that stays as it is.
+// advanceDeletion puts the next state of a deletion that is due into next, unless it stays as it is.
 func (s *Store) advanceDeletion(ctx context.Context, d deletion, next map[string]*deletion) error {
-	if _, isRead := s.topicUses(d); isRead {
+	if _, isRead := s.topicUses(d); isRead { // the deletion has failed, or was undone
 		next[d.ID] = nil
 		return nil
 	}
@@ -227,7 +235,7 @@ func (s *Store) advanceDeletion(ctx context.Context, d deletion, next map[string
 		}
 	case err != nil:
 		return err
-	case found.Created < g.RestoredAt: // it is of the broker from which this one was restored
+	case found.Created < g.RestoredAt: // the generation is the original's, which still needs it
 		next[d.ID] = nil
 	default:
 		if err := s.checkOwner(ctx); err != nil || !s.mayErase() {
@@ -239,8 +247,8 @@ func (s *Store) advanceDeletion(ctx context.Context, d deletion, next map[string
 	return nil
 }
 
-// use reports whether a topic writes the generation of a deletion, and whether it reads it.
-func (s *Store) topicUses(d deletion) (own, isRead bool) {
+// topicUses reports whether a topic has the generation of a deletion as its newest, and whether it has it at all.
+func (s *Store) topicUses(d deletion) (isNewest, isRead bool) {
 	c, ok := s.env.Topics.Get(d.Topic)
 	if !ok {
 		return false, false
@@ -249,8 +257,8 @@ func (s *Store) topicUses(d deletion) (own, isRead bool) {
 	return id == d.ID, metadata.NamesArchive(c, d.ID)
 }
 
-// deleteLineage deletes the generation of a deleted topic, and those of its older ones that this
-// group has created and that no other topic of that name reads.
+// deleteLineage deletes the generation of a deleted topic, the oldest first. An old generation stays if another group
+// has created it, if a topic of that name reads it, or if undoing another deletion would need it.
 func (s *Store) deleteLineage(ctx context.Context, d deletion) error {
 	ids := []string{d.ID}
 	if d.Config != nil {
@@ -262,10 +270,11 @@ func (s *Store) deleteLineage(ctx context.Context, d deletion) error {
 		g := s.generationOf(d.Topic, id)
 		found, err := g.Describe(ctx)
 		_, isRead := s.topicUses(deletion{Topic: d.Topic, ID: id})
-		isRead = isRead || slices.ContainsFunc(others, func(other deletion) bool {
+		isNeededForUndo := slices.ContainsFunc(others, func(other deletion) bool {
 			return !other.Begun && (other.ID == id || other.Config != nil && metadata.NamesArchive(other.Config, id))
 		})
-		if errors.Is(err, archive.ErrMissing) || err == nil && id != d.ID && (isRead || !s.hasCreated(g, found)) {
+		oldMustStay := err == nil && id != d.ID && (isRead || isNeededForUndo || !s.hasCreated(g, found))
+		if errors.Is(err, archive.ErrMissing) || oldMustStay {
 			continue
 		}
 		if err == nil {

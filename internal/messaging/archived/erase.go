@@ -12,25 +12,26 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/objects"
 )
 
-// This file deletes the segments of messages that have ended. They stay for archiveUndoTime, so that
-// a slip can be undone. That time is counted while a master runs, and never read from the clock.
+// This file deletes the segments of messages that have ended, in two steps: erase sets a mark, and sweep deletes what
+// is before it. The segments stay for archiveUndoTime, so that a mistake can be undone. That time is running time: it
+// is counted while a master runs, and never read from the clock, which may jump.
 
 const (
 	// runningTimeInterval is how often the running time is saved and sent to the slaves. A crash or a fail-over
 	// loses up to that much, which only keeps segments for longer.
 	runningTimeInterval = 10 * time.Minute
-	// fullMargin frees the archive's disk so many percent before log files would be deleted by force.
+	// The archive's disk counts as full so many percent before log files would be deleted by force.
 	fullMargin = 2
 	// fullFor is how long a location counts as full after it has refused a write.
 	fullFor = time.Minute
 )
 
-// undoTime is negative for ever.
+// undoTime returns archiveUndoTime. A negative time is for ever.
 func (s *Store) undoTime() time.Duration {
 	return settings.ArchiveUndoTime.Of(s.env.Settings()).Truncate(time.Millisecond)
 }
 
-// ran returns the group's running time in ms.
+// runningTime returns the group's running time in ms.
 func (s *Store) runningTime() (ms int64) {
 	s.ledger.use(func(c *ledgerContent) { ms = c.RunningTime })
 	return ms + s.unsavedRunningTime.Load()
@@ -52,18 +53,20 @@ func (p *pass) countRunningTime(ctx context.Context) error {
 
 func (s *Store) addRunningTime(c *ledgerContent) { c.RunningTime += s.unsavedRunningTime.Swap(0) }
 
-// isDue reports whether what has ended at a running time is to be erased now.
+// isDueForErasure reports whether messages that have ended at a running time are to be erased now: an operator has
+// asked for that, their time for an undo has passed, or the archive needs their room.
 func (s *Store) isDueForErasure(endedAt int64) bool {
 	return endedAt == archive.Erased || s.hasRun(s.undoTime(), endedAt) || s.isFull()
 }
 
-// hasRun reports whether a time has passed since a running time. A negative one never does.
+// hasRun reports whether d has passed since a running time. A negative d never does. Each call keeps the running time
+// counting.
 func (s *Store) hasRun(d time.Duration, since int64) bool {
 	s.waitedAt.Store(new(time.Now()))
 	return d >= 0 && s.runningTime()-since >= d.Milliseconds()
 }
 
-// isFull reports whether the archive's place has no room for messages that have ended.
+// isFull reports whether the archive has no room to keep messages that have ended.
 func (s *Store) isFull() bool {
 	return s.diskIsFull.Load() || isWithin(s.refusedAt.Load(), fullFor)
 }
@@ -78,7 +81,7 @@ func (s *Store) checkDiskUsage(ctx context.Context) {
 	s.diskIsFull.Store(ok && used >= s.Tuning().DiskCleanForciblyPercent-fullMargin)
 }
 
-// noteIfFull reports whether an error says that the place is full, and remembers that.
+// noteIfFull reports whether an error says that the archive is full, and remembers that.
 func (s *Store) noteIfFull(err error) bool {
 	full := errors.Is(err, base.ErrDiskFull)
 	if full {
@@ -87,8 +90,8 @@ func (s *Store) noteIfFull(err error) bool {
 	return full
 }
 
-// setMark sets the mark for messages that have ended. If the place is too full even for that, their
-// segments go first. Readers meet no hole, because a note or the ledger says that they have ended.
+// setMark sets the mark for messages that have ended. If the archive is too full even for that, their segments are
+// deleted first. Readers meet no hole, because a note or the ledger says that they have ended.
 func (q *queue) setMark(ctx context.Context, mark archive.Mark) error {
 	err := q.archive.SetMark(ctx, mark)
 	if q.s.noteIfFull(err) && q.othersKnowPurge(ctx) {
@@ -99,24 +102,32 @@ func (q *queue) setMark(ctx context.Context, mark archive.Mark) error {
 	return err
 }
 
-// erase sets the mark for the notes that are due. The caller holds q.work, and has checked the queue.
+// isErasable reports whether the messages that a purged or expired note has ended are to be erased now. A premature
+// expiry never is, because expire is about to take it back.
+func (q *queue) isErasable(n archive.Note) bool {
+	return !q.isPremature(n) && q.s.isDueForErasure(n.Ran)
+}
+
+// erase sets the mark for the highest note that is erasable. The caller holds q.work, and has checked the queue.
 func (q *queue) erase(ctx context.Context) error {
 	state := q.view.Load().state
 	var due archive.Note
 	for _, n := range state.Notes.Of(archive.Purged, archive.Expired) {
-		if ran := q.s.runningTime(); n.Ran > ran+2*runningTimeInterval.Milliseconds() { // the ledger was lost, so the time begins again
+		// A note from far in the future shows that the ledger was lost, and the running time with it. Its time for an undo
+		// begins again, or its segments would stay for too long.
+		if now := q.s.runningTime(); n.Ran > now+2*runningTimeInterval.Milliseconds() {
 			again := n
-			again.Ran = ran
+			again.Ran = now
 			if err := q.addNote(ctx, again); err != nil {
 				return err
 			}
 			return q.deleteNotes(ctx, archive.Notes{n})
 		}
-		if n.To > due.To && !q.isPremature(n) && q.s.isDueForErasure(n.Ran) {
+		if n.To > due.To && q.isErasable(n) {
 			due = n
 		}
 	}
-	for _, old := range q.oldEndingNotes(func(n archive.Note) bool { return !q.isPremature(n) && q.s.isDueForErasure(n.Ran) }) {
+	for _, old := range q.oldEndingNotes(q.isErasable) {
 		for _, n := range old.notes {
 			if to := min(n.To, state.Began); to > max(due.To, state.Kept) {
 				due = archive.Note{To: to}
@@ -146,7 +157,8 @@ func outlivesClaim(n archive.Note) bool {
 	return n.Kind == archive.Lost || n.Kind == archive.Accepted || n.Kind == archive.Restored || n.Kind == archive.Overtaken
 }
 
-// makeNotesFinal replaces the lasting notes by ones that count for every reader, after archiveUndoTime.
+// makeNotesFinal writes the notes that outlive their claim again without one, after archiveUndoTime. They then count
+// for every broker.
 func (q *queue) makeNotesFinal(ctx context.Context) error {
 	for _, n := range q.view.Load().state.Notes {
 		if n.Claim == "" || !outlivesClaim(n) || !q.s.hasRun(q.s.undoTime(), n.Ran) {
@@ -171,17 +183,22 @@ func (p *pass) sweep(ctx context.Context, queues []*queue) {
 		p.checkDiskUsage(ctx)
 	}
 	for _, q := range queues {
-		if v := q.currentView(); v != nil && !v.diverged && p.mayErase() {
+		v := q.currentView()
+		markIsOfThisLog := v != nil && !v.diverged // the mark of another log says nothing about this one's messages
+		if markIsOfThisLog && p.mayErase() {
 			p.try(ctx, &q.swept, q.name, func() error { return q.sweep(ctx, v.state) })
 		}
 	}
 	p.try(ctx, p.ledger, "", func() error { return errors.Join(p.withdrawObsolete(ctx), p.deleteGenerations(ctx)) })
 }
 
+// sweep deletes the segments before the mark, and the end notes before the last one.
 func (q *queue) sweep(ctx context.Context, state archive.State) (err error) {
 	_, pending := q.pendingCommon(state)
 	_, wasPending := q.pendingCommon(q.swept)
-	if state.Kept > q.swept.Kept || state.Kept > 0 && wasPending && !pending {
+	markHasRisen := state.Kept > q.swept.Kept
+	commonIsJustCopied := state.Kept > 0 && wasPending && !pending // this may free more of the old generations
+	if markHasRisen || commonIsJustCopied {
 		err = errors.Join(q.archive.Sweep(ctx, state.Kept), q.sweepOldGenerations(ctx, state))
 	}
 	if err == nil && state.End > q.swept.End {
@@ -193,7 +210,16 @@ func (q *queue) sweep(ctx context.Context, state archive.State) (err error) {
 	return err
 }
 
-// sweepOldGenerations deletes what has ended for good in the old generations that this group has created.
+// needsOldGenerations reports whether an old generation may still be read after the mark of the newest. If not, the
+// rest of it is a duplicate, or of a log that was lost. But until the common offsets are copied again, a promoted
+// slave may have no other source for them.
+func (q *queue) needsOldGenerations(state archive.State) bool {
+	_, pending := q.pendingCommon(state)
+	return readsOldGenerations(state) || pending
+}
+
+// sweepOldGenerations deletes the segments of the old generations that this group has created: those before the newest
+// generation's mark, or all if they are not needed. It skips a damaged generation.
 func (q *queue) sweepOldGenerations(ctx context.Context, state archive.State) error {
 	for _, g := range q.oldGenerations {
 		d, err := g.Describe(ctx)
@@ -202,12 +228,12 @@ func (q *queue) sweepOldGenerations(ctx context.Context, state archive.State) er
 		}
 		old := g.Queue(q.id)
 		found, stateErr := old.State(ctx)
-		if err = cmp.Or(err, stateErr); archive.IsDamage(err) || err == nil && !found.Begun {
+		err = cmp.Or(err, stateErr)
+		if archive.IsDamage(err) || err == nil && !found.Begun {
 			continue
 		}
 		first := min(state.Kept, found.End)
-		// The rest is of a log that was lost. But until it is copied again, a slave may have no other source.
-		if _, pending := q.pendingCommon(state); state.Kept >= state.Began && !pending {
+		if !q.needsOldGenerations(state) {
 			first = found.End
 		}
 		if err == nil && first > found.Kept {

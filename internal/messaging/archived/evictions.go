@@ -14,16 +14,16 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// A departure is a range of offsets that has left this broker's log, and may not be in the archive.
+// An eviction is a range of offsets that has left this broker's log before it was known to be in the archive.
 //
-// A hole in the archive looks the same whether its messages were never copied or their segments are
-// absent. Only a departure shows that they have ended, so the ledger has it until the hole is closed.
+// A hole looks the same whether its messages were never copied or their segments are only absent. Only an eviction
+// shows that they are gone, so the ledger has it until the hole is closed.
 type eviction struct {
 	From message.QueueOffset `json:"from"`
 	To   message.QueueOffset `json:"to"`
 	// Settled says that a rule has ended the messages, or that their loss has been reported.
 	Settled bool `json:"settled,omitempty"`
-	AsSlave bool `json:"asSlave,omitempty"`
+	AsSlave bool `json:"asSlave,omitempty"` // the broker was a slave, so its master may have the messages
 	// LogStart is where the log began afterwards. A slave whose log begins earlier may have the messages.
 	LogStart message.PhysicalOffset `json:"logStart"`
 	// Oldest is the id of the topic's oldest generation, or "". It tells the topic from a later one of its name.
@@ -34,21 +34,21 @@ func (t *topic) oldestID() string {
 	return t.ids[strings.LastIndex(t.ids, metadata.ArchiveIDSeparator)+1:]
 }
 
-// departures returns those of the queue, in their order.
+// evictions returns the queue's evictions, in their order.
 func (q *queue) evictions() (all []eviction) {
 	q.s.ledger.use(func(c *ledgerContent) { all = slices.Clone(c.Member.Evictions[q.name][q.id]) })
 	return q.withoutEarlierTopics(all)
 }
 
-// withoutEarlierTopics deletes the departures of a deleted topic of the same name.
+// withoutEarlierTopics deletes the evictions of a deleted topic of the same name.
 func (t *topic) withoutEarlierTopics(all []eviction) []eviction {
 	return slices.DeleteFunc(all, func(d eviction) bool { return d.Oldest != "" && d.Oldest != t.oldestID() })
 }
 
-// leftOut returns the offsets that this member has never had, until the topic has a generation. In
-// that they are a hole.
+// leftOut returns the offsets that this member has never had. Once the topic has an archive, they are a hole there
+// instead.
 func (q *queue) leftOut() lifetime.Span {
-	if q.ids != "" {
+	if q.hasArchive() {
 		return lifetime.Span{}
 	}
 	return q.s.env.LeftOut(q.name, q.id)
@@ -67,7 +67,7 @@ func (q *queue) firstUnsettled() (message.QueueOffset, bool) {
 	return 0, false
 }
 
-// changeEvictions replaces them in memory.
+// changeEvictions replaces the queue's evictions in the ledger, without saving it.
 func (q *queue) changeEvictions(change func([]eviction) []eviction) {
 	q.s.ledger.use(func(c *ledgerContent) {
 		next := change(c.Member.Evictions[q.name][q.id])
@@ -88,16 +88,17 @@ func (q *queue) addEviction(from, to message.QueueOffset, settled bool) {
 	})
 }
 
-// forgetEvictions drops the departures that end before the archive does, and that open does not keep.
+// forgetEvictions drops the evictions that the archive has passed, apart from those for which open is true.
 func (q *queue) forgetEvictions(v *view, open func(eviction) bool) {
 	isOver := func(d eviction) bool { return d.To <= v.state.End && !open(d) }
-	if v.state.Begun && !v.diverged && !v.aheadOfLog && slices.ContainsFunc(q.evictions(), isOver) {
+	isOfThisLog := v.state.Begun && !v.diverged && !v.aheadOfLog // the end of another log's archive says nothing
+	if isOfThisLog && slices.ContainsFunc(q.evictions(), isOver) {
 		q.changeEvictions(func(all []eviction) []eviction { return slices.DeleteFunc(all, isOver) })
 	}
 }
 
-// shareEvictions has a master's open departures taken to its slaves. Without them, a member that
-// replaces this one and lacks those messages too could not tell their loss from absent segments.
+// shareEvictions puts a master's unsettled evictions into the part of the ledger that slaves copy. Without them, a
+// member that replaces this one and lacks those messages too could not tell their loss from absent segments.
 func (s *Store) shareEvictions() {
 	if !s.env.IsMaster() {
 		return
@@ -118,8 +119,8 @@ func (s *Store) shareEvictions() {
 	})
 }
 
-// inheritEvictions takes over the former master's departures, as far as this log lacks their
-// offsets and no departure of its own has them.
+// inheritEvictions takes over the former master's evictions, as far as this log lacks their offsets and no eviction of
+// its own has them.
 func (t *topic) inheritEvictions() {
 	var theirs map[int32][]eviction
 	wasSlave := false
@@ -162,14 +163,15 @@ func (s *Store) LeftLog(ranges []store.Expiry) (ended []store.Expiry) {
 	return ended
 }
 
-// saveChangedLedger saves the departures. After an error the next pass tries again.
+// saveChangedLedger saves the ledger if it has changed. After an error the next pass tries again.
 func (s *Store) saveChangedLedger() {
 	if s.ledgerChanged.Swap(false) && s.ledger.save() != nil {
 		s.ledgerChanged.Store(true)
 	}
 }
 
-// leftLog returns the offset from which the messages of a range are known to have ended.
+// leftLog records the part of a range that the archive may lack as an eviction. It returns the offset from which the
+// messages of the range are known to have ended.
 func (q *queue) leftLog(e store.Expiry) message.QueueOffset {
 	// A copy publishes its view before it clears these flags, so they are read first.
 	mayHaveMore := q.copying.Load() || q.writeInDoubt.Load()
@@ -178,16 +180,16 @@ func (q *queue) leftLog(e store.Expiry) message.QueueOffset {
 		from = max(from, min(v.state.End, v.suspectFrom))
 	}
 	switch {
-	case from >= e.To:
-	case e.Purged || !q.copies:
-		if q.ids != "" || q.copies {
+	case from >= e.To: // the archive has them all
+	case e.Purged || !q.copies: // a rule has ended them, so they are no loss
+		if q.hasArchive() || q.copies {
 			q.addEviction(from, e.To, true)
 		}
-	case !q.s.env.IsMaster():
-		if q.ids != "" {
+	case !q.s.env.IsMaster(): // the master decides whether they are lost
+		if q.hasArchive() {
 			q.addEviction(from, e.To, false)
 		}
-	case !q.s.env.HasReplicas() && (q.ids == "" || !mayHaveMore && q.isExactUpTo(v, e.To)):
+	case q.isCertainlyLost(v, e.To, mayHaveMore):
 		q.addEviction(from, e.To, true)
 		q.reportLoss(from, e.To)
 	default:
@@ -200,6 +202,13 @@ func (q *queue) leftLog(e store.Expiry) message.QueueOffset {
 		return e.From
 	}
 	return from
+}
+
+// isCertainlyLost reports whether a master can tell at once that evicted messages before an offset have no copy: no
+// replica can have them, and the archive is known to lack them. mayHaveMore says that a copy may have written a
+// segment which v lacks. In any other case, repair decides later.
+func (q *queue) isCertainlyLost(v *view, to message.QueueOffset, mayHaveMore bool) bool {
+	return !q.s.env.HasReplicas() && (!q.hasArchive() || !mayHaveMore && q.isExactUpTo(v, to))
 }
 
 // isExactUpTo reports whether a view shows all that the archive has before an offset. What it lacks

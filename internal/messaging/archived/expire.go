@@ -17,8 +17,8 @@ const (
 	exactExpirySlack = time.Minute
 )
 
-// isPremature reports whether a note has ended messages that are not too old by the present
-// reserve.time and clock. One of the two was wrong, or has been changed since.
+// isPremature reports whether an expiry has ended messages that are not too old by the present reserve.time and clock.
+// One of the two was wrong, or has been changed since. Such a note is taken back, and never erased.
 func (q *queue) isPremature(n archive.Note) bool {
 	return n.Kind == archive.Expired && (q.hours >= lifetime.ForEver || n.Before > q.s.env.Now()-q.hours*time.Hour.Milliseconds()+expirySlack.Milliseconds())
 }
@@ -45,7 +45,8 @@ func (q *queue) expire(ctx context.Context) error {
 	return q.bringBack(ctx, premature, nil)
 }
 
-// endExpired ends the messages of a state that are older than the topic's time.
+// endExpired ends the messages of a state that are older than the topic's time. It stops at the first message that a
+// group with keep.unread has not consumed.
 func (q *queue) endExpired(ctx context.Context, state archive.State) error {
 	h := q.historyOf(q.view.Load(), state)
 	if q.hours >= lifetime.ForEver || len(h) == 0 {
@@ -70,7 +71,7 @@ func (q *queue) endExpired(ctx context.Context, state archive.State) error {
 			return err
 		}
 	}
-	// What a group keeps is looked at again after the slack. A wrong clock may have given a time ahead.
+	// What a group keeps is examined again after the slack. A wrong clock may have given nextTime a value in the future.
 	q.oldest = max(before, min(nextTime, q.s.env.Now()))
 	return nil
 }
@@ -101,8 +102,8 @@ func (q *queue) endOfOlder(ctx context.Context, h archive.History, before int64,
 	return to, 0, err
 }
 
-// end ends the messages before n.To. Their segments stay until erase deletes them. The caller holds
-// q.work, and has checked the queue.
+// endMessages ends the messages before n.To with a note, and reports them. The caller holds q.work, and has checked
+// the queue.
 func (q *queue) endMessages(ctx context.Context, n archive.Note) error {
 	v := q.view.Load()
 	if err := q.addNote(ctx, q.completeEndingNote(v, n)); err != nil {
@@ -112,7 +113,7 @@ func (q *queue) endMessages(ctx context.Context, n archive.Note) error {
 	return nil
 }
 
-// ending completes a note that ends messages.
+// completeEndingNote gives a note that ends messages its seal, and the first offset that was never copied.
 func (q *queue) completeEndingNote(v *view, n archive.Note) archive.Note {
 	n.From, n.Seal = min(v.state.End, n.To), q.sealAt(n.To-1)
 	return n

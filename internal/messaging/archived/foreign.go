@@ -15,9 +15,9 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// A copy of a directory owns the archive while its original is away, and may erase there. Unlike a note,
-// its mark cannot be ignored, because the segments are gone. So the original reports those messages as
-// lost, once, and copies again what its log still has. The ledger has the marks that are accounted for.
+// A copy of a directory owns the archive while its original is away, and may leave notes and marks there. The original
+// ignores and removes the notes. It cannot ignore a mark, because the segments are gone. So it reports those messages
+// as lost, once, and copies again what its log still has. The ledger has the marks that are accounted for.
 
 // maxMasters bounds the former masters that a member remembers.
 const maxMasters = 16
@@ -43,17 +43,17 @@ func (m *memberLedger) noteMaster(writer string) {
 	}
 }
 
-// isOfMissedRun reports whether a mark with an unknown claim is this group's own all the same.
+// isOfMissedRun reports whether a foreign mark is this group's own all the same.
 //
-// A snapshot does not know the later runs of its broker, and a slave that was away does not know
-// those of its master. They have erased by this group's rules, so no copy is to blame.
+// A snapshot does not know the later runs of its broker, and a slave that was away does not know those of its master.
+// Those runs have erased by this group's rules, so their marks are no loss.
 func (s *Store) isOfMissedRun(m archive.Mark) (is bool) {
 	s.ledger.use(func(c *ledgerContent) { is = slices.Contains(c.Member.Masters, m.Writer) })
 	return is || m.Writer == s.writer()
 }
 
-// hasForeignMark reports whether the mark of a generation is of a writer that this group does not know.
-// 0.1.0 names no writer, so such a mark is strange if it has risen since this group has seen it.
+// hasForeignMark reports whether the mark of a generation is of a writer that this group does not know. Release 0.1.0
+// puts no claim into a mark, so such a mark is foreign if it has risen since this group has seen it.
 func (q *queue) hasForeignMark(g archive.Generation, state archive.State) bool {
 	if state.Claim != "" {
 		return !q.s.ledger.Has(state.Claim)
@@ -68,7 +68,7 @@ func (q *queue) accountedMark(g archive.Generation) (first message.QueueOffset, 
 	return first, ok
 }
 
-// accountForMark raises that mark, and returns the one before.
+// accountForMark raises the accounted mark, and returns its former value.
 func (q *queue) accountForMark(g archive.Generation, first message.QueueOffset) (before message.QueueOffset) {
 	q.s.ledger.use(func(c *ledgerContent) {
 		var ok bool
@@ -99,17 +99,19 @@ func (q *queue) reportForeignMarks(ctx context.Context, states map[string]archiv
 	for _, g := range slices.Backward(q.lineage()) {
 		state := states[g.ID]
 		to := min(state.Kept, first)
-		switch accounted, _ := q.accountedMark(g); {
+		accounted, _ := q.accountedMark(g)
+		isUnreported := to > max(ended, accounted)
+		switch {
 		case !state.Begun:
 		case !q.hasForeignMark(g, state):
 			q.accountForOwnMark(g, state.Kept)
-		case to > max(ended, accounted) && !q.s.mayBeSuccessor(ctx, state.Claim):
+		case isUnreported && !q.s.mayBeSuccessor(ctx, state.Claim):
 			d, err := g.Describe(ctx)
 			if err != nil {
 				return err
 			}
-			// reportEndedAtOriginal tells of a restored broker's original.
-			if from := max(ended, q.accountForMark(g, to)); from < to && d.Created >= g.RestoredAt {
+			isOfOriginal := d.Created < g.RestoredAt // reportEndedAtOriginal reports those marks
+			if from := max(ended, q.accountForMark(g, to)); from < to && !isOfOriginal {
 				q.reportErased(state.Mark, from, to)
 			}
 		}
@@ -132,7 +134,7 @@ func (s *Store) mayBeSuccessor(ctx context.Context, claim string) bool {
 	return err == nil && !c.Uncontrolled
 }
 
-// reportErased tells of messages that an unknown claim has erased, and counts those that groups have not read.
+// reportErased reports the messages before a foreign mark, and counts those that groups have not read.
 func (q *queue) reportErased(m archive.Mark, from, to message.QueueOffset) {
 	s := q.s
 	log := s.env.Log.With("topic", q.name, "queueID", q.id, "queueOffset", from, "messages", to-from)
@@ -146,18 +148,16 @@ func (q *queue) reportErased(m archive.Mark, from, to message.QueueOffset) {
 	s.mustNotifySlaves.Store(true) // this takes the ledger to the slaves, which would report them again after a fail-over
 }
 
-// states returns those of all generations that a view has read, by id.
+// states returns the states of all generations that a view has read, by id.
 func (q *queue) states(v *view) map[string]archive.State {
 	states := map[string]archive.State{q.generation.ID: v.state}
 	maps.Copy(states, v.old.States)
 	return states
 }
 
-// The notes of other writers do not count for this group. But the tools that read an archive without its
-// store know no claims. For them a copy's purge would hide messages, so the owner removes such notes.
-// repair does that in the newest generation.
-
-// removeForeignNotes does it for all queues at once. It leaves a damaged queue to the passes, which report it.
+// removeForeignNotes removes the foreign notes of all queues. They do not count for this group, but the tools that
+// read an archive without its store know no claims, and a copy's purge would hide messages from them. It leaves a
+// damaged queue to the passes, which report it.
 func (s *Store) removeForeignNotes(ctx context.Context) error {
 	topics := s.archivedTopics()
 	err := base.Parallel(ctx, viewsAtOnce, len(topics), func(_, i int) error {
@@ -183,8 +183,8 @@ func ignoreDamage(err error) error {
 	return err
 }
 
-// removeOldForeignNotes does it in the old generations that this group has created. Their
-// requests stay: a slave that has not learnt of the new generation keeps its log only for them.
+// removeOldForeignNotes removes foreign notes from the old generations that this group has created; repair does that
+// in the newest. Wanted notes stay: a slave that has not learnt of the new generation keeps its log only for them.
 func (q *queue) removeOldForeignNotes(ctx context.Context, v *view) error {
 	for _, g := range q.oldGenerations {
 		notes := v.old.States[g.ID].ForeignNotes.Of(archive.Purged, archive.Expired, archive.Restored, archive.Lost)

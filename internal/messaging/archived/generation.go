@@ -21,12 +21,14 @@ func (s *Store) generationOf(topic, id string) archive.Generation {
 	return archive.Generation{Objects: s.env.Objects, Broker: settings.BrokerName.Of(s.env.Settings()), Topic: topic, ID: id, Claims: s.ledger, Restore: restore}
 }
 
-// hasCreated reports whether a generation with that description is this group's, and not its original's.
+// hasCreated reports whether this group has created a generation, and so may change it. A restored broker also reads
+// generations of its original, which still needs them.
 func (s *Store) hasCreated(g archive.Generation, d archive.Description) bool {
 	return d.Group == s.group() && d.Created >= g.RestoredAt
 }
 
-// findGeneration keeps an archive that is not there from being taken for an empty one.
+// findGeneration returns the description of the newest generation. It fails if that is not there, so that a share
+// which is not mounted is not taken for an empty archive.
 func (t *topic) findGeneration(ctx context.Context) (*archive.Description, error) {
 	if d := t.description.Load(); d != nil {
 		return d, nil
@@ -51,7 +53,7 @@ var errGiveUpAdvice = errors.New("gantry admin giveUpArchive -t")
 // errNeedsGeneration says that a topic has no generation which this broker may continue.
 var errNeedsGeneration = errors.New("the topic needs a new generation of its archive")
 
-// prepare makes sure that this master may write the topic's generation.
+// prepare returns nil if this master may write the topic's newest generation, and sets t.writable.
 func (t *topic) prepare(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -61,6 +63,7 @@ func (t *topic) prepare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	// A generation from before a restore is the original's, which may go on writing it.
 	continues := t.generation.ID != "" && !t.needsGeneration.Load()
 	if t.generation.ID != "" { // before the claim, so that nothing is written into the mount point of an absent share
 		d, err := t.findGeneration(ctx)
@@ -85,7 +88,7 @@ func (t *topic) prepare(ctx context.Context) (err error) {
 func (s *Store) prepared(ctx context.Context, name string) (*topic, error) {
 	for ctx.Err() == nil {
 		t := s.topicOf(name)
-		if t == nil || t.ids == "" && !t.compacts {
+		if t == nil || !t.hasArchive() && !t.compacts {
 			return nil, nil
 		}
 		switch err := t.prepare(ctx); {
@@ -104,9 +107,9 @@ func (s *Store) prepared(ctx context.Context, name string) (*topic, error) {
 	return nil, ctx.Err()
 }
 
-// beginGenerations gives topics new generations to write to, and keeps their earlier ones for
-// reading. It saves all ids at once, because that rewrites topics.json. try runs the work for one
-// topic; the first error that it returns is the result, and stops no other topic.
+// beginGenerations gives topics new generations to write to, and keeps their earlier ones for reading. It saves all
+// ids at once, because that rewrites topics.json. try runs the work for one topic. The first error that it returns is
+// the result, and stops no other topic.
 func (s *Store) beginGenerations(ctx context.Context, topics []*topic, try func(*topic, func() error) error) error {
 	if !s.creating.Acquire(ctx.Done()) {
 		return ctx.Err()
@@ -170,7 +173,8 @@ func (t *topic) lineage() archive.Lineage {
 	return append(slices.Clone(t.oldGenerations), t.generation)
 }
 
-// beginIn begins the queue in a generation that follows all that the topic names.
+// beginIn writes the queue's first mark and notes into a new generation g. The mark says from which offset on g has
+// the messages (Began), and from which offset on the old generations are read (First).
 func (q *queue) beginIn(ctx context.Context, g archive.Generation) error {
 	firstInLog, _, err := q.s.Store.QueueRange(q.name, q.id)
 	if err != nil {
@@ -207,8 +211,8 @@ func (q *queue) beginIn(ctx context.Context, g archive.Generation) error {
 		for _, state := range old.States { // what has ended there may be brought back
 			mark.First = min(mark.First, state.Kept)
 		}
-	case len(lineage) > 0: // they are absent
-	case hasJava && !q.s.HasPurged(q.name):
+	case len(lineage) > 0: // the old generations are absent, so all offsets before the log stay, as errors
+	case hasJava && !q.s.HasPurged(q.name): // reachLog copies the compaction log
 		mark.Began = 0
 	default:
 		if from, ok := q.firstUnsettled(); ok { // the slaves are asked for what a full disk has taken
@@ -229,11 +233,11 @@ func (q *queue) beginIn(ctx context.Context, g archive.Generation) error {
 	return next.Begin(ctx, mark)
 }
 
-// inheritedTo returns the offset before which a new generation reads the old ones. That is the first
-// offset of the log, or their end if that is lower.
+// inheritedTo returns the offset before which a new generation reads the old ones. That is the first offset of the
+// log, or their end if that is lower.
 //
-// A full disk may just have removed messages that are newer than this master's term. The old
-// generations then have another log's messages at their offsets, and count only before them.
+// A full disk may just have removed messages that this master has stored since its promotion. The old generations then
+// have another log's messages at those offsets, and count only before them.
 func (q *queue) inheritedTo(ctx context.Context, old archive.Inheritance, firstInLog message.QueueOffset) (message.QueueOffset, error) {
 	to := min(firstInLog, old.End)
 	evicted := q.evictions()
@@ -255,7 +259,8 @@ func (q *queue) inheritedTo(ctx context.Context, old archive.Inheritance, firstI
 	if found {
 		to = r.Offset
 	}
-	if err == nil && evicted[len(evicted)-1].LogStart > since {
+	hasEvictedOwnMessages := evicted[len(evicted)-1].LogStart > since
+	if err == nil && hasEvictedOwnMessages {
 		to, err = beforeLastHoles(ctx, history, holes, to)
 	}
 	if archive.IsDamage(err) { // damage must not stop the copies
@@ -264,8 +269,8 @@ func (q *queue) inheritedTo(ctx context.Context, old archive.Inheritance, firstI
 	return to, err
 }
 
-// beforeLastHoles moves an offset back over the holes after which no record comes before it. The
-// two logs may have parted within such a hole, and a slave of the other may yet fill it.
+// beforeLastHoles moves the offset to back over the holes that no record separates from it. The two logs may have
+// parted within such a hole, and a slave of the other log may yet fill it.
 func beforeLastHoles(ctx context.Context, history archive.History, holes []archive.Gap, to message.QueueOffset) (message.QueueOffset, error) {
 	for _, h := range slices.Backward(holes) {
 		if _, found, err := history.Within(h.To, to).Search(ctx, archive.ByPosition, math.MinInt64); found || err != nil {
@@ -276,8 +281,9 @@ func beforeLastHoles(ctx context.Context, history archive.History, holes []archi
 	return to, nil
 }
 
-// compactedByOtherLog reports whether compaction has dropped records before an offset for newer ones that
-// this log lacks. With inDoubt, so does a newer record that has left the log and cannot be compared.
+// compactedByOtherLog reports whether compaction has dropped records before an offset in favour of newer ones that
+// this log lacks. Their keys would then have no value. inDoubt is the result if the newer record has left the log, and
+// nothing else tells.
 func (q *queue) compactedByOtherLog(ctx context.Context, lineage archive.Lineage, old archive.Inheritance, before message.QueueOffset, inDoubt bool) (bool, error) {
 	if !q.compacts || before == 0 || len(lineage) == 0 {
 		return false, nil
@@ -299,5 +305,8 @@ func (q *queue) compactedByOtherLog(ctx context.Context, lineage archive.Lineage
 		return own != last, nil
 	}
 	_, end, _ := q.s.Store.QueueRange(q.name, q.id)
-	return inDoubt || old.OfOriginal && last.Time > g.RestoredAt || last.Offset >= end && q.s.env.IsMaster(), nil
+	// The record cannot be compared. It is not this log's if the original has stored it after the restore, or if it is
+	// beyond a master's log.
+	isAfterRestore := old.OfOriginal && last.Time > g.RestoredAt
+	return inDoubt || isAfterRestore || last.Offset >= end && q.s.env.IsMaster(), nil
 }

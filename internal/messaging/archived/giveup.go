@@ -39,9 +39,9 @@ func (l *rangeList) sorted() []archivewire.Range {
 // scanTimeout is how long GiveUp searches for holes. It is below the timeout of a request.
 const scanTimeout = 2 * time.Second
 
-// GiveUp returns what the archive of a topic lacks. With confirm, readers skip that from now on,
-// and it counts as lost. It deletes nothing. In a large archive the search for holes may not be
-// complete; it then goes on in the background, and in a call with continues. Only a master may call it.
+// GiveUp returns what the archive of a topic lacks. With confirm, readers skip that from now on, and it counts as
+// lost. It deletes nothing. In a large archive the scan for holes may not finish; it then goes on in the background,
+// and in the next call if continues is set. Only a master may call it.
 func (s *Store) GiveUp(ctx context.Context, name string, confirm, continues bool) (archivewire.Lacking, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -67,7 +67,8 @@ func (s *Store) GiveUp(ctx context.Context, name string, confirm, continues bool
 			incomplete.Store(true)
 		}
 		for _, h := range q.knownHoles() {
-			if list.add(q, h.From, h.To, h.Err.Error()); confirm {
+			list.add(q, h.From, h.To, h.Err.Error())
+			if confirm {
 				if err := q.giveUp(ctx, h); err != nil {
 					return err
 				}

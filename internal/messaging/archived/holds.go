@@ -12,7 +12,7 @@ import (
 // with the oldest of them.
 func (s *Store) Holds() (holds []lifetime.Hold) {
 	for _, t := range s.archivedTopics() {
-		if !t.copies || t.ids == "" && !s.env.IsMaster() && s.masterIsJava.Load() {
+		if !t.copies || t.isLeftToJavaMaster() {
 			continue
 		}
 		oldest := lifetime.Hold{Kind: lifetime.Archive, Topic: t.name, From: lifetime.Nothing}
@@ -40,11 +40,16 @@ func (s *Store) UncopiedFrom(topic string, queueID int32) message.PhysicalOffset
 	return q.keepFrom(q.view.Load())
 }
 
-// NoteMaster tells a slave what its master is. A Java master never begins an archive, so its slave
-// does not wait for one. Any other slave does: it may become the master before the first copy.
+// NoteMaster tells a slave whether its master is a Java broker.
 func (s *Store) NoteMaster(isJava bool) { s.masterIsJava.Store(isJava) }
 
-// whyHeld returns the error that keeps a topic from being copied, and its way out if that is not the usual one.
+// isLeftToJavaMaster reports whether a slave need not keep its log for a topic. A Java master never begins an archive,
+// so the hold would never end. Any other slave keeps it: it may become the master before the first copy.
+func (t *topic) isLeftToJavaMaster() bool {
+	return !t.hasArchive() && !t.s.env.IsMaster() && t.s.masterIsJava.Load()
+}
+
+// whyHeld returns the error that keeps a topic from being copied, and its remedy if that is not the usual one.
 func (t *topic) whyHeld() (why, lift string) {
 	if err := t.s.dispute(); errors.Is(err, ErrDisputed) {
 		return err.Error(), "Stop the copy of this broker, and name the owner with gantry admin ownArchive."
@@ -61,16 +66,16 @@ func (t *topic) whyHeld() (why, lift string) {
 // keepFrom returns the position of the first message that the archive may lack.
 func (q *queue) keepFrom(v *view) message.PhysicalOffset {
 	next, end, _ := q.s.Store.QueueRange(q.name, q.id)
-	if q.isCopiedToEndOf(v, end) {
+	if q.mayReleaseLog(v, end) {
 		next = max(next, min(v.state.End, v.suspectFrom))
 	}
 	return q.positionFrom(next, end)
 }
 
-// isCopiedToEndOf reports whether the log may rely on a view. An archive that is ahead of the queue,
-// or was when it was read, may be of another log. So may one from before a promotion. One that has
-// no certain owner may be changed by a rival.
-func (q *queue) isCopiedToEndOf(v *view, end message.QueueOffset) bool {
+// mayReleaseLog reports whether the log may be deleted as far as a view has it archived. An archive that is ahead of
+// the queue, or was when it was read, may be of another log. So may one that was read before a promotion. In an
+// archive without a certain owner, another broker may erase the only copy.
+func (q *queue) mayReleaseLog(v *view, end message.QueueOffset) bool {
 	if v == nil || v.state.End > end || v.aheadOfLog || v.diverged || v.viewEpoch != q.s.viewEpoch.Load() {
 		return false
 	}
@@ -78,15 +83,8 @@ func (q *queue) isCopiedToEndOf(v *view, end message.QueueOffset) bool {
 	return !q.s.env.IsMaster() || st.isKnown && st.dispute == nil
 }
 
-// positionFrom returns the position of the log's first message between two offsets.
+// positionFrom returns the position of the log's first message between two offsets, or lifetime.Nothing.
 func (q *queue) positionFrom(next, end message.QueueOffset) message.PhysicalOffset {
-	for ; next < end; next++ {
-		switch at, err := q.s.Store.PhysicalOffsetOf(q.name, q.id, next); {
-		case err == nil:
-			return at
-		case !errors.Is(err, store.ErrNotFound):
-			return lifetime.Unknown
-		}
-	}
-	return lifetime.Nothing
+	at, _ := lifetime.FirstRecord(q.s.Store, store.QueueInfo{Topic: q.name, QueueID: q.id, MaxOffset: end}, next) // Unknown after an error
+	return at
 }

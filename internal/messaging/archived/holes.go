@@ -14,21 +14,20 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// A hole is a range of offsets that has not ended, and that no segment has. Its readers get an error.
-// It goes when its segments are put back, when a member copies it from its log, when a departure
-// shows that its messages have ended, or when an operator gives it up.
+// This file finds and closes holes. A hole closes when its segments are put back, when a member copies it from its
+// log, when an eviction shows that its messages are gone, or when an operator gives it up.
 
 const (
-	// holeInterval is how often a master looks whether its holes are still there.
+	// holeInterval is how often a master checks whether its holes are still there.
 	holeInterval = 5 * time.Second
-	// The patrol reads the heads of so many segments in each scanInterval, and of all once in scanRound.
+	// The scan reads the heads of scanSegments segments in each scanInterval, and of all segments once in scanRound.
 	scanSegments = 64
 	scanAtOnce   = 8 // of one queue, whose other work waits meanwhile
 	scanInterval = passInterval + 130*time.Millisecond
 	scanRound    = 24 * time.Hour
 )
 
-// A patrol is the search for holes that no reader has met. It goes from the newest segment to the oldest.
+// A holeScan is the search for holes that no reader has met. It goes from the newest segment to the oldest.
 type holeScan struct {
 	beganAt time.Time
 	before  message.QueueOffset // the offsets before it are still to be examined
@@ -46,7 +45,8 @@ func (p *pass) scanQueues(ctx context.Context, queues []*queue) (unfinished []*q
 				if v := q.currentView(); v == nil || !v.state.Begun || v.diverged {
 					return nil
 				}
-				if q.scan.before == 0 && (q.segmentWasMissing.Swap(false) && len(q.knownHoles()) == 0 || time.Since(q.scan.beganAt) > scanRound) {
+				isFinished := q.scan.before == 0
+				if isFinished && (q.segmentWasMissing.Swap(false) && len(q.knownHoles()) == 0 || time.Since(q.scan.beganAt) > scanRound) {
 					q.scan.restart()
 				}
 				if _, end := q.view.Load().history.Within(0, q.scan.before).Range(); end == 0 {
@@ -79,7 +79,7 @@ func (q *queue) continueScan(ctx context.Context, segments int) error {
 	return nil
 }
 
-// knownHoles returns the holes that were there at the last look, in their order.
+// knownHoles returns the holes that were there at the last check, in their order.
 func (q *queue) knownHoles() []archive.Gap {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -92,7 +92,7 @@ func (q *queue) setHoles(holes []archive.Gap) {
 	q.holes = holes
 }
 
-// addHoles has the next pass look at them. The caller holds q.work.
+// addHoles remembers holes, and makes the next pass repair them. The caller holds q.work.
 func (q *queue) addHoles(holes ...archive.Gap) {
 	q.setHoles(merged(slices.Concat(q.knownHoles(), holes)))
 	q.repairedAt = time.Time{}
@@ -135,7 +135,8 @@ func findHoles(ctx context.Context, h archive.History, ranges []archive.Gap) (ho
 	return merged(holes), nil
 }
 
-// repair closes the holes that it can, and reports the others. The caller holds q.work, and has checked the queue.
+// repair closes the holes that it can, asks the slaves for the others, and reports those. It also removes foreign
+// notes. The caller holds q.work, and has checked the queue.
 func (q *queue) repair(ctx context.Context) error {
 	v := q.view.Load()
 	suspects := slices.Concat(q.knownHoles(), v.history.Absences(), q.unscanned, rangesOf(suspectNotes(v.state)))
@@ -175,7 +176,7 @@ func (q *queue) repair(ctx context.Context) error {
 	return q.deleteNotes(ctx, slices.Concat(closed, v.state.ForeignNotes))
 }
 
-// askSlaves makes the members that have these offsets keep them, and copy them. A promoted slave
+// askSlaves writes a wanted note, which makes the members that have these offsets keep and copy them. A promoted slave
 // does not know its group yet, so the note is written also without replicas.
 func (q *queue) askSlaves(ctx context.Context, from, to message.QueueOffset) error {
 	if from >= to || q.view.Load().state.Notes.Of(archive.Wanted).Cover(from, to) {
@@ -188,15 +189,15 @@ func (q *queue) askSlaves(ctx context.Context, from, to message.QueueOffset) err
 // oldWantedRanges returns the offsets for which slaves are asked in the generations that the topic names.
 func (q *queue) oldWantedRanges(old archive.Inheritance) []archive.Gap {
 	for _, g := range slices.Backward(q.lineage()) {
-		if state, begun := old.States[g.ID]; begun { // it has repeated those of the older ones
+		if state, begun := old.States[g.ID]; begun { // this generation has repeated the notes of the older ones
 			return rangesOf(suspectNotes(state))
 		}
 	}
 	return nil
 }
 
-// askSlavesAgain repeats those requests in a new generation. Slaves look only at the notes of the
-// newest, and would otherwise delete the only copy of the messages.
+// askSlavesAgain repeats the wanted notes in a new generation. Slaves read only the notes of the newest, and would
+// otherwise delete the only copy of the messages.
 func (q *queue) askSlavesAgain(ctx context.Context, next archive.Queue, old archive.Inheritance, mark archive.Mark) error {
 	if old.OfOriginal { // the broker from which this one was restored has slaves of its own
 		return nil
@@ -223,7 +224,8 @@ func (q *queue) closable(v *view, hole archive.Gap) (parts archive.History) {
 	return append(parts, archive.Part{Queue: q.archive, From: v.state.Began, To: noOffset}).Within(hole.From, hole.To)
 }
 
-// closeEvictedHoles gives up the offsets of holes that this broker has seen end.
+// closeEvictedHoles makes readers skip the offsets of holes that this broker has seen leave its log, as far as no
+// slave can have them.
 func (q *queue) closeEvictedHoles(ctx context.Context, holes []archive.Gap, evicted []eviction) error {
 	for _, d := range evicted {
 		if !overlaps(holes, d.From, d.To) {
@@ -246,9 +248,10 @@ func (q *queue) closeEvictedHoles(ctx context.Context, holes []archive.Gap, evic
 	return nil
 }
 
-// lose makes readers skip a range of offsets. Unless report is nil, it counts their messages as lost.
+// noteLost makes readers skip a range of offsets. Unless report is nil, it counts their messages as lost.
 func (q *queue) noteLost(ctx context.Context, from, to message.QueueOffset, report func(from, to message.QueueOffset)) error {
-	// The report comes first: after a lost response, the note would hide messages that nobody has counted.
+	// The report comes first. If the note is written and its response is lost, it would hide messages that nobody has
+	// counted.
 	if from := max(from, q.reportedTo); report != nil && from < to {
 		q.reportedTo = to
 		report(from, to)
@@ -261,7 +264,7 @@ func (q *queue) noteLost(ctx context.Context, from, to message.QueueOffset, repo
 	return nil
 }
 
-// refill copies from the log what it has of some holes.
+// refill copies from the log what it has of some holes. The caller holds q.work.
 func (q *queue) refill(ctx context.Context, holes []archive.Gap) error {
 	v := q.view.Load()
 	var parts archive.History
@@ -291,14 +294,20 @@ func (q *queue) refill(ctx context.Context, holes []archive.Gap) error {
 	return nil
 }
 
+// slaveMayRefill reports whether a slave has wanted offsets, and may write them. Its log must be the one that the
+// archive was copied from. A slave that does not know the writer of a note has not followed that master, and may have
+// other messages at those offsets.
+func slaveMayRefill(v *view) bool {
+	knowsAllWriters := len(v.state.Notes.Of(archive.Wanted)) >= len(suspectNotes(v.state))
+	return v.suspectFrom != noOffset && !v.diverged && !v.aheadOfLog && knowsAllWriters
+}
+
 // copyWantedOffsets copies the offsets that a slave has and its master wants. The caller holds q.work.
 func (q *queue) copyWantedOffsets(ctx context.Context, v *view) error {
-	notes := v.state.Notes.Of(archive.Wanted)
-	wanted := rangesOf(notes)
+	wanted := rangesOf(v.state.Notes.Of(archive.Wanted))
 	q.noteAsked(len(wanted) > 0)
 	q.forgetEvictions(v, func(d eviction) bool { return overlaps(wanted, d.From, d.To) })
-	// A slave that does not know the writer of a note has not followed that master, and may have another log.
-	if v.suspectFrom == noOffset || v.diverged || v.aheadOfLog || len(notes) < len(suspectNotes(v.state)) {
+	if !slaveMayRefill(v) {
 		return nil
 	}
 	state := v.state // it ends before the wanted offsets if no segment follows them
@@ -315,9 +324,11 @@ func (q *queue) copyWantedOffsets(ctx context.Context, v *view) error {
 	return err
 }
 
-// releaseRefilled lets the log go after a refill of holes. It stays while an old generation is absent that has to be filled.
+// releaseRefilled releases the log that was kept for some holes, after refill.
 func (q *queue) releaseRefilled(v *view, holes []archive.Gap) {
-	if !slices.ContainsFunc(v.history.Absences(), func(a archive.Gap) bool { return overlaps(holes, a.From, a.To) }) {
+	// A hole in an absent old generation could not be filled, and the log may have its only copy.
+	awaitsGeneration := slices.ContainsFunc(v.history.Absences(), func(a archive.Gap) bool { return overlaps(holes, a.From, a.To) })
+	if !awaitsGeneration {
 		q.changeView(func(v *view) { v.suspectFrom = noOffset })
 	}
 }

@@ -10,16 +10,16 @@ import (
 const (
 	// idleAfter is how long passes go on at their usual interval after something has happened.
 	idleAfter = 20 * time.Second
-	// While the archive rests, each queue adds idlePerQueue to the interval between two rounds, up to maxIdleInterval.
+	// While the archive is idle, each queue adds idlePerQueue to the interval between two rounds, up to maxIdleInterval.
 	idlePerQueue    = 30 * time.Millisecond
 	maxIdleInterval = time.Minute
 )
 
-// A rest lets the passes skip the queues while nothing happens.
+// An idleState lets the passes skip the queues while nothing happens.
 //
-// A look at a queue costs little, but thousands of them in every pass would keep an idle broker busy.
-// Work comes from a new log file, a changed topic or role, a filling disk and a failure, each of which
-// ends the rest at once. The remaining work becomes due by the clock, and is late by maxIdleInterval at most.
+// Visiting a queue costs little, but thousands of them in every pass would keep an idle broker busy. Work comes from a
+// new log file, a changed topic or role, a filling disk and a failure, each of which ends the idleness at once. Other
+// work becomes due by the clock, and is late by maxIdleInterval at most.
 type idleState struct {
 	activeAt atomic.Pointer[time.Time]
 	isIdle   atomic.Bool
@@ -30,14 +30,14 @@ type idleState struct {
 	nextRound time.Time
 }
 
-// circumstances are what gives the queues work when it changes.
+// triggers are the values whose change gives the queues work.
 type triggers struct {
 	lastFile           message.PhysicalOffset
 	topics, viewEpoch  uint64
 	isMaster, mayWrite bool
 }
 
-// stir ends the rest.
+// noteActivity makes the next passes visit every queue.
 func (r *idleState) noteActivity() { r.activeAt.Store(new(time.Now())) }
 
 // skipsQueues reports whether this pass may skip the queues.
@@ -59,8 +59,8 @@ func (r *idleState) endRound(queues int) {
 	r.nextRound = time.Now().Add(min(time.Duration(queues)*idlePerQueue, maxIdleInterval))
 }
 
-// dueQueues is writableQueues for a loop beside the passes. During a rest it returns them once for
-// each round. seen belongs to that loop.
+// dueQueues is writableQueues for a loop beside the passes. While the archive is idle, it returns the queues once for
+// each round. seen is the last round that the loop has had.
 func (p *pass) dueQueues(seen *uint64) []*queue {
 	rounds := p.idle.rounds.Load()
 	if p.idle.isIdle.Load() && rounds == *seen {

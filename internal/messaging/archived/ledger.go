@@ -20,7 +20,7 @@ import (
 // ledgerFile is below the store's directory.
 const ledgerFile = "config/archive.json"
 
-// A ledger is what a broker remembers about its archive outside of it.
+// A ledger is the file config/archive.json. The JSON keys of its types are the format; some differ from the Go names.
 type ledger struct {
 	fs   vfs.FS
 	path string
@@ -61,11 +61,12 @@ type groupLedger struct {
 	Purges byQueue[archive.Note] `json:"purges,omitempty"`
 	// Marks has the highest mark of each queue that this group has set or seen, by generation and queue id.
 	Marks byQueue[message.QueueOffset] `json:"marks,omitempty"`
-	// Withdrawn has the offsets that the original's archive is known to skip, by topic and queue id.
+	// EndedAtOriginal has, on a restored broker, the offsets that the original's archive skips and that need no further
+	// report, by topic and queue id.
 	EndedAtOriginal byQueue[[]offsetRange] `json:"withdrawn,omitempty"`
-	// Departed has the master's departures that are not settled, by topic and queue id.
+	// MasterEvictions has the master's evictions that are not settled, by topic and queue id.
 	MasterEvictions byQueue[[]eviction] `json:"departed,omitempty"`
-	// Calls counts the times at which a master has asked its slaves to look at the archive.
+	// Notifications is raised by a master to make its slaves read their views again.
 	Notifications int64 `json:"calls,omitempty"`
 }
 
@@ -75,13 +76,13 @@ type memberLedger struct {
 	Followed bool `json:"followed,omitempty"`
 	// Masters has the Writer of the last ledgers that this broker has copied, the newest last.
 	Masters []string `json:"masters,omitempty"`
-	// Obsolete has the register of each claim that is to be withdrawn. It is of a former master of this
-	// group, and the present one does not know it.
+	// Obsolete has the claims of former masters of this group that the present master does not know, each with the name of
+	// its register. They are to be withdrawn.
 	Obsolete map[string]string `json:"obsolete,omitempty"`
-	// Unchecked has, for each topic, where the log ended when this broker became the master. It stays,
-	// also across restarts, until the topic's queues have been compared with the archive.
+	// Uncompared has, for each topic, where the log ended when this broker became the master. An entry stays, also across
+	// restarts, until the topic's queues have been compared with the archive.
 	Uncompared map[string]message.PhysicalOffset `json:"unchecked,omitempty"`
-	// Departures are by topic and queue id.
+	// Evictions are by topic and queue id.
 	Evictions byQueue[[]eviction] `json:"departures,omitempty"`
 }
 
@@ -91,7 +92,8 @@ type byQueue[V any] map[string]map[int32]V
 // put sets the value of a queue if it is present, and otherwise deletes it.
 func (m *byQueue[V]) put(name string, queueID int32, v V, isPresent bool) {
 	if !isPresent {
-		if delete((*m)[name], queueID); len((*m)[name]) == 0 {
+		delete((*m)[name], queueID)
+		if len((*m)[name]) == 0 {
 			delete(*m, name)
 		}
 		return
@@ -116,7 +118,7 @@ func loadLedger(fsys vfs.FS, dir string) (*ledger, error) {
 	return l, err
 }
 
-// dropInvalid drops the ids that would name another object than they should.
+// dropInvalid drops malformed ids. They become parts of object names, where ".." would name another object.
 func (g *groupLedger) dropInvalid() {
 	g.Claims = slices.DeleteFunc(g.Claims, func(id string) bool { return !archive.IsID(id) })
 	g.Deleted = slices.DeleteFunc(g.Deleted, func(d deletion) bool { return !archive.IsID(d.ID) })
@@ -195,7 +197,7 @@ func (s *Store) Ledger() (data []byte, digest string) {
 	return shared.data, shared.digest
 }
 
-// TakeLedger replaces that part by another member's. Without data, the other member has the same.
+// TakeLedger replaces that part by another member's. data is nil if the other member has the same.
 func (s *Store) TakeLedger(data []byte) error {
 	var theirs groupLedger
 	if data != nil {

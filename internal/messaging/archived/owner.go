@@ -17,45 +17,44 @@ import (
 
 // This file decides whether this broker's replica group owns its archive.
 //
-// A copy of a directory equals its original, so nothing in it can prove ownership. Instead each master
-// draws a claim before its first write, saves it in the ledger, which its slaves copy, and adds it to
-// the archive. It withdraws the group's earlier claims. A claim that the ledger does not have is a
-// rival's. While there is one, no broker changes the archive, until an operator names the owner.
+// A copy of a directory equals its original, so nothing in it can prove ownership. Instead each master draws a claim
+// before its first write, saves it in the ledger, which its slaves copy, and adds it to the archive. It withdraws the
+// group's earlier claims. While the archive has a foreign claim, no broker changes anything else there, until an
+// operator names the owner.
 
 const (
 	// claimCheckInterval is how often a master lists the claims.
 	claimCheckInterval = 4 * time.Second
-	// probation is how long a master sees no rival before it deletes anything. A running original
-	// needs that long to notice that its copy has withdrawn its claim, and to make a new one.
+	// gracePeriod is how long a master must see no foreign claim before it deletes anything. A running original needs that
+	// long to notice that its copy has withdrawn its claim, and to make a new one.
 	gracePeriod = 10 * time.Second
-	// disputedPublishTimeout is how long a master with a rival waits for its slaves to learn of a new claim.
-	// Together with claimCheckInterval, it must stay well below the rival's probation.
+	// disputedPublishTimeout is how long a master in a dispute waits for its slaves to learn of a new claim. Together with
+	// claimCheckInterval, it must stay well below the other broker's gracePeriod.
 	disputedPublishTimeout = time.Second
-	// maxClaims bounds the ledger. The notes of an older claim no longer count.
+	// maxClaims bounds the ledger. The notes of an older claim do not count.
 	maxClaims = 1024
 )
 
 // ErrDisputed says that another broker uses the archive as its own.
 var ErrDisputed = errors.New("the archive has no certain owner")
 
-// A standing is the result of a master's last look at the claims. It is not changed.
+// An ownership is the result of a master's last check of the claims. It is replaced, and never changed.
 type ownership struct {
-	promotion uint64
+	promotion uint64 // the value of Store.promotions for which it holds
 	checkedAt time.Time
 	// claim is this master's. It is in the ledger, and with isInArchive also in the archive.
 	claim       string
 	isInArchive bool
 	// isReplicated reports whether the slaves have the claim, whatever has been changed since.
 	isReplicated func(context.Context) bool
-	// isKnown says that the claims have been listed since the promotion. dispute then says why this
-	// broker must not change the archive, and failure why the last look is incomplete.
-	isKnown          bool
-	dispute, failure error
-	// graceEndsAt is when the probation ends. It is zero while that has not begun.
+	isKnown      bool  // the claims have been listed since the promotion
+	dispute      error // why this broker must not change the archive
+	failure      error // why the last check is incomplete
+	// graceEndsAt is when the grace period ends. It is zero while that has not begun.
 	graceEndsAt time.Time
 }
 
-// standing returns the zero value before the first look since the promotion.
+// ownership returns the zero value before the first check since the promotion.
 func (s *Store) ownership() ownership {
 	if st := s.lastOwnership.Load(); st != nil && st.promotion == s.promotions.Load() {
 		return *st
@@ -71,14 +70,17 @@ func (s *Store) dispute() error {
 	return s.ownership().dispute
 }
 
-// mayErase reports whether this broker may delete from the archive for good.
+// mayErase reports whether this broker may delete from the archive for good. A copy of a directory cannot tell at
+// first that its original runs, and would delete the original's messages. So a recent check must have found no foreign
+// claim, and that check must be from after the grace period.
 func (s *Store) mayErase() bool {
 	st := s.ownership()
 	isOwner := st.dispute == nil && st.failure == nil && time.Since(st.checkedAt) < gracePeriod
-	return isOwner && !st.graceEndsAt.IsZero() && !st.checkedAt.Before(st.graceEndsAt) && s.env.MayWrite()
+	graceIsOver := !st.graceEndsAt.IsZero() && !st.checkedAt.Before(st.graceEndsAt)
+	return isOwner && graceIsOver && s.env.MayWrite()
 }
 
-// checkOwner returns nil if this master may add to the archive.
+// checkOwner returns nil if this master may add to the archive. It lists the claims if the last result is too old.
 func (s *Store) checkOwner(ctx context.Context) error {
 	if !s.claiming.Acquire(ctx.Done()) {
 		return ctx.Err()
@@ -108,7 +110,8 @@ func (s *Store) awaitOwner(ctx context.Context) error {
 	}
 }
 
-// look updates st. The caller holds s.claiming.
+// refreshOwnership lists the claims, makes this master's if the archive lacks it, and withdraws those of the group's
+// former masters. It updates st. The caller holds s.claiming.
 func (s *Store) refreshOwnership(ctx context.Context, st *ownership) error {
 	if err := s.env.CheckShared(); err != nil {
 		st.isKnown, st.dispute = true, err
@@ -130,7 +133,8 @@ func (s *Store) refreshOwnership(ctx context.Context, st *ownership) error {
 		return err
 	}
 	st.isKnown, st.dispute = true, nil
-	if slices.ContainsFunc(dismissed, s.ledger.Has) {
+	isDismissed := slices.ContainsFunc(dismissed, s.ledger.Has)
+	if isDismissed {
 		st.dispute, st.graceEndsAt = s.errDisputed("an operator has named another broker as its owner"), time.Time{}
 		if slices.Contains(active, st.claim) {
 			return register.Withdraw(ctx, st.claim)
@@ -152,14 +156,16 @@ func (s *Store) refreshOwnership(ctx context.Context, st *ownership) error {
 		if id == st.claim || !s.isGroupClaim(id) {
 			continue
 		}
-		// Its broker may still run, and learns of this one only when its claim is gone. Copies go on meanwhile.
+		// The broker of that claim may still run, and notices this one only when its claim is gone. If the withdrawal fails,
+		// copies go on, but the grace period does not begin.
 		if err := register.Withdraw(ctx, id); err != nil {
 			s.fail("", err)
 			return nil
 		}
 	}
 	if st.dispute == nil && st.graceEndsAt.IsZero() {
-		if st.graceEndsAt = time.Now(); !isNew {
+		st.graceEndsAt = time.Now()
+		if !isNew { // no other directory can know a new group
 			st.graceEndsAt = st.graceEndsAt.Add(gracePeriod)
 		}
 	}
@@ -193,7 +199,7 @@ func (s *Store) describeClaims(ctx context.Context, register archive.Register, i
 	return strings.Join(names, ", and ")
 }
 
-// register returns the name of the folder with the group's claims. A restored broker has a group of its own.
+// registerName returns the name of the directory with the group's claims. A restored broker has a group of its own.
 func (g *groupLedger) registerName() string {
 	if g.RestoredAt == 0 {
 		return g.Group
@@ -205,7 +211,8 @@ func (s *Store) registerOf(name string) archive.Register {
 	return archive.Register{Objects: s.env.Objects, Broker: settings.BrokerName.Of(s.env.Settings()), Group: name}
 }
 
-// register gives the group a name if it has none. isNew says that no other directory can have that name.
+// groupRegister returns the register of the group's claims, and gives the group a name if it has none. isNew says that
+// no other directory can have that name.
 func (s *Store) groupRegister(ctx context.Context) (_ archive.Register, isNew bool, err error) {
 	restoredAt, err := s.restoredAt()
 	if err != nil {
@@ -231,8 +238,9 @@ func (s *Store) groupRegister(ctx context.Context) (_ archive.Register, isNew bo
 	return s.registerOf(name), isNew, nil
 }
 
-// chooseGroup returns the name of the group for a directory without one in its ledger. That may be a
-// copy, or of an earlier release. So its generations decide, and all who have one of them meet.
+// chooseGroup returns the name of the group for a directory whose ledger has none. That may be a copy, or of an
+// earlier release. The name comes from its generations, so that all directories which share a generation see each
+// other's claims.
 func (s *Store) chooseGroup(ctx context.Context, restoredAt int64) (group string, isNew bool, _ error) {
 	var all, unnamed []archive.Generation
 	for _, t := range s.archivedTopics() {
@@ -274,13 +282,14 @@ func (s *Store) chooseGroup(ctx context.Context, restoredAt int64) (group string
 	return group, isNew, nil
 }
 
-// group returns the name of the group, once a master has looked at the claims.
+// group returns the name of the group, once a master has checked the claims.
 func (s *Store) group() (name string) {
 	s.ledger.use(func(c *ledgerContent) { name = c.Group })
 	return name
 }
 
-// claim makes a claim. If this master's earlier one has gone, a rival knows that one, so it draws another.
+// makeClaim saves a claim in the ledger, and then adds it to the archive. If this master's claim has gone from there,
+// another broker knows it as one of its own and has withdrawn it. The master then draws a new one.
 func (s *Store) makeClaim(ctx context.Context, register archive.Register, st *ownership, foreign []string) error {
 	if st.claim == "" || st.isInArchive {
 		id, wait := archive.NewID(), requestTimeout
@@ -300,11 +309,12 @@ func (s *Store) makeClaim(ctx context.Context, register archive.Register, st *ow
 		}
 		st.claim, st.isInArchive, st.isReplicated = id, false, s.env.MarkChanges()
 	}
-	// A master that the controller has replaced, and that does not know it yet, must not become its
-	// successor's rival. It cannot get the acks of the in-sync set. But a rival without controllers is
-	// no successor, and begins to erase unless it sees this claim soon.
+	// A master that the controller has replaced, and that does not know it yet, must not dispute its successor's archive.
+	// Such a master cannot get the acks of the in-sync set, so the claim waits for them. But a broker without controllers
+	// is no successor, and begins to erase unless it sees this claim soon.
 	isControlled := settings.ControllerMode.Of(s.env.Settings())
-	if isControlled && !st.isReplicated(ctx) && !areUncontrolled(ctx, register, foreign) {
+	mayBeReplaced := isControlled && !st.isReplicated(ctx) && !areUncontrolled(ctx, register, foreign)
+	if mayBeReplaced {
 		return errAwaitsSlaves
 	}
 	c := archive.Claim{ID: st.claim, Address: s.env.Address, Dir: s.Dir(), Time: s.env.Now(), Uncontrolled: !isControlled}
@@ -323,7 +333,7 @@ func areUncontrolled(ctx context.Context, register archive.Register, ids []strin
 // errAwaitsSlaves delays the first write of a master. It is no failure of the archive.
 var errAwaitsSlaves = errors.New("the archive is not written until the slaves know this master's claim; try again")
 
-// publishLedger changes the ledger on a master. It waits for the slaves, and succeeds also without them.
+// publishLedger changes and saves the ledger on a master. It waits for the slaves, but succeeds without their acks.
 func (s *Store) publishLedger(ctx context.Context, change func(*ledgerContent)) error {
 	saved := false
 	err := s.env.Administer(ctx, func() error {
@@ -337,9 +347,9 @@ func (s *Store) publishLedger(ctx context.Context, change func(*ledgerContent)) 
 	return err
 }
 
-// succeed is for a promoted slave, which may have missed the last claims of its master. If one standing
-// claim descends from all others, there is no dispute, and the unknown ones are withdrawn. Their notes
-// never count: they are changes that the fail-over has lost, or those of a copy.
+// discardMissedClaims is for a promoted slave, which may have missed the last claims of its master. If one claim in
+// the archive lists all others as earlier, a single master has made them. There is then no dispute, and the unknown
+// claims are withdrawn. Their notes never count: they are changes that the fail-over has lost, or those of a copy.
 func (s *Store) discardMissedClaims(ctx context.Context, register archive.Register, active []string) error {
 	followed := false
 	s.ledger.use(func(c *ledgerContent) { followed = c.Member.Followed })
@@ -365,7 +375,7 @@ func (s *Store) discardMissedClaims(ctx context.Context, register archive.Regist
 	return nil
 }
 
-// watchClaims keeps looking while a pass takes long, so that a copy is noticed within the probation.
+// watchClaims checks the claims while a pass takes long, so that a copy is noticed within its grace period.
 func (s *Store) watchClaims(ctx context.Context) {
 	if s.ownership().isKnown && s.env.MayWrite() && (s.InUse() || len(s.deletions()) > 0) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -374,7 +384,7 @@ func (s *Store) watchClaims(ctx context.Context) {
 	}
 }
 
-// withdrawObsolete ends the dispute that a former master has caused before it became a slave.
+// withdrawObsolete withdraws the claims in memberLedger.Obsolete. The present master would take them for foreign.
 func (s *Store) withdrawObsolete(ctx context.Context) error {
 	var obsolete map[string]string
 	s.ledger.use(func(c *ledgerContent) { obsolete = maps.Clone(c.Member.Obsolete) })
@@ -393,19 +403,20 @@ func (s *Store) withdrawObsolete(ctx context.Context) error {
 
 // Own names this master's group as the owner of its archive, and describes the brokers that are
 // dismissed. They stay so after a restart.
-func (s *Store) Own(ctx context.Context) (foreign string, err error) {
+func (s *Store) Own(ctx context.Context) (dismissed string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if foreign, err = s.dismissForeignClaims(ctx); err != nil {
+	if dismissed, err = s.dismissForeignClaims(ctx); err != nil {
 		return "", err
 	}
 	defer s.TopicsChanged()
 	if err := s.awaitOwner(ctx); err != nil {
-		return foreign, err
+		return dismissed, err
 	}
-	return foreign, s.removeForeignNotes(ctx)
+	return dismissed, s.removeForeignNotes(ctx)
 }
 
+// dismissForeignClaims dismisses the foreign claims, and readmits those of this group.
 func (s *Store) dismissForeignClaims(ctx context.Context) (names string, err error) {
 	if !s.claiming.Acquire(ctx.Done()) {
 		return "", ctx.Err()

@@ -54,7 +54,8 @@ func (s *Store) PurgeArchive(ctx context.Context, p Purge) (int64, error) {
 	return messages, err
 }
 
-// purge is PurgeArchive for one queue. The caller holds q.work.
+// purge is PurgeArchive for one queue. It copies from the log until copyUntil, so that the purge can be undone. The
+// caller holds q.work.
 func (q *queue) purge(ctx context.Context, p Purge, copyUntil time.Time) (messages int64, err error) {
 	if err := q.check(ctx); err != nil {
 		return 0, err
@@ -75,7 +76,8 @@ func (q *queue) purge(ctx context.Context, p Purge, copyUntil time.Time) (messag
 	if p.Erase || isFull {
 		n.Ran = archive.Erased
 	}
-	// A message that has only expired may come back by itself, so it needs this note too.
+	// An earlier purge makes this note needless, unless it is erased later. An expiry does not, because it may be taken
+	// back.
 	isDone := slices.ContainsFunc(v.state.Notes.Of(archive.Purged), func(old archive.Note) bool { return old.To >= to && old.Ran <= n.Ran })
 	if p.DryRun || to <= v.state.Kept {
 		return messages, nil
@@ -83,11 +85,13 @@ func (q *queue) purge(ctx context.Context, p Purge, copyUntil time.Time) (messag
 	if isDone {
 		return messages, q.finishPurge(ctx, n)
 	}
-	// The note must not pass what a crash can take from the log.
+	// The log is flushed first. If a crash took purged messages from it, the note would end the new messages at their
+	// offsets.
 	if err := q.s.Replication().Flush(ctx); err != nil {
 		return 0, err
 	}
-	if n.Ran != archive.Erased && q.s.undoTime() != 0 {
+	mayBeUndone := n.Ran != archive.Erased && q.s.undoTime() != 0
+	if mayBeUndone {
 		if err := q.copyBeforeEnding(ctx, to, copyUntil); err != nil {
 			return 0, err
 		}
@@ -105,17 +109,20 @@ func (q *queue) purge(ctx context.Context, p Purge, copyUntil time.Time) (messag
 	return messages, q.finishPurge(ctx, n)
 }
 
-// finishPurge erases what is due, and makes sure that the purge lasts. A full place is no failure:
+// finishPurge erases what is due, and makes sure that the purge survives a fail-over. A full archive is no failure:
 // the messages have ended, and a later pass sets the mark.
 func (q *queue) finishPurge(ctx context.Context, n archive.Note) error {
 	err := q.erase(ctx)
 	if err == nil && n.Ran == archive.Erased {
-		err = q.archive.Sweep(ctx, q.view.Load().state.Kept) // the purge of the log may need the room
+		// The purge of the log may need the room. Only segments before the mark go, and the mark is final.
+		err = q.archive.Sweep(ctx, q.view.Load().state.Kept)
 	}
 	if err != nil && !q.s.noteIfFull(err) {
 		return err
 	}
-	if v := q.view.Load(); v.lacksPurgeNote && v.state.Kept < n.To {
+	v := q.view.Load()
+	isOnlyInLedger := v.lacksPurgeNote && v.state.Kept < n.To
+	if isOnlyInLedger {
 		return q.s.publishLedger(ctx, func(*ledgerContent) {})
 	}
 	return nil
@@ -125,14 +132,17 @@ func (q *queue) finishPurge(ctx context.Context, n archive.Note) error {
 func (q *queue) purgedTo(ctx context.Context, v *view, uncopied archive.History, p Purge, isFull bool) (message.QueueOffset, error) {
 	firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
 	to, _, err := q.s.Store.OffsetByTime(q.name, q.id, p.Before, store.Lower)
-	// What an earlier purge has taken from the log may be young. That matters if it is back, or is to be erased.
+	// As a rule, all messages before the log are older than its first record, and the archive need not be searched. But
+	// those that an earlier purge has taken from the log may be young. That matters if they are to be erased, or are back.
 	allIsOlder := q.s.logBeginsBefore(p.Before) && !(q.s.HasPurged(q.name) && p.Erase) && !q.logHadYounger(v)
 	if err != nil || to > firstInLog || p.Before == math.MaxInt64 || allIsOlder {
 		return to, err
 	}
-	// What is not copied yet could not be brought back. But a full archive cannot finish its copy from
-	// the old generations, and needs the purge for room.
-	if _, pending := q.pendingCommon(v.state); (v.hasJava || pending && !isFull) && v.state.End < firstInLog {
+	// Messages that are still to be copied from Java's compaction log or an old generation could not be brought back. But
+	// a full archive cannot finish the copy from the old generations, and needs the purge for room.
+	_, pending := q.pendingCommon(v.state)
+	copyMustFinish := (v.hasJava || pending && !isFull) && v.state.End < firstInLog
+	if copyMustFinish {
 		return 0, errNotCopied
 	}
 	if uncopied, err = q.withAbsences(ctx, uncopied, v.state.End); err != nil {
@@ -151,15 +161,14 @@ func (q *queue) logHadYounger(v *view) bool {
 	return v.state.First < firstInLog && (v.isRestored(v.state.First) || q.s.Replication().Removals()[q.name] > start)
 }
 
-// logBeginsBefore reports whether the log's first record is from before a store time. All that has
-// expired in the log is then older too, so a purge need not search the archive, which may lack a segment.
+// logBeginsBefore reports whether the log's first record is from before a store time.
 func (s *Store) logBeginsBefore(ms int64) bool {
 	earliest, err := s.Store.EarliestTime()
 	return err == nil && earliest < ms
 }
 
-// rescue copies the messages before an offset that only the log has, as far as it comes until a
-// deadline. It fails only if the state of the archive is not known afterwards.
+// copyBeforeEnding copies the messages before an offset that only the log has, until a deadline. It fails only if the
+// state of the archive is not known afterwards.
 func (q *queue) copyBeforeEnding(ctx context.Context, to message.QueueOffset, deadline time.Time) error {
 	v := q.view.Load()
 	if firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id); !q.copies || v.state.End >= to || v.state.End < firstInLog {
@@ -174,8 +183,8 @@ func (q *queue) copyBeforeEnding(ctx context.Context, to message.QueueOffset, de
 	return nil
 }
 
-// Rescue copies the messages of topics that are about to be deleted from the log to the archive, for a
-// short time. What it does not reach is a gap if the deletion is undone.
+// CopyBeforeDeletion copies the messages of topics that are about to be deleted from the log to the archive, for a
+// short time. What it does not reach stays lost if the deletion is undone.
 func (s *Store) CopyBeforeDeletion(ctx context.Context, topics []string) {
 	topics = slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return !s.Covers(name) })
 	if len(topics) == 0 || !s.env.MayWrite() || s.undoTime() == 0 || s.isFull() {
@@ -196,18 +205,18 @@ func (s *Store) CopyBeforeDeletion(ctx context.Context, topics []string) {
 	}
 }
 
-// A note that is absent would bring purged messages back, and so would a mark that is written again.
-// So the ledger repeats the last purge of each queue for as long as the topic has its generation.
-// While the archive's place has no room for the note, the ledger alone has the purge.
+// If the note of a purge went missing, or a lost mark were written again, purged messages would come back. So the
+// ledger repeats the last purge of each queue for as long as the topic has its generation. While the archive has no
+// room for the note, the ledger alone has the purge.
 
-// ledgerPurge returns that of the queue in its own generation.
+// ledgerPurge returns the queue's last purge in the newest generation.
 func (q *queue) ledgerPurge() (n archive.Note, ok bool) {
 	q.s.ledger.use(func(c *ledgerContent) { n, ok = c.Purges[q.generation.ID][q.id] })
 	return n, ok && n.Kind == archive.Purged
 }
 
-// putLedgerPurge keeps the highest purge among some notes, or forgets one that is not among them and
-// that no mark has replaced. The caller has the ledger saved.
+// putLedgerPurge puts the highest purge of a state into the ledger. The purge that was there stays only if a mark has
+// passed it; otherwise it was undone. The caller has the ledger saved.
 func (q *queue) putLedgerPurge(state archive.State) {
 	var last archive.Note
 	if old, ok := q.ledgerPurge(); ok && old.To <= state.Kept {
@@ -222,7 +231,7 @@ func (q *queue) putLedgerPurge(state archive.State) {
 	q.s.ledgerChanged.Store(true)
 }
 
-// endInLedger is end for a purge whose note has found no room. The caller has the ledger published.
+// endInLedger is endMessages for a purge whose note has found no room. The caller has the ledger published.
 func (q *queue) endInLedger(n archive.Note) {
 	v := q.view.Load()
 	n.Claim = q.s.ownership().claim
@@ -245,7 +254,7 @@ func (q *queue) othersKnowPurge(ctx context.Context) bool {
 	return isOnlyWayOut || err == nil && q.s.env.ChangesReplicated(ctx)
 }
 
-// rewritePurgeNote creates the note of a remembered purge, in case it is absent.
+// rewritePurgeNote creates the note of the ledger's purge, if the archive lacks it.
 func (q *queue) rewritePurgeNote(ctx context.Context, v *view) error {
 	if n, ok := q.ledgerPurge(); ok && v.lacksPurgeNote && slices.Contains(v.state.Notes, n) {
 		return q.archive.AddNote(ctx, n)
@@ -262,28 +271,29 @@ func (s *Store) forgetGenerations(topics []*topic) {
 	if len(ids) == 0 || !s.env.MayWrite() {
 		return
 	}
-	isOwn, isInherited := make(map[string]bool), make(map[string]bool)
+	isNewest, isOld := make(map[string]bool), make(map[string]bool)
 	for _, t := range topics {
-		isOwn[t.generation.ID] = true
+		isNewest[t.generation.ID] = true
 		for _, g := range t.oldGenerations {
-			isInherited[g.ID] = true
+			isOld[g.ID] = true
 		}
 	}
 	s.ledger.use(func(c *ledgerContent) {
 		for _, d := range c.Deleted {
-			if isOwn[d.ID] = true; d.Config != nil { // the deletion may be undone
+			isNewest[d.ID] = true
+			if d.Config != nil { // the deletion may be undone
 				_, inherited := metadata.SplitArchiveID(d.Config.Attributes[metadata.AttrArchiveID])
 				for _, id := range inherited {
-					isInherited[id] = true
+					isOld[id] = true
 				}
 			}
 		}
 		before := len(c.Purges) + len(c.Marks)
 		for _, id := range ids {
-			if !isOwn[id] {
+			if !isNewest[id] {
 				delete(c.Purges, id)
 			}
-			if !isOwn[id] && !isInherited[id] {
+			if !isNewest[id] && !isOld[id] {
 				delete(c.Marks, id)
 			}
 		}

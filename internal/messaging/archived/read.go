@@ -25,7 +25,7 @@ func (s *Store) queueOf(topic string, queueID int32) *queue {
 		return nil
 	}
 	q := t.queue(queueID)
-	if t.ids == "" && !t.compacts {
+	if !t.hasArchive() && !t.compacts {
 		if _, ok := q.firstUnsettled(); !ok {
 			return nil
 		}
@@ -42,7 +42,8 @@ func (s *Store) QueueRange(topic string, queueID int32) (first, end message.Queu
 	return first, end, err
 }
 
-// first returns the first offset of the queue, given that of the log.
+// firstOffset returns the first offset that readers get. It is never beyond a message that may yet turn up in the
+// archive or on a slave, because a consumer would skip to it.
 func (q *queue) firstOffset(v *view, firstInLog message.QueueOffset) message.QueueOffset {
 	switch {
 	case v == nil, v.hasJava && !v.state.Begun:
@@ -53,7 +54,7 @@ func (q *queue) firstOffset(v *view, firstInLog message.QueueOffset) message.Que
 		return v.state.End
 	case len(v.history) > 0:
 		return min(max(v.history[0].From, v.firstRecord), firstInLog)
-	case q.ids == "":
+	case !q.hasArchive():
 		if from, ok := q.firstUnsettled(); ok {
 			return min(from, firstInLog)
 		}
@@ -63,7 +64,8 @@ func (q *queue) firstOffset(v *view, firstInLog message.QueueOffset) message.Que
 	return firstInLog
 }
 
-// prefersArchive reports whether the archive is read even where the log has the messages.
+// prefersArchive reports whether the archive is read even where the log has the messages. That is so for a compaction
+// topic, because only the archive is compacted.
 func (q *queue) prefersArchive(v *view) bool {
 	return q.compacts && q.copies && v.state.Begun && !v.diverged && !v.aheadOfLog
 }
@@ -112,7 +114,8 @@ func (s *Store) Read(dst []byte, topic string, queueID int32, offset message.Que
 	r.opts.Max, r.opts.MaxBytes = cmp.Or(max(opts.Max, 0), defaultMessages), cmp.Or(max(opts.MaxBytes, 0), defaultBytes)
 	w, err = r.read()
 	if w != nil {
-		if q.watch(w); hasFailed(w) {
+		q.watch(w)
+		if hasFailed(w) {
 			w, err = nil, w.Err()
 		}
 		r.res = store.GetResult{Status: store.OffsetFoundNull, NextOffset: offset}
@@ -159,7 +162,7 @@ func (r *reader) read() (Wait, error) {
 			firstInLog = max(firstInLog, r.next+1)
 		}
 		w, again, err := r.readArchive(firstInLog, end)
-		if w != nil && hasFailed(w) && r.next >= firstInLog { // the log has more than is asked for, but no less
+		if w != nil && hasFailed(w) && r.next >= firstInLog { // the log has these messages too, uncompacted
 			r.watch(w)
 			r.preferLogUntil.Store(time.Now().Add(preferLogFor).UnixNano())
 		} else if !again {
@@ -168,7 +171,8 @@ func (r *reader) read() (Wait, error) {
 	}
 }
 
-// readLog returns false if the first message has left the log. The store may then have skipped some.
+// readLog reads from the log. It returns false if the first message has left the log meanwhile, because the store may
+// then have skipped some.
 func (r *reader) readLog() (ok bool, err error) {
 	st := r.s.Store
 	dst, res, err := st.AppendRecords(r.dst, r.name, r.id, r.next, r.opts)
@@ -186,7 +190,8 @@ func (r *reader) readLog() (ok bool, err error) {
 	return true, nil
 }
 
-// readArchive reports again if it has only passed offsets without messages.
+// readArchive reads from the archive. again says that it has only skipped offsets without messages, and the caller
+// must go on.
 func (r *reader) readArchive(firstInLog, end message.QueueOffset) (_ Wait, again bool, err error) {
 	v := r.currentView()
 	if v == nil {
@@ -209,12 +214,13 @@ func (r *reader) readArchive(firstInLog, end message.QueueOffset) (_ Wait, again
 		}
 	}
 	if first := min(r.firstOffset(v, firstInLog), end); r.next < first {
-		if r.next = first; !r.compacts { // the offsets of a compaction topic are never too small
+		r.next = first
+		if !r.compacts { // the offsets of a compaction topic are never too small
 			r.res = store.GetResult{Status: store.OffsetTooSmall, NextOffset: first}
 		}
 		return nil, r.compacts, nil
 	}
-	if !v.state.Begun || v.diverged || v.aheadOfLog { // the history of another broker is this one's only up to its log
+	if !v.state.Begun || v.diverged || v.aheadOfLog { // an archive of another log counts only before this log
 		end = firstInLog
 	}
 	h := v.history.Within(0, end)
@@ -224,13 +230,17 @@ func (r *reader) readArchive(firstInLog, end message.QueueOffset) (_ Wait, again
 		return r.collect(h)
 	case r.next < v.state.End:
 		r.next = min(v.state.End, end)
-	case r.copies && (r.generation.ID != "" || v.hasJava), v.absent != nil:
+	case r.awaitsCopy(v), v.absent != nil:
 		return nil, false, errNotCopied
 	default:
 		r.next = firstInLog
 	}
 	return nil, true, nil
 }
+
+// awaitsCopy reports whether the offsets between the end of the archive and the log are still to be copied or noted as
+// lost. A reader must get an error there, or it would skip messages that a slave or Java's compaction log has.
+func (q *queue) awaitsCopy(v *view) bool { return q.copies && (q.generation.ID != "" || v.hasJava) }
 
 // collect takes records from the blocks that are in memory.
 func (r *reader) collect(h archive.History) (_ Wait, again bool, err error) {
@@ -295,7 +305,8 @@ func (r *reader) matches(rec archive.Record) (bool, error) {
 	return !r.isPurged(rec.Offset, v.PhysicalOffset) && (filter == nil || filter.MatchUnit(store.AnyTags) && filter.MatchRecord(&v)), nil
 }
 
-// isPurged hides what a purge of the log has ended until the archive's note has followed.
+// isPurged reports whether a purge of the log has ended an archived message. This hides it until the archive has the
+// purge's note.
 func (q *queue) isPurged(off message.QueueOffset, at message.PhysicalOffset) bool {
 	if !q.s.IsPurged(q.name, max(at, 0)) {
 		return false

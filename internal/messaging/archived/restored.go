@@ -37,7 +37,7 @@ func (s *Store) restore() (r archive.Restore, err error) {
 	return r, err
 }
 
-// restoredAt returns when that was, in ms, or 0.
+// restoredAt returns when the directory was restored, in ms, or 0.
 func (s *Store) restoredAt() (ms int64, err error) {
 	r, err := s.restore()
 	return r.RestoredAt, err
@@ -54,14 +54,15 @@ func (s *Store) RestoredMarkChanged() {
 	s.TopicsChanged()
 }
 
-// A restored broker may read its original's archive, in which messages go on ending. Its readers skip
-// those too, although no rule of its own has ended them. So it reports them once, as it reports a purge.
-// The ledger has the offsets that need no further report. A restore notes those before each queue's first offset.
+// The original is the broker whose back-up was restored. A restored broker may read the original's archive, in which
+// messages go on ending. Its readers skip those too, although no rule of its own has ended them. So it reports them
+// once, as it reports a purge.
 
 // An offsetRange is a first offset and an end.
 type offsetRange [2]message.QueueOffset
 
-// NoteShared gives a restored directory the first offsets that its queues had, by topic and queue id.
+// NoteShared gives a restored directory the first offsets that its queues had, by topic and queue id. What has ended
+// before those needs no report.
 func NoteShared(fsys vfs.FS, dir string, firsts map[string]map[int32]message.QueueOffset) error {
 	l, err := loadLedger(fsys, dir)
 	if err != nil {
@@ -81,14 +82,16 @@ func NoteShared(fsys vfs.FS, dir string, firsts map[string]map[int32]message.Que
 // originalViewAge is how long a master takes at most to notice what has ended in the original's archive.
 const originalViewAge = 10 * time.Minute
 
-// mayLagOriginal reports whether a master has to read its view again. The original also goes on compacting.
+// mayLagOriginal reports whether a master has to read its view again, because the original may have ended or compacted
+// messages since.
 func (q *queue) mayLagOriginal(v *view) bool {
 	age := time.Since(v.readAt)
 	return v.old.AnyOfOriginal && age > originalViewAge || q.compacts && v.old.OfOriginal && age > readOnlyViewAge
 }
 
-// reportEndedAtOriginal reports what is new among withdrawn, which is the part of old.Withdrawn that this broker would read.
-// A slave only warns. It cannot leave that to its master, which misses a purge that is undone before it looks.
+// reportEndedAtOriginal reports the offsets of ended that are not reported yet. ended is the part of
+// old.EndedAtOriginal that this broker would read. A slave only warns. It cannot leave that to its master, which
+// misses a purge that is undone before it reads the view.
 func (q *queue) reportEndedAtOriginal(old archive.Inheritance, ended archive.History) {
 	if !old.AnyOfOriginal {
 		return

@@ -18,11 +18,11 @@ const (
 	// A pass skips a queue that a compaction holds, and the reverse. With equal intervals they
 	// could meet every time.
 	compactInterval = passInterval - 70*time.Millisecond
-	// retryInterval is the pause of a queue after an error.
+	// retryInterval is how long work that has failed is left alone.
 	retryInterval = 5 * time.Second
 	// requestTimeout bounds a few small requests.
 	requestTimeout = time.Minute
-	// A slave reads a view this often while its master's copy is due, and otherwise every viewInterval.
+	// A slave reads a view every dueViewInterval while it expects a change, and otherwise every viewInterval.
 	dueViewInterval = 3 * time.Second
 	viewInterval    = time.Hour
 
@@ -31,24 +31,25 @@ const (
 	memoryOfWriter = 48 << 20
 	maxWriters     = 4
 
-	// New ids rewrite all of topics.json. So the interval between two rounds of them grows with the
-	// number of topics, and the bytes that are written in a second do not.
+	// New generations rewrite all of topics.json. The interval between two batches of them grows with the number of
+	// topics, so that the bytes written in a second do not.
 	creationIntervalPerTopic = 5 * time.Millisecond
 	maxCreationInterval      = time.Minute
 )
 
 // progress is what the background work remembers about a queue, until its view is read again.
 type progress struct {
-	checked bool  // the archive continues this log, and has begun
-	oldest  int64 // the store time of the first message, or 0
+	checked bool  // check has succeeded, so the master may write
+	oldest  int64 // in ms; expiry has nothing to do until this store time is too old
 	// compactAt is when compaction looks at the queue next, in ms; 0 is at once.
 	compactAt int64
-	// The messages before oldCompactedTo have replaced their values in old generations. Later ones wait until compactOldAt.
+	// The messages before oldCompactedTo have replaced their keys' values in the old generations. Later messages wait
+	// until compactOldAt.
 	oldCompactedTo message.QueueOffset
 	compactOldAt   int64
 }
 
-// Run keeps the archive up to date until ctx ends. After that it cannot be read.
+// Run keeps the archive up to date until ctx ends. After that the archive cannot be read.
 func (s *Store) Run(ctx context.Context) {
 	p := &pass{Store: s, countedAt: time.Now()}
 	// Compactions and deletions may take long or fail, and must not hold up the copies that retention waits for.
@@ -92,15 +93,15 @@ func (s *Store) Run(ctx context.Context) {
 	s.started.Wait()
 }
 
-// A pass looks at every queue once.
+// A pass has the state of Run's loops, each of which visits the queues in turn.
 type pass struct {
 	*Store
-	pauses    sync.Map  // the time.Time until which a piece of work is left alone
-	countedAt time.Time // up to here the running time is counted
-	createdAt time.Time // when topics last got generations
+	pauses    sync.Map  // by the key of try, the time.Time until which that work is left alone
+	countedAt time.Time // the running time is counted up to here
+	createdAt time.Time // when generations were last created
 }
 
-// run reports whether work is left.
+// run advances every queue once, and reports whether work is left.
 func (p *pass) run(ctx context.Context) bool {
 	p.cache.ForgetIdle()
 	p.try(ctx, &p.countedAt, "", func() error { return p.countRunningTime(ctx) })
@@ -145,7 +146,8 @@ func (p *pass) run(ctx context.Context) bool {
 	return more.Load()
 }
 
-// prepareTopics returns the queues that can be worked on.
+// prepareTopics returns the queues to advance. On a master it omits the topics that cannot be written, and creates the
+// generations that are needed.
 func (p *pass) prepareTopics(ctx context.Context, topics []*topic) (queues []*queue) {
 	var unnamed []*topic
 	for _, t := range topics {
@@ -196,7 +198,7 @@ func (p *pass) listTopics(ctx context.Context, topics []*topic) {
 // smallTable is the number of topics below which a new generation waits for no interval.
 const smallTable = 64
 
-// pruneLedger drops what the ledger no longer needs, and saves it.
+// pruneLedger drops the entries that nothing needs, and saves the ledger.
 func (p *pass) pruneLedger(topics []*topic) {
 	for _, t := range topics {
 		if _, uncompared := t.uncomparedFrom(); uncompared && t.isCompared() {
@@ -228,7 +230,8 @@ func (s *Store) writableQueues() (queues []*queue) {
 // errReplaced ends the work on a topic that has got another generation.
 var errReplaced = errors.New("the topic's archive has changed")
 
-// try calls f unless the work on key has just failed, and reports whether it has succeeded.
+// try calls f unless the work with this key has just failed, and reports whether f has succeeded. It reports an error
+// as one of the topic.
 func (p *pass) try(ctx context.Context, key any, topic string, f func() error) bool {
 	if _, paused := p.pauses.Load(key); paused {
 		return false
@@ -286,6 +289,7 @@ func (s *Store) eachQueue(ctx context.Context, name string, f func(*queue) error
 	}
 }
 
+// interruptFor cancels the background step that holds q.work, and runs f while it holds q.work itself.
 func (q *queue) interruptFor(ctx context.Context, f func(*queue) error) error {
 	for !q.work.TryAcquire() {
 		q.mu.Lock()
@@ -320,7 +324,7 @@ func (q *queue) advance(ctx context.Context) (more bool, err error) {
 	}
 	if q.copies {
 		if more, err = q.copy(ctx); err == errNotCompared {
-			return !wasChecked, nil // as a rule, this pass compares them
+			return !wasChecked, nil // as a rule, this pass compares the other queues
 		} else if more || err != nil {
 			return more, err
 		}
@@ -331,7 +335,7 @@ func (q *queue) advance(ctx context.Context) (more bool, err error) {
 	return false, q.expire(ctx)
 }
 
-// follow is advance for a broker that does not write the archive.
+// follow is advance for a broker that may not write the archive. It keeps the view up to date.
 func (q *queue) follow(ctx context.Context) (err error) {
 	v := q.view.Load()
 	if v == nil || v.viewEpoch != q.s.viewEpoch.Load() || time.Since(v.readAt) > q.viewInterval(v) {

@@ -17,7 +17,7 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// With enough memory so many searches run at the same time, and each reads so many queues.
+// With enough memory, maxSearches searches run at the same time, and each reads maxQueuesOfSearch queues at once.
 const maxSearches, maxQueuesOfSearch = 4, 8
 
 func (s *Store) queuesAtOnce() int {
@@ -47,7 +47,7 @@ func (s *Store) search(ctx context.Context, topic string, f func(ctx context.Con
 	return fmt.Errorf("the archive %s cannot be searched: %v", s.env.Objects, err)
 }
 
-// before returns the history of the messages that have left the log.
+// historyBeforeLog returns the history of the messages that have left the log.
 func (q *queue) historyBeforeLog(ctx context.Context) (archive.History, error) {
 	firstInLog, _, err := q.s.Store.QueueRange(q.name, q.id)
 	if err != nil || firstInLog == 0 {
@@ -58,7 +58,8 @@ func (q *queue) historyBeforeLog(ctx context.Context) (archive.History, error) {
 		return nil, err
 	}
 	h := v.history.Within(0, firstInLog)
-	// A search must not take the messages for ended that are neither here nor in the archive yet.
+	// Messages that have left the log and are not archived yet are an error. A search would otherwise take its result for
+	// complete.
 	if end := v.state.End; q.copies && end < firstInLog && (v.state.Begun || v.hasJava || q.generation.ID != "" && v.absent == nil) {
 		h = append(h.Within(0, end), q.archive.Absent(end, firstInLog, errNotCopied))
 	}
@@ -67,7 +68,7 @@ func (q *queue) historyBeforeLog(ctx context.Context) (archive.History, error) {
 
 // queuesOf returns the queues of a topic that may have messages which have left the log.
 func (s *Store) queuesOf(topic string) (queues []*queue) {
-	if t := s.topicOf(topic); t != nil && t.ids != "" {
+	if t := s.topicOf(topic); t != nil && t.hasArchive() {
 		for _, info := range s.Store.TopicQueues(topic) {
 			if info.MinOffset > 0 {
 				queues = append(queues, t.queue(info.QueueID))
@@ -99,7 +100,8 @@ func (s *Store) OffsetByTime(ctx context.Context, topic string, queueID int32, m
 		}
 		r, found, err := h.Search(ctx, archive.ByTimeOf(s.SearchTimes()), ms)
 		if err == nil && bound == store.Upper && len(h) > 0 {
-			if off = first; found {
+			off = first
+			if found {
 				end = r.Offset
 			}
 			r, found, err = h.Within(first, end).Last(ctx)
@@ -164,7 +166,8 @@ func (s *Store) QueryArchive(ctx context.Context, topic, key string, opts store.
 				if !opts.Matches(&v, topic, key) || queues[i].isPurged(r.Offset, v.PhysicalOffset) {
 					continue
 				}
-				if found++; !add(Hit{v.StoreTimestamp, v.PhysicalOffset, bytes.Clone(r.Bytes)}) || found == opts.Max {
+				found++
+				if !add(Hit{v.StoreTimestamp, v.PhysicalOffset, bytes.Clone(r.Bytes)}) || found == opts.Max {
 					break
 				}
 			}
@@ -236,8 +239,8 @@ func (s *Store) ArchivedRecord(at message.PhysicalOffset, hint string) ([]byte, 
 	return record, nil
 }
 
-// queueOfUndone returns the queue of a record that the log still has and its queue there has not, if
-// the archive may serve it. That is so after a purge or a deletion was undone.
+// queueOfUndone returns the queue of a record that is still in a log file but before the start of its consume queue,
+// if the archive may serve it. That is so after a purge or a deletion was undone.
 func (s *Store) queueOfUndone(at message.PhysicalOffset) []*queue {
 	m, err := s.Store.MessageAt(at)
 	if err != nil {

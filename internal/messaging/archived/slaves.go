@@ -36,7 +36,7 @@ type FirstOffsets map[string]message.QueueOffset
 // wantedKey names a queue in FirstOffsets. The generation tells its topic from a later one of that name.
 func (q *queue) wantedKey() string { return q.generation.ID + "/" + strconv.Itoa(int(q.id)) }
 
-// noteAsked tells a slave whether its master wants offsets of a queue.
+// noteAsked records on a slave whether its master wants offsets of a queue.
 func (q *queue) noteAsked(isAsked bool) {
 	l := &q.s.slaveLogs
 	l.mu.Lock()
@@ -88,12 +88,15 @@ func (s *Store) aSlaveLacks(at message.PhysicalOffset) bool {
 	return false
 }
 
-// lostTo returns the offset before which the messages of a departure have ended for the whole group.
-// Every slave must have said that it lacks them. One that is away, or is a Java broker, may have
-// them. So may the former master of a promoted slave.
+// lostTo returns the offset before which the messages of an eviction are gone for the whole group. Every slave must
+// have said that it lacks them. One that is away, or is a Java broker, may have them. So may the former master of a
+// promoted slave. Skipping them earlier would lose messages that a member has.
 func (q *queue) lostTo(ctx context.Context, d eviction) message.QueueOffset {
 	s := q.s
-	if d.Settled || !s.env.HasReplicas() && !d.AsSlave {
+	if d.Settled {
+		return d.To
+	}
+	if isOnlyMember := !s.env.HasReplicas() && !d.AsSlave; isOnlyMember {
 		return d.To
 	}
 	unanswered, to := s.env.Slaves(ctx), d.To

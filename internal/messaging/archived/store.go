@@ -1,16 +1,3 @@
-// Package archived lets topics outlive the commit log: those with a reserve.time above the
-// broker's, and compaction topics. docs/internals/archive.md has the design.
-//
-// A [Store] is the broker's store as consumers see it, with the archive in front of each queue.
-// Its reads never wait for the archive. They return a [Wait] instead, so that a slow bucket holds
-// no lock and no permit. [Store.Run] does the work in the background: a master copies, expires and
-// compacts, and a slave learns how far that has come.
-//
-// Only age, compaction, an operator or forced cleaning ends a message. What is missing is a hole,
-// at which readers get an error (holes.go). What has ended can be brought back until it is erased
-// (undo.go, erase.go). Only the replica group that owns the archive changes it (owner.go).
-//
-// All methods may be called concurrently.
 package archived
 
 import (
@@ -81,29 +68,29 @@ type Store struct {
 	cache *archive.Cache
 
 	topics     sync.Map      // *topic by name
-	promotions atomic.Uint64 // counts them
-	viewEpoch  atomic.Uint64 // counts the promotions, and other events after which all views are read again
+	promotions atomic.Uint64 // how often this broker has become the master
+	viewEpoch  atomic.Uint64 // raised when all views have to be read again, as after a promotion
 	wake       chan struct{}
 	// logEndAtPromotion is where the log ended when this broker became the master.
 	logEndAtPromotion atomic.Int64
 
 	ledger        *ledger
-	ledgerChanged atomic.Bool // its departures are not saved yet
+	ledgerChanged atomic.Bool // the ledger has changes that saveChangedLedger is to save
 
 	masterIsJava atomic.Bool // see NoteMaster
 
 	slaveLogs        slaveLogs
-	mustNotifySlaves atomic.Bool // a note wants offsets, and the slaves are not told yet
+	mustNotifySlaves atomic.Bool // the next pass sends the ledger to the slaves, which then read their views again
 
-	claiming      base.Semaphore // held during a look at the claims
+	claiming      base.Semaphore // held while the claims are listed or changed
 	lastOwnership atomic.Pointer[ownership]
 
 	undoing            base.Semaphore            // held while ended messages come back, or a deletion becomes final
 	unsavedRunningTime atomic.Int64              // ms of running time that the ledger lacks
-	waitedAt           atomic.Pointer[time.Time] // when something last waited for the running time
+	waitedAt           atomic.Pointer[time.Time] // when hasRun was last asked; running time counts only while it is
 	diskIsFull         atomic.Bool
 	idle               idleState
-	refusedAt          atomic.Pointer[time.Time] // when the place last had no room for a write
+	refusedAt          atomic.Pointer[time.Time] // when the archive last had no room for a write
 	deletionWaits      base.RefusalLog
 
 	// ctx ends with Run, and with it the goroutines that readers have started.
@@ -112,7 +99,7 @@ type Store struct {
 	startMu sync.Mutex
 	started sync.WaitGroup
 
-	creating base.Semaphore // held while topics get generations
+	creating base.Semaphore // held while generations are created
 	writers  base.Semaphore // bounds the memory of open segments
 	searches base.Semaphore
 	listed   topicList
@@ -156,7 +143,8 @@ func (s *Store) start(f func(ctx context.Context)) {
 	}
 }
 
-// Promoted says that the broker has become the master. Another one may have changed the archive.
+// Promoted tells the store that the broker has become the master. The former master may have changed the archive, so
+// every queue is read and compared with the log again.
 func (s *Store) Promoted() error {
 	_, end := s.Store.Range()
 	topics := s.archivedTopics()
@@ -185,18 +173,23 @@ func (s *Store) Promoted() error {
 // trustedNow returns the time in ms by which archived messages expire.
 func (s *Store) trustedNow() int64 { return s.clock.Trusted(s.env.Now(), s.env.Log) }
 
-// TopicsChanged has Run look at the topics now.
+// TopicsChanged wakes Run for a pass over the topics.
 func (s *Store) TopicsChanged() { base.Signal(s.wake) }
 
 // A policy is what a topic's attributes ask of the archive.
 type policy struct {
-	ids            string // the attribute archive.id
-	copies         bool   // new messages are copied
-	compacts       bool   // the topic is a compaction topic
-	hours          int64  // after which archived messages end
-	isShorter      bool   // reserve.time is below fileReservedTime, so archived messages expire at that exact age
-	restoreVersion uint64 // restoreCache.changes, because a topic's generations hold the mark
+	ids       string // the attribute archive.id
+	copies    bool   // new messages are copied
+	compacts  bool   // the topic is a compaction topic
+	hours     int64  // after which archived messages end
+	isShorter bool   // reserve.time is below fileReservedTime, so archived messages expire at that exact age
+	// restoreVersion is restoreCache.changes. The topic's generations hold a copy of config/restored.json, so a change of
+	// that file has to replace the topic too.
+	restoreVersion uint64
 }
+
+// hasArchive reports whether the topic names a generation, be it only an old one.
+func (p policy) hasArchive() bool { return p.ids != "" }
 
 // policyOf returns false for a topic that has nothing to do with the archive.
 func (s *Store) policyOf(c *remoting.TopicConfig) (p policy, ok bool) {
@@ -206,7 +199,7 @@ func (s *Store) policyOf(c *remoting.TopicConfig) (p policy, ok bool) {
 	life := lifetime.PolicyOf(c, s.Tuning().Reserved)
 	p = policy{ids: c.Attributes[metadata.AttrArchiveID], compacts: life.Compacted, hours: life.Hours, isShorter: life.Shorter, restoreVersion: s.restored.changes.Load()}
 	p.copies = life.Longer || life.Compacted && settings.Compaction.Of(s.env.Settings())
-	return p, (p.copies || p.ids != "") && !s.env.Topics.IsSystem(c.TopicName)
+	return p, (p.copies || p.hasArchive()) && !s.env.Topics.IsSystem(c.TopicName)
 }
 
 // Copies reports whether a topic with this configuration is copied into the archive.

@@ -20,14 +20,14 @@ type topic struct {
 	policy
 	s    *Store
 	name string
-	// own is the generation that the master writes; its ID is "" before there is one.
+	// generation is the newest one, which the master writes. Its ID is "" before there is one.
 	generation     archive.Generation
-	oldGenerations archive.Lineage
+	oldGenerations archive.Lineage // the oldest first
 
 	queues          sync.Map                            // *queue by id
-	description     atomic.Pointer[archive.Description] // of own, once that was found
+	description     atomic.Pointer[archive.Description] // of generation, once that was found
 	writable        atomic.Bool                         // the last call of prepare has succeeded
-	needsGeneration atomic.Bool                         // own continues another log, so the topic needs a new generation
+	needsGeneration atomic.Bool                         // a queue has diverged from generation
 	// listedIn is Store.promotions plus 1 when reportUnstoredQueues last succeeded. Only listTopics uses it.
 	listedIn uint64
 }
@@ -59,9 +59,9 @@ func (s *Store) topicOf(name string) *topic {
 }
 
 func (s *Store) newTopic(name string, p policy) *topic {
-	own, inherited := metadata.SplitArchiveID(p.ids)
-	t := &topic{policy: p, s: s, name: name, generation: s.generationOf(name, own)}
-	for _, id := range slices.Backward(inherited) {
+	newest, old := metadata.SplitArchiveID(p.ids)
+	t := &topic{policy: p, s: s, name: name, generation: s.generationOf(name, newest)}
+	for _, id := range slices.Backward(old) {
 		t.oldGenerations = append(t.oldGenerations, s.generationOf(name, id))
 	}
 	return t
@@ -98,24 +98,26 @@ func (s *Store) archivedTopics() (topics []*topic) {
 type queue struct {
 	*topic
 	id      int32
-	archive archive.Queue // of the topic's own generation
+	archive archive.Queue // in the newest generation
 
 	// work is held while the view is read from the archive, and while the archive is changed.
 	work base.Semaphore
 	view atomic.Pointer[view] // nil: not known yet
 	// preferLogUntil is set when the archive of a compaction topic has failed, in ns since 1970.
 	preferLogUntil atomic.Int64
-	// doubted has the master read the view again, as after a reader has failed.
+	// mustReread makes the master read the view again, as after a reader has failed.
 	mustReread atomic.Bool
-	// missed is set when a reader has not found a segment, so that the patrol begins again.
+	// segmentWasMissing is set when a reader has not found a segment. The scan for holes then begins again.
 	segmentWasMissing atomic.Bool
 	// copying is set while a copy runs, which may have read messages that then leave the log.
 	copying atomic.Bool
-	// unconfirmed is set while the archive may have a segment that the view lacks.
+	// writeInDoubt is set from the write of a segment until the view has it. After a failed write, the archive may have
+	// the segment all the same.
 	writeInDoubt atomic.Bool
 
-	swept archive.State // only sweep uses it
-	// warnedAsSlave stands in for the ledger's Withdrawn, which a slave may not change. The ledger's lock guards it.
+	swept archive.State // the state at the last sweep; only sweep uses it
+	// warnedAsSlave is a slave's substitute for the ledger's EndedAtOriginal, which only the master may change. The
+	// ledger's lock guards it.
 	warnedAsSlave []offsetRange
 
 	// work guards these.
@@ -123,13 +125,13 @@ type queue struct {
 	scan         holeScan
 	repairedAt   time.Time
 	unscanned    []archive.Gap       // ranges in which the next repair looks for holes
-	wasAbsent    bool                // a check has failed because something was missing
+	wasAbsent    bool                // the last check has failed because an object was missing or damaged
 	hasBeginNote bool                // the queue has its begin note
-	reportedTo   message.QueueOffset // of a loss that is counted, and whose note has failed
+	reportedTo   message.QueueOffset // the end of a loss that is reported already, but whose note could not be written
 
 	mu        sync.Mutex
 	interrupt context.CancelFunc // of the background step that holds work, or nil
-	holes     []archive.Gap      // replaced, and never changed
+	holes     []archive.Gap      // the slice is replaced, and never changed
 	reading   *viewRead
 	watched   map[Wait]bool
 	times     map[message.QueueOffset]int64 // see storeTime
@@ -143,7 +145,7 @@ func (t *topic) queue(id int32) *queue {
 	return q.(*queue)
 }
 
-// storedQueues returns those that the store has.
+// storedQueues returns the queues of the topic that the store has.
 func (t *topic) storedQueues() (queues []*queue) {
 	for _, info := range t.s.Store.TopicQueues(t.name) {
 		queues = append(queues, t.queue(info.QueueID))

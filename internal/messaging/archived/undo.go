@@ -34,7 +34,8 @@ func (s *Store) Undo(ctx context.Context, name, id string, dryRun bool) (archive
 	defer s.undoing.Release()
 	deleted := slices.DeleteFunc(s.deletions(), func(d deletion) bool {
 		_, isBack := s.topicUses(d) // the topic may have begun a new generation since
-		return d.Topic != name || isBack || id != "" && d.ID != id || d.Config == nil || d.Ran == archive.Erased
+		isMeant, isUndoable := d.Topic == name && (id == "" || d.ID == id), d.Config != nil && d.Ran != archive.Erased
+		return !isMeant || isBack || !isUndoable
 	})
 	if _, exists := s.env.Topics.Get(name); !exists {
 		if len(deleted) == 0 {
@@ -72,9 +73,14 @@ func (s *Store) undoEndings(ctx context.Context, name string, dryRun bool) (arch
 		v := q.view.Load()
 		firstInLog, _, _ := s.Store.QueueRange(name, q.id)
 		undone := slices.DeleteFunc(v.state.Notes.Of(archive.Purged, archive.Expired), func(n archive.Note) bool {
-			return n.Ran == archive.Erased || n.Kind == archive.Expired && !q.isPremature(n)
+			if n.Ran == archive.Erased {
+				return true
+			}
+			isStillTooOld := n.Kind == archive.Expired && !q.isPremature(n)
+			return isStillTooOld
 		})
 		state := v.state.Without(undone)
+		// Readers begin at was now, and at first afterwards.
 		was := v.state.First
 		if first, _ := v.history.Range(); len(v.history) > 0 && first <= v.state.Began { // an old generation may have notes of its own
 			was = first
@@ -93,7 +99,8 @@ func (s *Store) undoEndings(ctx context.Context, name string, dryRun bool) (arch
 			if err != nil {
 				return err
 			}
-			if was = first; hides {
+			was = first
+			if hides {
 				was = min(firstInLog, v.state.End)
 			}
 		}
@@ -141,7 +148,7 @@ func (q *queue) hidesLast(ctx context.Context, v *view, firstInLog message.Queue
 
 const whyNotCopied = "they were only in the log"
 
-// describe lists which of the offsets from one to before another come back, and which do not.
+// describeUndo adds the offsets in [from, to) that come back to back, and those that were never copied to gaps.
 func (q *queue) describeUndo(state archive.State, undone archive.Notes, from, to message.QueueOffset, back, gaps *rangeList) {
 	var skipped []archive.Gap
 	for _, n := range slices.Concat(undone, state.Notes.Of(archive.Lost)) {
@@ -155,7 +162,8 @@ func (q *queue) describeUndo(state archive.State, undone archive.Notes, from, to
 	back.add(q, from, to, "")
 }
 
-// bringBack takes notes back that have ended messages. The caller holds q.work, and has checked the queue.
+// bringBack deletes notes that have ended messages. The offsets of such a note that were never copied get a lost note,
+// or they would become a hole. The caller holds q.work, and has checked the queue.
 func (q *queue) bringBack(ctx context.Context, notes archive.Notes, inherited []oldNotes) error {
 	v := q.view.Load()
 	firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
@@ -206,12 +214,15 @@ type oldNotes struct {
 	notes archive.Notes
 }
 
-// oldEndingNotes returns those for which choose is true. A restored broker leaves its original's alone.
+// oldEndingNotes returns this group's purged and expired notes in the old generations that no mark has passed, and for
+// which choose is true.
 func (q *queue) oldEndingNotes(choose func(archive.Note) bool) (all []oldNotes) {
 	v := q.view.Load()
 	for _, g := range q.oldGenerations {
 		notes := slices.DeleteFunc(v.old.States[g.ID].Notes.Of(archive.Purged, archive.Expired), func(n archive.Note) bool {
-			return n.Claim != "" && !q.s.ledger.Has(n.Claim) || n.Claim == "" && v.old.OfOriginal || n.To <= v.state.Kept || !choose(n)
+			// A restored broker also reads its original's notes, and must neither erase by them nor take them back.
+			isOfOtherGroup := n.Claim != "" && !q.s.ledger.Has(n.Claim) || n.Claim == "" && v.old.OfOriginal
+			return isOfOtherGroup || n.To <= v.state.Kept || !choose(n)
 		})
 		if len(notes) > 0 {
 			all = append(all, oldNotes{g.Queue(q.id), notes})
@@ -251,7 +262,8 @@ func (s *Store) undoDeletion(ctx context.Context, d deletion, dryRun bool) (arch
 			return archivewire.Restored{}, t.explain(err)
 		}
 		end := max(d.Ends[id], state.End) // a send may have come between the note and the deletion
-		if d.Ends[id] = end; !state.Begun {
+		d.Ends[id] = end
+		if !state.Begun {
 			continue // readers get an error, because its directory may be absent
 		}
 		purges := slices.DeleteFunc(state.Notes.Of(archive.Purged), func(n archive.Note) bool { return n.Ran == archive.Erased })
@@ -330,8 +342,8 @@ func (d deletion) queueEnds() (ends []store.QueueEnd) {
 	return ends
 }
 
-// ContinueUndone gives the queues of the topics that have come back their ends. The log does not
-// have those, so a slave calls it when it has repeated its master's deletions.
+// ContinueUndone gives the queues of topics whose deletion was undone their former ends. The log does not have those,
+// so a slave calls it when it has repeated its master's deletions.
 func (s *Store) ContinueUndone() (err error) {
 	for _, d := range s.deletions() {
 		if _, isRead := s.topicUses(d); d.Undone && isRead && d.Config != nil {

@@ -14,27 +14,28 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// A view is the extent of a queue's archive at some time. It is not changed.
+// A view is what a broker has read of a queue's archive. It is replaced, and never changed. The package comment lists
+// the states that it gives the queue.
 type view struct {
-	// state is that of the generation which the master writes, and old is what the older ones have.
+	// state is that of the newest generation, and old is what the old generations have.
 	state archive.State
 	old   archive.Inheritance
 	// history is what readers get. A part that is missing stays in it, and fails when it is read.
 	history archive.History
 	// firstRecord is the offset of the first record of a compaction topic, and otherwise 0.
 	firstRecord message.QueueOffset
-	// wanted is the first offset that the log has and the archive may lack although it is before
-	// state.End, or noOffset.
+	// suspectFrom is the first offset before state.End that the log has and the archive may lack, or noOffset. The log is
+	// kept from there on.
 	suspectFrom message.QueueOffset
-	// absent says that the queue has begun, and that none of its objects is there.
+	// absent is the readers' error if the queue has begun and none of its objects is there.
 	absent error
-	// foreign says that the archive continues another log. It counts only for the offsets before this one.
+	// diverged says that the archive was copied from another log. It counts only for the offsets before this log.
 	diverged bool
-	// ahead says that the archive went beyond the log, as on a slave that lags. It may turn out to be foreign.
+	// aheadOfLog says that the archive went beyond the log, as on a slave that lags. It may turn out to have diverged.
 	aheadOfLog bool
-	// overtaken says that keys may be missing before the log, and that no note says so yet.
+	// mayLackKeys says that a compaction topic may lack keys before the log, and that no note says so yet.
 	mayLackKeys bool
-	// lacksPurgeNote says that the note of the remembered purge is absent. It is in state all the same.
+	// lacksPurgeNote says that the archive lacks the note of the purge that the ledger has. state includes that note.
 	lacksPurgeNote bool
 	hasJava        bool // a Java broker has left a compaction log
 	viewEpoch      uint64
@@ -43,11 +44,15 @@ type view struct {
 
 const noOffset message.QueueOffset = math.MaxInt64
 
-// isRestored reports whether a message is back that a purge of the log has ended.
+// isRestored reports whether an operator has undone the purge of the log that ended a message.
 func (v *view) isRestored(off message.QueueOffset) bool { return off < v.old.RestoredTo(v.state) }
 
-// suspectNotes returns the notes whose offsets may have no segment. A note of another writer does not
-// count, so what that writer has skipped is missing for this broker.
+// readsOldGenerations reports whether offsets before the start of a generation are not erased yet. Only old
+// generations have them.
+func readsOldGenerations(s archive.State) bool { return s.Kept < s.Began }
+
+// suspectNotes returns the notes whose offsets may have no segment. A foreign note does not count, so the offsets that
+// its writer has skipped are missing for this broker.
 func suspectNotes(s archive.State) archive.Notes {
 	return slices.Concat(s.Notes.Of(archive.Wanted), s.ForeignNotes.Of(archive.Wanted, archive.Lost, archive.Purged, archive.Expired))
 }
@@ -74,12 +79,15 @@ func (q *queue) changeView(change func(*view)) *view {
 	return &v
 }
 
-// addNote creates a note of this master, and publishes it. The caller holds q.work.
+// addNote creates a note with this master's claim, and publishes it. It refuses in a shared archive before there is a
+// claim, because a note without one would count for every broker. The caller holds q.work.
 func (q *queue) addNote(ctx context.Context, n archive.Note) error {
-	if n.Claim = q.s.ownership().claim; outlivesClaim(n) {
+	n.Claim = q.s.ownership().claim
+	if outlivesClaim(n) {
 		n.Ran = q.s.runningTime()
 	}
-	if n.Claim == "" && q.s.env.IsShared || !q.s.env.MayWrite() {
+	lacksClaim := n.Claim == "" && q.s.env.IsShared
+	if lacksClaim || !q.s.env.MayWrite() {
 		return errNotMaster
 	}
 	if err := q.archive.AddNote(ctx, n); err != nil {
@@ -89,7 +97,7 @@ func (q *queue) addNote(ctx context.Context, n archive.Note) error {
 	return nil
 }
 
-// deleteNotes is the reverse of addNote.
+// deleteNotes takes notes back, and publishes that. The caller holds q.work.
 func (q *queue) deleteNotes(ctx context.Context, notes archive.Notes) error {
 	if len(notes) == 0 {
 		return nil
@@ -121,13 +129,14 @@ func (q *queue) currentView() *view {
 func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 	v := &view{viewEpoch: q.s.viewEpoch.Load(), suspectFrom: noOffset}
 	q.mustReread.Store(false)
-	firstInLog, logEnd, _ := q.s.Store.QueueRange(q.name, q.id) // before the comparison, which it must not outrun
+	// The log's end is read first. A record that arrives after the comparison must not clear aheadOfLog.
+	firstInLog, logEnd, _ := q.s.Store.QueueRange(q.name, q.id)
 	if q.generation.ID != "" {
 		if err := q.readNewestState(ctx, v, firstInLog); err != nil {
 			return nil, err
 		}
 	}
-	if v.state.Kept < v.state.Began || q.generation.ID == "" {
+	if readsOldGenerations(v.state) || q.generation.ID == "" {
 		if v.old, err = q.oldGenerations.Inherit(ctx, q.id); err != nil {
 			return nil, err
 		}
@@ -135,7 +144,8 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 	if v.hasJava, err = q.hasJavaLog(); err != nil {
 		return nil, err
 	}
-	v.diverged, v.aheadOfLog = q.generation.ID != "" && q.hasDiverged(v), v.state.End > logEnd
+	v.diverged = q.generation.ID != "" && q.hasDiverged(v)
+	v.aheadOfLog = v.state.End > logEnd
 	switch {
 	case v.state.Begun:
 		v.history = q.historyOf(v, v.state)
@@ -147,19 +157,7 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 	if err := q.blockIfKeysMayLack(ctx, v, firstInLog); err != nil {
 		return nil, err
 	}
-	for _, n := range suspectNotes(v.state) {
-		if from := max(n.From, firstInLog, v.state.First); from < n.To {
-			v.suspectFrom = min(v.suspectFrom, from)
-		}
-	}
-	// Segments have appeared that this master has not written, as when a directory arrives bit by bit.
-	if known := q.view.Load(); known != nil && known.viewEpoch == v.viewEpoch && q.s.env.IsMaster() && max(known.state.End, firstInLog) < v.state.End {
-		from := max(known.state.End, firstInLog)
-		v.suspectFrom, q.unscanned = min(v.suspectFrom, from), append(q.unscanned, archive.Gap{From: from, To: v.state.End})
-		q.repairedAt = time.Time{}
-	} else if len(q.unscanned) > 0 {
-		v.suspectFrom = min(v.suspectFrom, q.unscanned[0].From)
-	}
+	q.findSuspect(v, firstInLog)
 	if q.compacts {
 		v.findFirstRecord(ctx)
 		// Nothing tells a slave that its master has compacted. A block that is read all the time
@@ -168,7 +166,8 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 			q.s.cache.ForgetOlder(p.Queue, dueViewInterval)
 		}
 	}
-	if v.state.Begun { // before a reader can skip them
+	// This is reported before the view is published, and so before a reader can skip those messages.
+	if v.state.Begun {
 		q.reportEndedAtOriginal(v.old, v.old.EndedAtOriginal.InheritedBy(v.state))
 	} else {
 		q.reportEndedAtOriginal(v.old, v.old.EndedAtOriginal.Within(0, firstInLog))
@@ -182,22 +181,42 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 	q.writeInDoubt.Store(false)
 	q.progress = progress{}
 	if known != nil && known.viewEpoch == v.viewEpoch && known.state.First == v.state.First {
-		q.oldest = oldest // otherwise expiry would write a note after each reading
+		q.oldest = oldest // otherwise expiry would write a note each time that the view is read
 	}
 	return v, nil
 }
 
-// readNewestState sets v.state and v.absent.
+// findSuspect sets v.suspectFrom, which keeps the log until repair has seen the segments. The caller holds q.work.
+func (q *queue) findSuspect(v *view, firstInLog message.QueueOffset) {
+	for _, n := range suspectNotes(v.state) {
+		if from := max(n.From, firstInLog, v.state.First); from < n.To {
+			v.suspectFrom = min(v.suspectFrom, from)
+		}
+	}
+	// Segments that this master has not written may have holes between them, as when a directory is put back bit by bit.
+	known := q.view.Load()
+	hasGrownByItself := known != nil && known.viewEpoch == v.viewEpoch && q.s.env.IsMaster() && max(known.state.End, firstInLog) < v.state.End
+	if hasGrownByItself {
+		from := max(known.state.End, firstInLog)
+		v.suspectFrom, q.unscanned = min(v.suspectFrom, from), append(q.unscanned, archive.Gap{From: from, To: v.state.End})
+		q.repairedAt = time.Time{}
+	} else if len(q.unscanned) > 0 {
+		v.suspectFrom = min(v.suspectFrom, q.unscanned[0].From)
+	}
+}
+
+// readNewestState sets v.state, v.lacksPurgeNote and v.absent.
 //
-// A queue without a mark has either not begun or lost its directory. A begin note tells which. An
-// earlier release has written none, and has begun each queue before its first message left the log.
+// A queue without a mark has either not begun or lost its directory, and its begin note tells which. A lost queue must
+// not begin again, or its archived messages would be skipped.
 func (q *queue) readNewestState(ctx context.Context, v *view, firstInLog message.QueueOffset) error {
 	if _, err := q.findGeneration(ctx); err != nil {
 		return err
 	}
 	found, err := q.archive.State(ctx)
 	v.state = q.completeState(found)
-	if v.lacksPurgeNote = len(v.state.Notes) > len(found.Notes); err != nil || v.state.Begun {
+	v.lacksPurgeNote = len(v.state.Notes) > len(found.Notes)
+	if err != nil || v.state.Begun {
 		return q.explain(err)
 	}
 	q.description.Store(nil) // the whole generation may have gone since it was found
@@ -214,26 +233,29 @@ func (q *queue) readNewestState(ctx context.Context, v *view, firstInLog message
 			return q.explain(err)
 		}
 	}
-	if err == nil && (noted || d.Group == "" && firstInLog > 0 && !q.wasRestored(d)) {
+	// An earlier release wrote no begin note and no group. It began each queue before its first message left the log.
+	hasLostItsObjects := err == nil && (noted || d.Group == "" && firstInLog > 0 && !q.wasRestored(d))
+	if hasLostItsObjects {
 		v.absent = q.archive.ErrAbsent()
 	}
 	return err
 }
 
-// wasRestored reports whether a restore has written a generation. It has left out the queues without archived messages.
+// wasRestored reports whether a restore has written a generation. A restore leaves out the queues without archived
+// messages.
 func (t *topic) wasRestored(d *archive.Description) bool {
 	restoredAt, _ := t.s.restoredAt() // prepare reports the error
 	return restoredAt > 0 && d.Created == restoredAt
 }
 
-// state reads the extent of the generation. If its newest segments are gone, it ends where the
-// log can replace them. What is older stays a hole, at which readers get an error.
+// fetchState reads the state of the newest generation.
 func (q *queue) fetchState(ctx context.Context) (archive.State, error) {
 	s, err := q.archive.State(ctx)
 	return q.completeState(s), err
 }
 
-// completed is state for one that was read. It adds the remembered purge.
+// completeState adds the ledger's purge to a state that was read. If the newest segments are gone, it moves End back
+// as far as the log can replace them. What is older stays a hole.
 func (q *queue) completeState(s archive.State) archive.State {
 	if n, ok := q.ledgerPurge(); ok && s.Begun {
 		s = s.With(n)
@@ -243,7 +265,8 @@ func (q *queue) completeState(s archive.State) archive.State {
 	return s
 }
 
-// blockIfKeysMayLack makes the history before the log an error if keys may be missing there.
+// blockIfKeysMayLack sets v.mayLackKeys. Readers then get an error before the log, because they would take a key
+// without a value for deleted.
 func (q *queue) blockIfKeysMayLack(ctx context.Context, v *view, firstInLog message.QueueOffset) (err error) {
 	before := firstInLog
 	switch {
@@ -255,21 +278,24 @@ func (q *queue) blockIfKeysMayLack(ctx context.Context, v *view, firstInLog mess
 		}
 		v.mayLackKeys, err = q.compactedByOtherLog(ctx, q.oldGenerations, v.old, before, false)
 	}
-	if v.mayLackKeys = v.mayLackKeys && v.state.First < before; v.mayLackKeys {
+	v.mayLackKeys = v.mayLackKeys && v.state.First < before
+	if v.mayLackKeys {
 		v.history = append(archive.History{q.archive.Absent(v.state.First, before, archive.ErrOvertaken)}, v.history.Without(0, before)...)
 	}
 	return err
 }
 
-// findFirstRecord leaves an error to the reader who meets it, so that copies go on.
+// findFirstRecord sets v.firstRecord. It ignores an error, so that copies go on; a reader gets it there.
 func (v *view) findFirstRecord(ctx context.Context) {
 	r, found, err := v.history.Search(ctx, archive.ByTime, math.MinInt64)
-	if _, v.firstRecord = v.history.Range(); found || err != nil {
+	_, v.firstRecord = v.history.Range()
+	if found || err != nil {
 		v.firstRecord = r.Offset
 	}
 }
 
-// hasDiverged reports whether the generation of a view continues another log than this broker's.
+// hasDiverged reports whether the newest generation does not continue this broker's log. If the log were released on
+// the strength of such an archive, its messages would have no copy.
 func (q *queue) hasDiverged(v *view) bool {
 	state := v.state
 	if !q.logHas(state.Seal) {
@@ -279,23 +305,29 @@ func (q *queue) hasDiverged(v *view) bool {
 		return false
 	}
 	firstInLog, end, _ := q.s.Store.QueueRange(q.name, q.id)
-	if state.Kept > firstInLog && q.hasForeignMark(q.generation, state) { // otherwise they would leave the log without a copy
+	// Another broker has erased messages that this log still has. Only a new generation can copy them again.
+	erasedByOther := state.Kept > firstInLog && q.hasForeignMark(q.generation, state)
+	if erasedByOther || q.sealIsOfOtherMaster(state.Seal) {
 		return true
 	}
-	// A full disk has taken the record to compare. If it is newer than this master's term, in which
-	// the archive was not reached, another log has given it.
-	if since, uncompared := q.uncomparedFrom(); uncompared && state.Seal.Time != 0 && state.Seal.Position >= since &&
-		slices.ContainsFunc(q.evictions(), func(d eviction) bool { return !d.Settled && d.From <= state.Seal.Offset && state.Seal.Offset < d.To }) {
-		return true
-	}
-	// An archive that ends with offsets which its writer had lost has no record to compare. If this
-	// log has a message there, that message would count as copied. Only Java's are left out on purpose.
+	// An archive that ends with offsets which its writer had lost has no record to compare. If this log has a message
+	// there, that message would count as copied. Only Java's compaction log omits offsets on purpose.
 	endsEmpty := state.Seal.Time == 0 && state.End > max(state.First, state.Began) && !v.hasJava
 	endsWithLoss := endsEmpty || state.Seal == lostSeal(state.End-1)
 	return state.End > end || endsWithLoss && q.sealAt(state.End-1).Time != 0
 }
 
-// logHas is false if the log has another record at the seal's offset.
+// sealIsOfOtherMaster is for an archive whose last record cannot be compared, because a full disk has taken it from
+// the log. This master has not reached the archive since its promotion, so an archived record from after the promotion
+// is of another log.
+func (q *queue) sealIsOfOtherMaster(seal archive.Seal) bool {
+	since, uncompared := q.uncomparedFrom()
+	return uncompared && seal.Time != 0 && seal.Position >= since &&
+		slices.ContainsFunc(q.evictions(), func(d eviction) bool { return !d.Settled && d.From <= seal.Offset && seal.Offset < d.To })
+}
+
+// logHas reports false if the log has another record at the seal's offset. A seal is the offset, position and store
+// time of a record. If either side is not known, it reports true.
 func (q *queue) logHas(seal archive.Seal) bool {
 	own := q.sealAt(seal.Offset)
 	return seal.Time == 0 || seal.Position < 0 || own.Time == 0 || own == seal
@@ -314,7 +346,7 @@ func (q *queue) sealAt(off message.QueueOffset) archive.Seal {
 // lostSeal stands for a record that has left the log without a copy.
 func lostSeal(off message.QueueOffset) archive.Seal { return archive.Seal{Offset: off, Position: -1} }
 
-// explain adds the ways out to the error of something that is missing.
+// explain adds the operator's remedies to an error about something missing.
 func (t *topic) explain(err error) error {
 	switch {
 	case errors.Is(err, archive.ErrOvertaken):

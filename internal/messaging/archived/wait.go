@@ -67,8 +67,8 @@ type noRoom struct{}
 
 func (noRoom) Fits(int) bool { return false }
 
-// watch reports the end of w to Env.Readable, and its error to the log. After an error it first
-// lets the time pass in which a read would only get the same one.
+// watch reports the end of w to Env.Readable, and its error to the log. After an error it first waits for
+// archive.RetryAfter, because until then a read would get the same error.
 func (q *queue) watch(w Wait) {
 	q.mu.Lock()
 	known := q.watched[w]

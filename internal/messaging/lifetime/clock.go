@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// A ClockWatch notices that the clock was set forward. If that was a mistake, expiry would delete
-// what nothing can bring back. So for a day it goes by the time before the jump.
+// A ClockWatch notices that the clock was set forward. If that was a mistake, expiry would delete what nothing can
+// bring back. So for a day, expiry goes by the time as it would be without the jump.
 type ClockWatch struct {
 	mu        sync.Mutex
 	trusted   int64 // ms, at checkedAt; 0: there is no such time yet
 	checkedAt time.Time
-	since     time.Time // of the doubt; zero: there is none
+	since     time.Time // when the jump was first seen; zero: the clock is trusted
 }
 
 const (
@@ -33,8 +33,11 @@ func (c *ClockWatch) Trusted(now int64, log *slog.Logger) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	expected := c.trusted + time.Since(c.checkedAt).Milliseconds()
-	switch jump := now - expected; {
-	case c.trusted == 0, jump <= suspectJump.Milliseconds(), !c.since.IsZero() && time.Since(c.since) >= suspectPause:
+	jump := now - expected
+	isPlausible := c.trusted == 0 || jump <= suspectJump.Milliseconds()
+	hasLasted := !c.since.IsZero() && time.Since(c.since) >= suspectPause // nobody has corrected the clock, so it is right
+	switch {
+	case isPlausible, hasLasted:
 		c.trusted, c.checkedAt, c.since = now, time.Now(), time.Time{}
 		return now
 	case c.since.IsZero():

@@ -2,14 +2,23 @@
 //
 // What does a topic ask for? [PolicyOf] is the only reader of its retention attributes.
 //
-// Who still needs the commit log? Each such part of the broker has a [Hold]. The store's retention
-// gets the oldest one from [Keeper.KeepFrom], and the metrics, the doctor and the console get them
-// by name from [Keeper.Holds]. A part that cannot tell what it needs says [Unknown], which keeps
-// the whole log. Only a full disk overrules a hold, and not those of [Keeper.RetryHolds].
+// Who still needs the commit log? Each such component of the broker has a [Hold]. The store's
+// retention gets the oldest one from [Keeper.KeepFrom], and the metrics, the doctor and the console
+// get them by name from [Keeper.Holds]. A component that cannot tell what it needs says [Unknown],
+// which keeps the whole log. Only a full disk overrules a hold, and not those of [Keeper.RetryHolds].
 //
 // May this be deleted now? [Keeper.MayDelete] asks the role, the replicas and the clock.
 //
-// The Keeper also ends the messages of topics with a short reserve.time, and knows which messages
-// the groups with keep.unread have not consumed. It keeps readers from skipping the part of the log
-// that a member has left out when it joined ([LeftOut]). All methods may be called concurrently.
+// The Keeper itself ends messages in two cases, and only on a master: it purges topics whose
+// reserve.time is below the broker's (expire.go), and lets readers skip missing messages that would
+// have expired (missing.go). Both wait for groups with keep.unread (unread.go). Package archived ends
+// archived messages. All methods may be called concurrently.
+//
+// # Words
+//
+//   - A hold keeps the commit log from a position on, beyond its age.
+//   - The left-out part is the start of the group's log that a member has not copied when it joined
+//     ([LeftOut]). In this package, "part" means nothing else.
+//   - A message in that part is missing once the member is the master. Its readers get an error.
+//   - A part is untold if no broker has described it, so that the member must assume what it had.
 package lifetime

@@ -12,10 +12,10 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// reserveInterval is how often the messages end that are older than their topic's reserve.time.
+// reserveInterval is how often the topics with a short reserve.time are purged.
 const reserveInterval = time.Minute
 
-// leftOutInterval is the same for missing messages. It is shorter, because their readers wait.
+// leftOutInterval is how often missing messages are expired. It is shorter, because their readers wait.
 const leftOutInterval = 5 * time.Second
 
 // Run ends the messages that are older than their topic's reserve.time while the broker is the
@@ -39,6 +39,8 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
+// expire purges the messages that are older than their topic's short reserve.time, up to the first one that a group
+// with keep.unread has not consumed.
 func (k *Keeper) expire(ctx context.Context) error {
 	if k.MayDelete(ctx, Range{Shared: true}) != nil {
 		return nil

@@ -10,13 +10,13 @@ import (
 
 // The two positions that are no place in the log.
 const (
-	// Unknown is the position of a part that cannot tell what it needs. It keeps the whole log.
+	// Unknown is the position of a component that cannot tell what it needs. It keeps the whole log.
 	Unknown message.PhysicalOffset = -1
-	// Nothing is the position of a part that needs none of the log.
+	// Nothing is the position of a component that needs none of the log.
 	Nothing message.PhysicalOffset = math.MaxInt64
 )
 
-// A Kind says which part of the broker has a hold. The kinds are the values of a metric's label.
+// A Kind says which component of the broker has a hold. The kinds are the values of a metric's label.
 type Kind string
 
 // The kinds of holds.
@@ -50,8 +50,8 @@ type Hold struct {
 	From message.PhysicalOffset `json:"from"`
 	// Why is the error or the state that keeps the hold from moving on. It may be empty.
 	Why string `json:"why,omitempty"`
-	// Lift tells an operator in whole sentences what lifts the hold. If the owner of the hold
-	// leaves it empty, the usual way out of its kind applies, which package admin has in each language.
+	// Lift tells an operator in whole sentences what lifts the hold. If it is empty, the usual remedy for the kind
+	// applies, which package admin has in each language.
 	Lift string `json:"lift,omitempty"`
 
 	// Keeper.Holds fills in the remaining fields.
@@ -64,10 +64,10 @@ type Hold struct {
 	Overdue int64 `json:"overdueMillis"`
 }
 
-// A Source returns the present holds of one part of the broker.
+// A Source returns the present holds of one component of the broker.
 type Source func() []Hold
 
-// SourceOf returns the Source of a part that has one position, which may be Unknown or Nothing.
+// SourceOf returns the Source of a component that has one position, which may be Unknown or Nothing.
 func SourceOf(kind Kind, from func() message.PhysicalOffset) Source {
 	return func() []Hold { return []Hold{{Kind: kind, From: from()}} }
 }
@@ -91,7 +91,7 @@ func FirstRecord(s Positions, q store.QueueInfo, from message.QueueOffset) (mess
 	return Nothing, nil
 }
 
-// QueueHolds returns the hold of a part that needs a queue from an offset on, or none if the log
+// QueueHolds returns the hold of a component that needs a queue from an offset on, or none if the log
 // has no such message.
 func QueueHolds(kind Kind, s Positions, q store.QueueInfo, from message.QueueOffset) []Hold {
 	switch at, err := FirstRecord(s, q, from); {

@@ -12,14 +12,14 @@ import (
 const (
 	// shownPerKind bounds the result of Holds. Each popped topic of each group may have a hold.
 	shownPerKind = 5
-	// reportReuse is how many times longer than it took to make a result of Holds is reused. With
-	// very many offsets that takes seconds, and each scrape asks for it.
+	// A result of Holds is reused for reportReuse times as long as it took to compute. With very many offsets that takes
+	// seconds, and each scrape asks for it.
 	reportReuse = 10
 )
 
 // report is the last result of Holds.
 type report struct {
-	sync.Mutex // held while the parts are asked
+	sync.Mutex // held while the components are asked
 	holds      []Hold
 	validUntil time.Time
 }
@@ -53,7 +53,8 @@ func (k *Keeper) describeHolds() (shown []Hold) {
 	first, end := k.env.Store.Range()
 	ofKind, now := make(map[Kind]int), k.env.Now()
 	for _, h := range all {
-		if ofKind[h.Kind]++; ofKind[h.Kind] > shownPerKind || h.From >= end {
+		ofKind[h.Kind]++
+		if ofKind[h.Kind] > shownPerKind || h.From >= end {
 			continue
 		}
 		from := max(h.From, first)
@@ -74,15 +75,19 @@ func (k *Keeper) describeHolds() (shown []Hold) {
 
 // componentHolds returns all holds but those of the store.
 func (k *Keeper) componentHolds() []Hold {
-	retries := slices.DeleteFunc(k.RetryHolds(), func(h Hold) bool { // the archive has its own hold for those that it copies
-		config, ok := k.env.Topics.Get(h.Topic)
-		return ok && k.env.IsCopied(config)
-	})
+	retries := slices.DeleteFunc(k.RetryHolds(), func(h Hold) bool { return k.isCopied(h.Topic) })
 	holds := slices.Concat(k.unreadHolds(), retries, k.masterHolds(), k.env.InFlight())
 	for _, source := range k.env.Sources {
 		holds = append(holds, source()...)
 	}
 	return holds
+}
+
+// isCopied reports whether a topic is copied into the archive. The archive then holds the log until it has the
+// messages, and no other hold is needed for them.
+func (k *Keeper) isCopied(topic string) bool {
+	config, ok := k.env.Topics.Get(topic)
+	return ok && k.env.IsCopied(config)
 }
 
 // storeHolds names the store's own needs. It also returns store.Needs.TimersWaitSince.

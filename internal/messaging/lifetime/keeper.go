@@ -22,7 +22,7 @@ type Env struct {
 	Now     func() int64 // ms since 1970
 	Log     *slog.Logger
 
-	// Sources are the other parts that may need the log.
+	// Sources are the other components that may need the log.
 	Sources []Source
 
 	IsMaster func() bool
@@ -85,13 +85,12 @@ func New(env Env) *Keeper {
 	return k
 }
 
-// A Range describes messages that are about to be deleted, by what their deletion relies on. The
-// zero value relies on nothing.
+// A Range describes messages that are about to be deleted, by the facts that justify their deletion. MayDelete checks
+// that these are final. The zero value needs no check.
 type Range struct {
 	// Shared says that the deletion holds for all members, as one in the archive or a purge does.
 	Shared bool
-	// ReplacedTo, unless it is 0, says that the log before this position has what replaces the
-	// messages, such as the copies of timers.
+	// ReplacedTo, unless it is 0, says that records before this position replace the messages, as the copies of timers do.
 	ReplacedTo message.PhysicalOffset
 	// ByChange says that an administrator's change has ended the messages, such as deleteTopic.
 	ByChange bool
@@ -141,5 +140,5 @@ func (k *Keeper) Replicated(ctx context.Context) message.PhysicalOffset {
 	return 0
 }
 
-// now returns the time in ms by which messages expire.
+// trustedNow returns the time in ms by which messages expire.
 func (k *Keeper) trustedNow() int64 { return k.clock.Trusted(k.env.Now(), k.env.Log) }

@@ -14,10 +14,10 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// A member that joins with syncFromLastFile leaves out a part of the log whose messages have not
-// ended. Its queues look as if retention had removed that part, so only a record can tell the two
-// apart. The member gets the record from the broker that it copies, before the first byte of the
-// log, and passes it on to those that copy from it. Brokers that have the part never get it.
+// A member that joins with syncFromLastFile leaves out a part of the log whose messages have not ended. Its queues
+// look as if retention had removed that part, so only a saved description can tell the two apart. The member gets it
+// from the broker that it copies, before the first byte of the log, and passes it on to those that copy from it.
+// Brokers that have the part never get one.
 
 // leftOutFile is below the store's directory.
 const leftOutFile = "config/leftOut.json"
@@ -33,9 +33,10 @@ type LeftOut struct {
 	// Queues has the offsets in the part by topic and queue id, apart from LMQs. It is nil if the
 	// other broker has not told them. Any offset before a queue's first may then be in the part.
 	Queues map[string]map[int32]Span `json:"queues"`
-	// Waiting names what still waited in the part when this member last heard of it.
+	// Waiting has the kinds of undelivered messages, such as timers, that were in the part when this member last heard of
+	// it.
 	Waiting []Kind `json:"waiting,omitempty"`
-	// Untold says that no broker has described the part, so Waiting has what may wait in it.
+	// Untold says that no broker has described the part, so Waiting has every kind that may be in it.
 	Untold bool `json:"untold,omitempty"`
 	// Ended has the topics, sorted, whose messages in the part have expired or were given up.
 	Ended []string `json:"ended,omitempty"`
@@ -76,7 +77,8 @@ func (k *Keeper) leftOutPath() string { return filepath.Join(k.env.Store.Dir(), 
 
 func (k *Keeper) loadLeftOut() {
 	_, cause, err := javajson.Load(k.env.Store.Options().FS, k.leftOutPath(), func(p LeftOut) {
-		if k.leftOut.known, k.leftOut.ended = true, setOf(p.Ended); p.From < p.To {
+		k.leftOut.known, k.leftOut.ended = true, setOf(p.Ended)
+		if p.From < p.To {
 			k.leftOut.part = &p
 		}
 	})
@@ -94,7 +96,7 @@ func setOf(names []string) map[string]bool {
 	return set
 }
 
-// saveLeftOut writes the file if the record has changed. A member that lacks nothing has an empty part.
+// saveLeftOut writes the file if the description has changed. A member that lacks nothing saves an empty part.
 func (k *Keeper) saveLeftOut() (err error) {
 	l := &k.leftOut
 	l.saving.Lock()
@@ -140,7 +142,7 @@ func (k *Keeper) LeftOut() *LeftOut {
 	return part
 }
 
-// SetLeftOut durably replaces the record of a member whose log is empty, or that has none.
+// SetLeftOut durably replaces the description, on a member whose log is empty or that has none.
 func (k *Keeper) SetLeftOut(p LeftOut) error {
 	l := &k.leftOut
 	l.mu.Lock()
@@ -165,7 +167,8 @@ func (k *Keeper) UpdateLeftOut(theirs LeftOut) error {
 		}
 		maps.Copy(l.ended, setOf(theirs.Ended))
 		l.unsaved = l.unsaved || next.Untold != own.Untold || next.From != own.From || !slices.Equal(next.Waiting, own.Waiting) || len(l.ended) > ended
-		if l.part = &next; next.From >= next.To { // the master's retention has passed the part
+		l.part = &next
+		if next.From >= next.To { // the master's retention has passed the part
 			l.part = nil
 		}
 	}
@@ -197,7 +200,8 @@ func (k *Keeper) DescribeLeftOut(ctx context.Context, knownFrom, to message.Phys
 		}
 	}
 	slices.Sort(p.Waiting)
-	if p.Waiting = slices.Compact(p.Waiting); p.From == knownFrom {
+	p.Waiting = slices.Compact(p.Waiting)
+	if p.From == knownFrom {
 		return p, nil
 	}
 	ends, err := k.env.Store.Replication().QueueEnds(ctx, to, to)

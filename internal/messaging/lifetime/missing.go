@@ -15,23 +15,23 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// The messages in a LeftOut are missing at a master, and follow the rule of the archive's holes:
-// their readers get an error until a member that has them is the master, until a purge, their age or
-// a full disk ends them, or until an operator gives them up. A topic with an archive is left to that.
+// Missing messages follow the rule of the archive's holes. Their readers get an error until a member that has them is
+// the master, until a purge, their age or a full disk ends them, or until an operator gives them up. In a topic with
+// an archive they are a hole, which package archived handles.
 
 // ErrMissing is the error of a reader that would skip messages which this master has never had.
 var ErrMissing = errors.New("this master has joined its group after them; make a member that has them the master, or run gantry admin giveUpArchive")
 
-// WaitingTopic is the name under which an operator sees and gives up all that waits in a LeftOut.
+// WaitingTopic is the name under which an operator sees and gives up the kinds in LeftOut.Waiting.
 const WaitingTopic = message.TimerTopic
 
-// Possibly begins the kinds of WaitingTopic if they are only assumed.
+// Possibly is put before those kinds if the part is untold.
 const Possibly = "possibly "
 
 // maxMissingTopics bounds the result of MissingTopics.
 const maxMissingTopics = 20
 
-// parentOf returns the topic whose rules hold for a queue of this name.
+// parentOf returns the parent of a lite topic, whose rules hold for it, and any other name as it is.
 func parentOf(name string) string {
 	if parent, _, ok := message.ParseLiteQueue(name); ok {
 		return parent
@@ -75,7 +75,9 @@ func (k *Keeper) offsetsIn(p *LeftOut, topic string, queueID int32) Span {
 	}
 	first, _, _ := k.env.Store.QueueRange(topic, queueID) // a missing queue is empty
 	if p.Queues == nil || message.IsLight(topic) {
-		if k.retentionHasPassed(p) { // the queue's first offset no longer tells where the part ended
+		// The offsets are not known, so all before the queue's first count. Once retention has passed the part, that offset
+		// does not tell where the part ended.
+		if k.retentionHasPassed(p) {
 			return Span{}
 		}
 		return Span{0, first}
@@ -92,11 +94,13 @@ func (k *Keeper) retentionHasPassed(p *LeftOut) bool {
 	return first > p.To
 }
 
+// isOlder reports whether all messages of a part have reached an age. A negative age is never reached.
 func (k *Keeper) isOlder(p *LeftOut, age time.Duration) bool {
 	return age >= 0 && k.trustedNow()-p.Stored >= age.Milliseconds()
 }
 
-// hasExpired reports whether retention would have ended the messages of a topic in a part.
+// hasExpired reports whether retention would have ended the messages of a topic in a part, so that readers may skip
+// them. Like retention, it waits for groups with keep.unread.
 func (k *Keeper) hasExpired(p *LeftOut, topic string) bool {
 	if k.retentionHasPassed(p) {
 		return true
@@ -107,10 +111,12 @@ func (k *Keeper) hasExpired(p *LeftOut, topic string) bool {
 			age = time.Duration(policy.Hours) * time.Hour
 		}
 	}
-	return k.isOlder(p, age) && len(k.groupsNeeding(p, k.keepingGroups(func(name string) bool { return parentOf(name) == topic }))[topic]) == 0
+	isOfTopic := func(name string) bool { return parentOf(name) == topic }
+	return k.isOlder(p, age) && len(k.groupsNeeding(p, k.keepingGroups(isOfTopic))[topic]) == 0
 }
 
-// stillWaiting returns the Waiting of a part, unless that was given up or can wait no longer.
+// stillWaiting returns the Waiting of a part. It returns nil if an operator has given that up, or if the part is so
+// old that all of it would have been delivered. Timers may wait longer than the log is kept.
 func (k *Keeper) stillWaiting(p *LeftOut) []Kind {
 	if k.hasEnded(WaitingTopic) || k.isOlder(p, k.env.Store.Tuning().Reserved) && (!slices.Contains(p.Waiting, Timers) || k.isOlder(p, k.env.Store.Options().TimerMaxDelay)) {
 		return nil
@@ -118,13 +124,14 @@ func (k *Keeper) stillWaiting(p *LeftOut) []Kind {
 	return slices.Clone(p.Waiting)
 }
 
-// isNewReader reports whether a group has begun to read a topic only under this master.
+// isNewReader reports whether a group has begun to read a topic only under this master. Such a group begins at the
+// first message that there is, and misses nothing.
 func (k *Keeper) isNewReader(group, topic string) bool {
 	since, ok := k.env.Offsets.ConsumesSince(group, topic)
 	return !ok || since > 0 || metadata.IsSystemGroup(group)
 }
 
-// needs reports whether a group has yet to consume an offset of a queue that is in a part.
+// groupNeeds reports whether a group has yet to consume an offset of a queue that is in a part.
 func (k *Keeper) groupNeeds(p *LeftOut, group, topic string, queueID int32) bool {
 	s := k.missingIn(p, topic, queueID)
 	if s.From >= s.To || k.isNewReader(group, topic) {
@@ -134,7 +141,7 @@ func (k *Keeper) groupNeeds(p *LeftOut, group, topic string, queueID int32) bool
 	return exists && k.unconsumed(group, topic, queueID) < s.To
 }
 
-// groupsNeeding returns those of some readers, sorted and by parentOf, that need a message of a part.
+// groupsNeeding returns the groups among readers that need a message of a part, sorted, by parent topic.
 func (k *Keeper) groupsNeeding(p *LeftOut, readers map[string][]string) map[string][]string {
 	waiting := make(map[string][]string)
 	for topic, groups := range readers {
@@ -149,14 +156,14 @@ func (k *Keeper) groupsNeeding(p *LeftOut, readers map[string][]string) map[stri
 	return waiting
 }
 
-// FirstMissing returns the first offset of a queue that a group is owed and this master lacks.
+// FirstMissing returns the first offset of a queue that this master lacks, unless the group is a new reader.
 func (k *Keeper) FirstMissing(group, topic string, queueID int32) (_ message.QueueOffset, ok bool) {
 	s := k.missingIn(k.LeftOut(), topic, queueID)
 	return s.From, s.From < s.To && k.env.IsMaster() && !k.isNewReader(group, topic)
 }
 
-// CheckSkip returns an error that wraps ErrMissing unless a master may let a group skip from an
-// offset to the first message of a queue. The caller may hold the lock of a popped topic.
+// CheckSkip returns an error that wraps ErrMissing if a group would skip missing messages on its way from an offset to
+// the first message of a queue. The caller may hold the lock of a popped topic.
 func (k *Keeper) CheckSkip(group, topic string, queueID int32, off message.QueueOffset) error {
 	s := k.missingIn(k.LeftOut(), topic, queueID)
 	// A new group asks for 0 to begin at the first message, whichever that is.
@@ -200,7 +207,8 @@ func (k *Keeper) missingOf(p *LeftOut, topic string) (ranges []store.Expiry) {
 	return ranges
 }
 
-// blocked returns the topics whose missing messages are wanted, with the groups that are known to need them.
+// blockedTopics returns the topics whose readers wait for missing messages, with the groups that are known to need
+// them.
 func (k *Keeper) blockedTopics(p *LeftOut) map[string][]string {
 	topics := k.groupsNeeding(p, k.Readers(func(string) bool { return true }))
 	k.leftOut.mu.Lock()
@@ -237,7 +245,8 @@ func (k *Keeper) MissingTopics() (all []base.Incident) {
 		if groups := blocked[topic]; len(groups) > 0 {
 			n.Group = groups[0]
 		}
-		if all = append(all, n); len(all) == maxMissingTopics {
+		all = append(all, n)
+		if len(all) == maxMissingTopics {
 			break
 		}
 	}
@@ -287,8 +296,8 @@ func (k *Keeper) GiveUp(topic string, confirm bool) (ranges []archivewire.Range,
 	return ranges, k.saveLeftOut()
 }
 
-// end lets readers skip the messages of a topic in a part. It counts the unread ones first, because
-// the offsets of their groups move afterwards.
+// endMissing lets readers skip the messages of a topic in a part. It counts the unread ones first, because the offsets
+// of their groups move afterwards.
 func (k *Keeper) endMissing(p *LeftOut, topic string) {
 	l := &k.leftOut
 	l.saving.Lock()
@@ -299,14 +308,22 @@ func (k *Keeper) endMissing(p *LeftOut, topic string) {
 	l.ended[topic], l.unsaved = true, true
 }
 
-// expireLeftOut ends, at a master, the missing messages that retention would have ended by now. It
-// forgets the part once nothing in it is left.
+// isSpent reports whether a part can be forgotten as far as the broker itself is concerned: retention would have
+// removed it, nothing in it waits for delivery, and no archive has yet to record it as a hole. Without the
+// description, readers would skip its messages unnoticed.
+func (k *Keeper) isSpent(p *LeftOut) bool {
+	wouldBeRemoved := k.retentionHasPassed(p) || k.isOlder(p, k.env.Store.Tuning().Reserved)
+	return wouldBeRemoved && len(k.stillWaiting(p)) == 0 && !k.awaitsArchive(p)
+}
+
+// expireLeftOut ends, at a master, the missing messages that retention would have ended by now. It forgets the part
+// once that is spent and no reader waits for it.
 func (k *Keeper) expireLeftOut() error {
 	p := k.LeftOut()
 	if p == nil || !k.env.IsMaster() || !k.env.KnowsInFlight() {
 		return k.saveLeftOut()
 	}
-	isOver := (k.retentionHasPassed(p) || k.isOlder(p, k.env.Store.Tuning().Reserved)) && len(k.stillWaiting(p)) == 0 && !k.awaitsArchive(p)
+	isOver := k.isSpent(p)
 	for _, topic := range slices.Sorted(maps.Keys(k.blockedTopics(p))) {
 		switch {
 		case k.hasEnded(topic):

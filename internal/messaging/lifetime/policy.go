@@ -57,7 +57,8 @@ func PolicyOf(topic *remoting.TopicConfig, reserved time.Duration) Policy {
 	if p.Compacted {
 		p.Hours = ForEver
 	}
-	if p.Set > 0 || p.Asked > ofBroker && !p.Compacted {
+	onlyLengthens := p.Asked > ofBroker && !p.Compacted
+	if p.Set > 0 || onlyLengthens {
 		p.Own = min(p.Asked, ForEver)
 		p.Hours, p.Longer, p.Shorter = p.Own, p.Own > ofBroker, p.Own < ofBroker
 	}

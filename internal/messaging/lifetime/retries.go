@@ -21,7 +21,7 @@ import (
 // keeps such a retry, also on a full disk, until it is consumed or archived. To end that hold, the
 // master gives the retry topic the reserve.time of the original's topic.
 
-// retriesInterval is the time between two looks for retry topics that need the archive.
+// retriesInterval is how often the master searches for retry topics that need the archive.
 const retriesInterval = 5 * time.Second
 
 // A retryTopic has retries of a group that reads an archived topic.
@@ -31,15 +31,15 @@ type retryTopic struct {
 	policy      Policy
 }
 
-// retryTopics returns them in a fixed order. It leaves out those whose reserve.time an operator
-// has set to no more than the log's.
+// retryTopics returns the retry topics of groups that read archived topics, in a fixed order. It omits those whose
+// reserve.time an operator has set to no more than the log's.
 func (k *Keeper) retryTopics() (topics []retryTopic) {
 	if !k.env.UsesArchive() {
 		return nil
 	}
 	reserved, hours := k.env.Store.Tuning().Reserved, make(map[string]int64)
-	// Replicas without a shared place begin no archive. The originals then end with the log, and a hold
-	// on their retries would only fill the disk.
+	// Replicas without a shared archiveLocation begin no archive. The originals then end with the log, and a hold on their
+	// retries would only fill the disk.
 	mayBegin := k.env.CheckShared() == nil
 	for _, name := range k.env.Topics.WithRetention() {
 		if config, ok := k.env.Topics.Get(name); ok && k.env.IsCopied(config) && (mayBegin || config.Attributes[metadata.AttrArchiveID] != "") {
@@ -81,6 +81,7 @@ func (k *Keeper) RetryHolds() (holds []Hold) {
 // HasRetriesOfArchived reports whether a group that reads an archived topic has a retry topic.
 func (k *Keeper) HasRetriesOfArchived() bool { return len(k.retryTopics()) > 0 }
 
+// retryHold returns the hold for the oldest retry of a topic that is neither consumed nor archived.
 func (k *Keeper) retryHold(t retryTopic) Hold {
 	oldest := Hold{Kind: Archive, Topic: t.name, Group: t.group, From: Nothing}
 	for _, q := range k.env.Store.TopicQueues(t.name) {
@@ -134,13 +135,14 @@ func (k *Keeper) archiveRetries(ctx context.Context) {
 // lengthenRetries gives retry topics the reserve.time of their originals. Most retries are consumed
 // at once, so a topic gets an archive only when one is left behind in a closed log file.
 func (k *Keeper) lengthenRetries(ctx context.Context) error {
-	if k.MayDelete(ctx, Range{Shared: true}) != nil { // it is no master that serves
+	if k.MayDelete(ctx, Range{Shared: true}) != nil { // only a master that serves may change topics
 		return nil
 	}
 	_, end := k.env.Store.Range()
 	closed := end - end%message.PhysicalOffset(k.env.Store.Replication().FileSize())
 	due := slices.DeleteFunc(k.retryTopics(), func(t retryTopic) bool {
-		return t.policy.Hours >= t.hours || !t.policy.Longer && k.retryHold(t).From >= closed
+		isLongEnough := t.policy.Hours >= t.hours
+		return isLongEnough || !t.policy.Longer && k.retryHold(t).From >= closed
 	})
 	if len(due) == 0 {
 		return nil

@@ -6,8 +6,8 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// inFlightInterval is how old the position of the messages in flight may be that slaves get.
-// They ask twice a second, and finding it takes the lock of every popped topic.
+// inFlightInterval is how long the position of the messages in flight is reused for slaves. They ask twice a second,
+// and finding it takes the lock of every popped topic.
 const inFlightInterval = 2 * time.Second
 
 // keptForSlaves is a position that slaves get, with the time and Groups.Changes at which it was found.
@@ -27,7 +27,8 @@ func (k *Keeper) KeepForSlaves() *message.PhysicalOffset {
 	return nil
 }
 
-// unreadForSlaves may return a position that is reserveInterval old, which only keeps more.
+// unreadForSlaves returns the position for the groups with keep.unread. It may be reserveInterval old, which only
+// keeps more.
 func (k *Keeper) unreadForSlaves() message.PhysicalOffset {
 	now, groups := time.Now(), k.env.Groups.Changes()
 	if last := k.forSlaves.unread.Load(); last != nil && last.groups == groups && now.Sub(last.at) < reserveInterval {

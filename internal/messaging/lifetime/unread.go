@@ -43,7 +43,8 @@ func (k *Keeper) Readers(wanted func(topic string) bool) map[string][]string {
 	return readers
 }
 
-// keepers returns, by topic, the groups for which expiry waits. It may leave out topics that are not wanted.
+// keepingGroups returns, by topic, the groups with keep.unread for which expiry waits. It may omit topics that are not
+// wanted.
 func (k *Keeper) keepingGroups(wanted func(topic string) bool) map[string][]string {
 	groups := k.env.Groups.KeepingUnread()
 	if len(groups) == 0 {
@@ -126,7 +127,8 @@ func (k *Keeper) oldestUnread() unreadMessages {
 			for _, group := range groups {
 				m := unreadMessage{topic: topic, queueID: q.QueueID}
 				m.at, m.err = FirstRecord(k.env.Store, q, k.unconsumed(group, topic, q.QueueID))
-				if m.err == nil && k.groupNeeds(leftOut, group, topic, q.QueueID) { // the removal of any file would end them too
+				// The group still needs missing messages. Deleting any log file would end them; see retentionHasPassed.
+				if m.err == nil && k.groupNeeds(leftOut, group, topic, q.QueueID) {
 					m.at = leftOut.To
 				}
 				if other, ok := oldest[name][group]; m.at != Nothing && (!ok || m.at < other.at) {
@@ -142,7 +144,7 @@ func (k *Keeper) oldestUnread() unreadMessages {
 func (k *Keeper) unreadHolds() (holds []Hold) {
 	for name, groups := range k.oldestUnread() {
 		for group, m := range groups {
-			if config, ok := k.env.Topics.Get(m.topic); ok && k.env.IsCopied(config) {
+			if k.isCopied(m.topic) {
 				continue
 			}
 			h := Hold{Kind: Unread, Who: fmt.Sprintf("%s/%d", m.topic, m.queueID), Topic: name, Group: group, From: m.at}

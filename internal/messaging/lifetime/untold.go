@@ -9,26 +9,25 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// RocketMQ and earlier releases keep no record of what a member has left out, and tell none. A
-// member that has joined under them, or that was one of them, has to assume the worst that its own
-// queues and offsets allow.
+// RocketMQ and earlier releases neither save nor send a description of the left-out part. A member that has joined
+// under them, or that was one of them, has to assume the worst that its own queues and offsets allow.
 
-// Untold returns the record of a part that no broker has described.
+// Untold returns the description to assume for a part that no broker has described.
 func (k *Keeper) Untold(from, to message.PhysicalOffset) LeftOut {
 	stored, _ := k.env.Store.TimesAt(to) // 0 while the log is empty
 	return LeftOut{From: from, To: to, Stored: cmp.Or(stored, k.env.Now()), Waiting: slices.Clone(waitingKinds), Untold: true}
 }
 
-// KnowsLeftOut reports whether it is settled what this member's log lacks, if anything.
+// KnowsLeftOut reports whether this member knows what its log lacks, if anything.
 func (k *Keeper) KnowsLeftOut() bool {
 	k.leftOut.mu.Lock()
 	defer k.leftOut.mu.Unlock()
 	return k.leftOut.known
 }
 
-// AssumeLeftOut gives a member a record when it starts without one. A log that begins with a message
-// which is too young for retention lacks a part if the member may have joined late. Otherwise the
-// question stays open until it copies from a master.
+// AssumeLeftOut gives a member a description when it starts without one. If its log begins with a message that is too
+// young for retention to have removed the files before it, and the member may have joined late, it assumes an untold
+// part. If it cannot have joined late, the question stays open until it copies from a master.
 func (k *Keeper) AssumeLeftOut(mayHaveJoinedLate bool) {
 	if k.KnowsLeftOut() {
 		return
@@ -47,8 +46,8 @@ func (k *Keeper) AssumeLeftOut(mayHaveJoinedLate bool) {
 	_ = k.SetLeftOut(p) // Run tries again, and logs a failure
 }
 
-// ReviewUntold brings the Waiting of an untold part up to date. Call it when a slave has taken its
-// master's offsets. Its own do not count: a master passes what it lacks, and so does a start.
+// ReviewUntold brings the Waiting of an untold part up to date. Call it when a slave has taken its master's offsets.
+// The member's own offsets prove nothing, because they skip what its log lacks, at a start and while it is the master.
 func (k *Keeper) ReviewUntold() {
 	p := k.LeftOut()
 	if first, end := k.env.Store.Range(); p == nil || !p.Untold || first == end { // the ends of the queues come before the log
@@ -64,8 +63,8 @@ func (k *Keeper) ReviewUntold() {
 	}
 }
 
-// mayWait returns the kinds whose own queues have a message before the log that has not been passed.
-// Unless the delay offsets are a master's, the store may have raised them to the start of their queues.
+// mayWait returns the kinds whose system topics have an unprocessed message before the log. mastersDelays says that
+// the delay offsets are a master's. Otherwise the store may have raised them to the start of their queues.
 func (k *Keeper) mayWait(mastersDelays bool) (kinds []Kind) {
 	note := func(kind Kind, topic string, next func(queueID int32) int64) {
 		if slices.ContainsFunc(k.env.Store.TopicQueues(topic), func(q store.QueueInfo) bool { return max(next(q.QueueID), 0) < int64(q.MinOffset) }) {
