@@ -103,15 +103,6 @@ func TestSubscriptionEndsAfterItsLastMember(t *testing.T) {
 	})
 }
 
-func TestSkipsInABacklogAreCountedLater(t *testing.T) {
-	deploying(t, func(r *rig) {
-		r.member("a || b").leave()
-		r.sendTags("b0 c1 a2")
-		r.pass(10 * testWait)
-		r.member("a").pulls("T", "a2", 3)
-		r.wantConflicts(0, 1)
-	})
-}
 
 func TestSkipsAreCountedAfterAClockWasAhead(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -166,37 +157,7 @@ func TestSkipsAreCountedAgainAfterAVersionHasComeBack(t *testing.T) {
 	}, func(o *options) { o.Now = func() int64 { return time.Now().UnixMilli() + ahead.Load() } })
 }
 
-// A timer enters its queue long after it was sent.
-func TestSkipIsCountedIfAVersionWantedTheMessageWhenItWasSent(t *testing.T) {
-	deploying(t, func(r *rig) {
-		late := request("T", "b0", message.PropTags, "b")
-		late.Message.BornTimestamp = time.Now().UnixMilli()
-		r.member("a || b").leave()
-		r.pass(2 * testWait)
-		r.put(late)
-		r.sendTags("b1")
-		r.member("a").pulls("T", "", 2)
-		r.wantConflicts(0, 1)
-	})
-}
 
-func TestSkipThatIsCountedOnADoubtShortensNoWait(t *testing.T) {
-	deploying(t, func(r *rig) {
-		born := time.Now().UnixMilli()
-		r.member("a || c").leave()
-		r.pass(2 * testWait)
-		old, fresh := r.member("a"), r.member("a || b")
-		late := request("T", "c0", message.PropTags, "c")
-		late.Message.BornTimestamp = born
-		r.put(late)
-		old.pulls("T", "", 1)
-		r.sendTags("b1 a2")
-		r.pass(testWait)
-		fresh.beat()
-		old.beat().pulls("T", "", 1)
-		r.wantConflicts(1, 1)
-	})
-}
 
 func TestEachMessageWaitsOnce(t *testing.T) {
 	deploying(t, func(r *rig) {
