@@ -27,7 +27,7 @@ const (
 // A Peer is another broker.
 type Peer struct {
 	Addr   string
-	invoke call.Invoker
+	Invoke call.Invoker
 }
 
 func (e *Env) peer(addr string) Peer { return Peer{addr, e.Invoke} }
@@ -35,7 +35,7 @@ func (e *Env) peer(addr string) Peer { return Peer{addr, e.Invoke} }
 // Ask sends a request and decodes the response into body unless that is nil. A
 // response other than success is an error; see call.Code.
 func (p Peer) Ask(ctx context.Context, code int32, h remoting.Header, body remoting.Body) (*remoting.Command, error) {
-	return p.invoke.Within(requestTimeout).Call(ctx, p.Addr, remoting.NewRequest(code, h), body)
+	return p.Invoke.Within(requestTimeout).Call(ctx, p.Addr, remoting.NewRequest(code, h), body)
 }
 
 // A profile is what a broker says about itself: its settings, its replication address and
@@ -77,7 +77,7 @@ func (e *Env) profile(ctx context.Context, addr string, introduction ...remoting
 		}
 	}
 	var info remoting.HAInfo
-	switch resp, err = p.invoke.Call(ctx, addr, req, nil); {
+	switch resp, err = p.Invoke.Call(ctx, addr, req, nil); {
 	case err == nil:
 		err = remoting.DecodeHeader(resp.Ext, &info)
 		f.master = info.MasterHAAddress != ""

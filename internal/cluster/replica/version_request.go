@@ -47,7 +47,7 @@ func (p Peer) AskJSON(ctx context.Context, code int32, request, response any) (e
 	if req.Body, err = json.Marshal(request); err != nil {
 		return err
 	}
-	resp, err := p.invoke.Within(requestTimeout).Call(ctx, p.Addr, req, nil)
+	resp, err := p.Invoke.Within(requestTimeout).Call(ctx, p.Addr, req, nil)
 	if err != nil {
 		return err
 	}

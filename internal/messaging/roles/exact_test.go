@@ -1,0 +1,116 @@
+package roles
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func TestExactCopyReplacesAndSavesTheTables(t *testing.T) {
+	withGroup(t, func(master, slave *member) {
+		master.Offsets.Commit("G", "T", 0, 2)
+		slave.createTopic("Old")
+		slave.createGroup("Old")
+		slave.Offsets.Commit("G", "T", 0, 5) // from before a reset
+		slave.Offsets.Commit("Old", "Old", 0, 1)
+		slave.copyAll(slave.ExactMirror(master.peer()))
+
+		fs := slave.Store.Options().FS
+		slave.Topics = must(metadata.OpenTopics(fs, configDir, metadata.Defaults{ClusterName: "C", BrokerName: "b"}, slave.Log))
+		slave.Groups, slave.Offsets = must(metadata.OpenGroups(fs, configDir, slave.Log)), must(metadata.OpenOffsets(fs, configDir, slave.Log))
+		slave.wantTopic("T", true, 0)
+		slave.wantTopic("Old", false, 0)
+		slave.wantOffset("G", "T", 2)
+		slave.wantOffset("Old", "Old", -1)
+		if got, want := slave.Groups.Names(), master.Groups.Names(); !slices.Equal(got, want) {
+			slave.t.Errorf("groups %v, want %v", got, want)
+		}
+	})
+}
+
+func TestLaterCopiesTakeOnlyTablesThatHaveChanged(t *testing.T) {
+	withGroup(t, func(master, slave *member) {
+		mirror := slave.ExactMirror(master.peer())
+		slave.copyAll(mirror)
+		for i, step := range []struct {
+			change         func()
+			topics, groups int // requests for the whole table
+		}{
+			{func() {}, 0, 0},
+			{func() { master.createTopic("New") }, 0, 0},
+			{func() { master.createGroup("H") }, 0, 1},
+			{func() { slave.createGroup("ByHeartbeat") }, 0, 1},
+			{func() { must(master.Topics.Delete("T")) }, 1, 0},
+		} {
+			clear(master.asked)
+			step.change()
+			slave.check(mirror.CopyConfig(slave.t.Context()))
+			topics, groups := master.asked[remoting.ReqGetAllTopicConfig], master.asked[remoting.ReqGetAllSubscriptionGroupConfig]
+			if topics != step.topics || groups != step.groups {
+				slave.t.Errorf("step %d: topics were fetched %d times and groups %d times", i, topics, groups)
+			}
+			if slave.Topics.Len() != master.Topics.Len() || !slices.Equal(slave.Groups.Names(), master.Groups.Names()) {
+				slave.t.Errorf("step %d: the tables differ", i)
+			}
+		}
+	})
+}
+
+func TestCopyIsCompleteOnlyWithItsOffsets(t *testing.T) {
+	withGroup(t, func(master, slave *member) {
+		ctx, mirror := slave.t.Context(), slave.ExactMirror(master.peer())
+		slave.copyAll(mirror)
+		master.Offsets.Commit("G", "T", 0, 2)
+		slave.check(mirror.CopyChanges(ctx))
+		must(mirror.FetchProgress(ctx))
+		if must(mirror.Save(ctx)) {
+			slave.t.Error("the copy is complete although its offsets were not applied")
+		}
+		slave.wantOffset("G", "T", -1)
+	})
+}
+
+func TestFormerMasterIsNotCopied(t *testing.T) {
+	withGroup(t, func(master, slave *member) {
+		master.role = replica.Role{Slave: true}
+		if err := slave.ExactMirror(master.peer()).CopyChanges(slave.t.Context()); err == nil {
+			slave.t.Error("a slave was copied as a master")
+		}
+		slave.wantTopic("T", false, 0)
+		slave.check(slave.TakeTables(slave.t.Context(), master.peer(), 0))
+		slave.wantTopic("T", true, 0)
+	})
+}
+
+func TestDeletedTopicDoesNotReturnWithAPromotion(t *testing.T) {
+	withGroup(t, func(master, slave *member) {
+		mirror := slave.ExactMirror(master.peer())
+		master.check(master.put("T", 2))
+		slave.copyLog(master)
+		slave.copyAll(mirror)
+		slave.wantTopic("T", true, 2)
+		master.check(master.Ops.DeleteTopic(master.t.Context(), "T"))
+		slave.check(mirror.CopyConfig(slave.t.Context()))
+		slave.promote()
+		slave.wantTopic("T", false, 0)
+	})
+}
+
+func TestDeletionThatTheNewMasterLacksIsUndone(t *testing.T) {
+	withGroup(t, func(former, next *member) {
+		former.check(former.put("T", 2))
+		next.copyLog(former)
+		next.copyAll(next.ExactMirror(former.peer()))
+		former.check(former.Ops.DeleteTopic(former.t.Context(), "T"))
+		former.Demote()
+		next.promote()
+
+		mirror := former.ExactMirror(next.peer())
+		former.check(mirror.RestoreTopics(former.t.Context(), 0))
+		former.copyAll(mirror)
+		former.wantTopic("T", true, 2)
+	})
+}
