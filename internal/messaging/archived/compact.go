@@ -113,17 +113,11 @@ func (q *queue) changeableOldQueues(ctx context.Context, v *view) (old []archive
 		if !begun {
 			continue
 		}
-		d, err := g.Describe(ctx)
-		if err == nil && d.Group == "" { // a restore or an earlier release has created it
-			d.Group = q.s.group()
-			if q.s.env.IsShared {
-				d.Group, err = g.Adopt(ctx, "")
-			}
-		}
+		isOwn, err := q.s.hasCreated(ctx, g)
 		if err != nil {
 			return nil, err
 		}
-		if q.s.hasCreated(g, d) {
+		if isOwn {
 			old = append(old, archive.OldQueue{Queue: g.Queue(q.id), State: state})
 		}
 	}

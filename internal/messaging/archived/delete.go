@@ -268,12 +268,12 @@ func (s *Store) deleteLineage(ctx context.Context, d deletion) error {
 	others := slices.DeleteFunc(s.deletions(), func(other deletion) bool { return other.ID == d.ID || other.Topic != d.Topic })
 	for _, id := range slices.Backward(ids) {
 		g := s.generationOf(d.Topic, id)
-		found, err := g.Describe(ctx)
+		isOwn, err := s.hasCreated(ctx, g)
 		_, isRead := s.topicUses(deletion{Topic: d.Topic, ID: id})
 		isNeededForUndo := slices.ContainsFunc(others, func(other deletion) bool {
 			return !other.Begun && (other.ID == id || other.Config != nil && metadata.NamesArchive(other.Config, id))
 		})
-		oldMustStay := err == nil && id != d.ID && (isRead || isNeededForUndo || !s.hasCreated(g, found))
+		oldMustStay := err == nil && id != d.ID && (isRead || isNeededForUndo || !isOwn)
 		if errors.Is(err, archive.ErrMissing) || oldMustStay {
 			continue
 		}

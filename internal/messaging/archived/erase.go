@@ -222,8 +222,8 @@ func (q *queue) needsOldGenerations(state archive.State) bool {
 // generation's mark, or all if they are not needed. It skips a damaged generation.
 func (q *queue) sweepOldGenerations(ctx context.Context, state archive.State) error {
 	for _, g := range q.oldGenerations {
-		d, err := g.Describe(ctx)
-		if archive.IsDamage(err) || err == nil && !q.s.hasCreated(g, d) {
+		isOwn, err := q.s.hasCreated(ctx, g)
+		if archive.IsDamage(err) || err == nil && !isOwn {
 			continue
 		}
 		old := g.Queue(q.id)

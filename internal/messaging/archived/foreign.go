@@ -191,8 +191,8 @@ func (q *queue) removeOldForeignNotes(ctx context.Context, v *view) error {
 		if len(notes) == 0 {
 			continue
 		}
-		d, err := g.Describe(ctx)
-		if err == nil && q.s.hasCreated(g, d) {
+		isOwn, err := q.s.hasCreated(ctx, g)
+		if isOwn {
 			err = g.Queue(q.id).DeleteNotes(ctx, notes)
 		}
 		if ignoreDamage(err) != nil {

@@ -23,8 +23,21 @@ func (s *Store) generationOf(topic, id string) archive.Generation {
 
 // hasCreated reports whether this group has created a generation, and so may change it. A restored broker also reads
 // generations of its original, which still needs them.
-func (s *Store) hasCreated(g archive.Generation, d archive.Description) bool {
-	return d.Group == s.group() && d.Created >= g.RestoredAt
+//
+// A description of a restore or of an earlier release names no group. In a shared archive, the generation is then of the
+// group that has adopted it (see chooseGroup). Nobody else can use one within the store's directory.
+func (s *Store) hasCreated(ctx context.Context, g archive.Generation) (bool, error) {
+	d, err := g.Describe(ctx)
+	if err != nil || d.Created < g.RestoredAt {
+		return false, err
+	}
+	if d.Group == "" {
+		if !s.env.IsShared {
+			return true, nil
+		}
+		d.Group, err = g.Adopt(ctx, "")
+	}
+	return err == nil && d.Group != "" && d.Group == s.group(), err
 }
 
 // findGeneration returns the description of the newest generation. It fails if that is not there, so that a share

@@ -3,6 +3,8 @@ package archived
 import (
 	"errors"
 	"fmt"
+	"path"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -432,4 +434,33 @@ func TestTopicIsNotErasableWhileItsArchiveIsAway(t *testing.T) {
 			t.Error("it counts as erasable")
 		}
 	})
+}
+
+// A description of an earlier release, or of a restore, names no group.
+func TestOldGenerationOfAnEarlierReleaseIsErased(t *testing.T) {
+	for name, erase := range map[string]func(*rig){
+		"purge":    func(r *rig) { r.check(r.purge(Purge{Erase: true})) },
+		"deletion": func(r *rig) { r.deleteTopic(true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, forADay, func(r *rig) {
+				r.archiveNumbers(0, 10)
+				description := r.objects("topic.json")
+				r.takeAway(slices.Concat(description, r.objects("=owner")))
+				r.stop()
+				r.check(r.bucket.Create(background, description[0], []byte(`{"format":1,"topic":"T","created":1}`)))
+				r.check(r.disk.Remove(path.Join("/store", ledgerFile)))
+				r.open()
+				r.pass(time.Minute)
+				r.fork()
+				r.want(numbers(0, 10))
+
+				erase(r)
+				r.pass(time.Minute)
+				if left := r.objects(".seg"); len(left) > 0 {
+					t.Errorf("these segments are left: %v", left)
+				}
+			})
+		})
+	}
 }
