@@ -4,9 +4,9 @@
 // nothing is lost.
 //
 // A [Store] is the broker's store as consumers see it: each queue begins in the archive and goes on
-// in the log. A read never waits for the archive. It returns a [Wait] instead, so that a slow bucket
-// holds no lock and no permit. [Store.Run] does the work in the background. All methods may be
-// called concurrently.
+// in the log. A read of messages never waits for the archive. It returns a [Wait] instead, so that a
+// slow bucket holds no lock and no permit. [Store.Run] does the work in the background. All methods
+// may be called concurrently.
 //
 // # Words
 //
@@ -16,7 +16,8 @@
 //     "expired", "lost" or "wanted" (see archive.Kind). A note can be taken back.
 //   - A mark is an object that says where a queue begins. A mark is final.
 //   - A claim is a master's random id, which it puts into the archive and into its notes and marks.
-//     A claim, note or mark is foreign if the ledger does not have that id.
+//     A claim, note or mark is foreign if the ledger does not have that id. A note without a claim
+//     always counts; for a mark without one, see queue.hasForeignMark.
 //   - The ledger is config/archive.json: what a broker must know without the archive, such as its
 //     group's claims and the deleted topics. Slaves copy the group's part of it.
 //
@@ -25,8 +26,9 @@
 //	0 ---erased--- Kept ---ended--- First ---archived--- End ---only in the log--- the queue's end
 //
 // These are fields of archive.State. A purge or an expiry ends messages with a note, which moves
-// First: readers do not get them, but they can be brought back (undo.go). A mark erases them, which
-// moves Kept (erase.go). A copy moves End (copy.go), and the log is kept from there on (holds.go).
+// First: readers do not get them, but they can be brought back unless the purge was to erase
+// (undo.go). A mark erases them, which moves Kept (erase.go). A copy moves End (copy.go), and the log
+// is kept from there on (holds.go). The offsets before State.Began are in the old generations.
 //
 // An offset between First and End that neither a segment nor a note covers is a hole, and its
 // readers get an error. A hole is never skipped until it is known to be lost (holes.go).
@@ -34,7 +36,8 @@
 // # The states of a queue
 //
 // queue.readView reads a view from the archive, on every member, and the view gives the state.
-// Only the holder of queue.work changes it. In the first five states, all of the queue's log is kept.
+// Only the holder of queue.work changes it. In the first five states, a topic that is still copied
+// keeps all of the queue's log.
 //
 //	state      sign              meaning, and what ends it
 //	unknown    no valid view     After a start, a promotion or a change of the claims. Reads before
@@ -46,7 +49,8 @@
 //	                             up. For a master this is the same as diverged.
 //	diverged   view.diverged     The archive was copied from another log. The master finds that in
 //	                             queue.check, and begins a new generation for the whole topic.
-//	begun      none of these     The archive continues this log, which is released up to End.
+//	begun      none of these     The archive continues this log, which is released up to End, or up
+//	                             to a hole that it may have to fill (queue.keepFrom).
 //	checked    queue.checked     Begun, and queue.check has let this master write. After an error or
 //	                             a new view, the queue is checked again.
 //
@@ -61,25 +65,30 @@
 //  3. The topic's newest generation exists, and this log continues it (topic.prepare).
 //  4. The queue is checked.
 //
+// The first two are enough to delete what a mark has erased, and to finish or undo the deletion of a
+// topic.
+//
 // A slave writes only the segments that a "wanted" note of its master asks for
 // (queue.copyWantedOffsets), and withdraws the claims that it has left as a master. A restored broker
 // reads the generations of its original, and changes nothing in them.
 //
 // # When a segment is deleted
 //
-// Only such a master deletes. It sets a mark, compacts, or deletes a generation only when it has seen
-// no foreign claim for a grace period (Store.mayErase). There are four reasons:
+// Only the owning master deletes. It erases by a mark, compacts, or deletes a generation only when it
+// has seen no foreign claim for a grace period (Store.mayErase), and until then those wait. A new
+// group, and an archive within the store's directory, need no grace period. There are four reasons:
 //
 //  1. Its messages were purged or have expired. The mark follows the note after archiveUndoTime,
 //     counted while a master runs. It follows at once after --erase, or if the archive is full
 //     (Store.isDueForErasure). Then queue.sweep deletes the segments that end before the mark. If
 //     there is no room even for the mark, the segments go first (queue.setMark).
-//  2. It is in an old generation, and the newest one's mark has passed it or has left nothing to
-//     read there (queue.sweepOldGenerations).
+//  2. It is in an old generation of this group, and the newest one's mark has risen: beyond it, or so
+//     far that nothing is read there (queue.sweepOldGenerations).
 //  3. Compaction has written the segment that replaces it (compact.go).
 //  4. Its topic was deleted, the same time as in 1 has passed, no fail-over can bring the topic
 //     back, and no other topic reads the generation (delete.go).
 //
-// A full disk of the log deletes no segment. It may take messages from the log before they are
-// copied, and evictions.go decides when those count as lost.
+// A full disk deletes no segment whose messages have not ended. If the archive is on that disk, as by
+// default, it ends the time for an undo. It may also take messages from the log before they are copied,
+// and evictions.go decides when those count as lost.
 package archived

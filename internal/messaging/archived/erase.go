@@ -66,7 +66,8 @@ func (s *Store) hasRun(d time.Duration, since int64) bool {
 	return d >= 0 && s.runningTime()-since >= d.Milliseconds()
 }
 
-// isFull reports whether the archive has no room to keep messages that have ended.
+// isFull reports whether the archive has no room to spare for messages that have ended: its disk is close to forced
+// cleaning, or it has lately refused a write for lack of space.
 func (s *Store) isFull() bool {
 	return s.diskIsFull.Load() || isWithin(s.refusedAt.Load(), fullFor)
 }
@@ -108,7 +109,8 @@ func (q *queue) isErasable(n archive.Note) bool {
 	return !q.isPremature(n) && q.s.isDueForErasure(n.Ran)
 }
 
-// erase sets the mark for the highest note that is erasable. The caller holds q.work, and has checked the queue.
+// erase sets the mark for the highest note that is erasable. If there is none, it makes old notes final. It does neither
+// before mayErase allows it, and a later pass tries again. The caller holds q.work, and has checked the queue.
 func (q *queue) erase(ctx context.Context) error {
 	state := q.view.Load().state
 	var due archive.Note
@@ -177,7 +179,8 @@ func (q *queue) makeNotesFinal(ctx context.Context) error {
 	return nil
 }
 
-// sweep deletes the objects of messages that are erased, and of deleted topics.
+// sweep deletes the objects of messages that are erased, and of deleted topics. On any member, it also withdraws the
+// claims that the member has left as a master.
 func (p *pass) sweep(ctx context.Context, queues []*queue) {
 	if p.env.IsMaster() && (p.InUse() || len(p.deletions()) > 0) {
 		p.checkDiskUsage(ctx)
@@ -192,7 +195,7 @@ func (p *pass) sweep(ctx context.Context, queues []*queue) {
 	p.try(ctx, p.ledger, "", func() error { return errors.Join(p.withdrawObsolete(ctx), p.deleteGenerations(ctx)) })
 }
 
-// sweep deletes the segments before the mark, and the end notes before the last one.
+// sweep deletes the segments before the mark, also in the old generations, and the end notes before the last one.
 func (q *queue) sweep(ctx context.Context, state archive.State) (err error) {
 	_, pending := q.pendingCommon(state)
 	_, wasPending := q.pendingCommon(q.swept)

@@ -66,7 +66,7 @@ var errGiveUpAdvice = errors.New("gantry admin giveUpArchive -t")
 // errNeedsGeneration says that a topic has no generation which this broker may continue.
 var errNeedsGeneration = errors.New("the topic needs a new generation of its archive")
 
-// prepare returns nil if this master may write the topic's newest generation, and sets t.writable.
+// prepare returns nil if the topic's newest generation is this master's to continue, and sets t.writable.
 func (t *topic) prepare(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

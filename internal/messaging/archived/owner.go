@@ -80,7 +80,8 @@ func (s *Store) mayErase() bool {
 	return isOwner && graceIsOver && s.env.MayWrite()
 }
 
-// checkOwner returns nil if this master may add to the archive. It lists the claims if the last result is too old.
+// checkOwner returns nil if this master's group owns the archive; the caller also asks Env.MayWrite. It refreshes the
+// ownership if the last result is too old.
 func (s *Store) checkOwner(ctx context.Context) error {
 	if !s.claiming.Acquire(ctx.Done()) {
 		return ctx.Err()
@@ -111,7 +112,7 @@ func (s *Store) awaitOwner(ctx context.Context) error {
 }
 
 // refreshOwnership lists the claims, makes this master's if the archive lacks it, and withdraws those of the group's
-// former masters. It updates st. The caller holds s.claiming.
+// former masters. It updates st: a dispute is a result, and no error. The caller holds s.claiming.
 func (s *Store) refreshOwnership(ctx context.Context, st *ownership) error {
 	if err := s.env.CheckShared(); err != nil {
 		st.isKnown, st.dispute = true, err

@@ -21,7 +21,7 @@ type Purge struct {
 	Topic string
 	// Before is a store time in ms. Messages from that time on stay.
 	Before int64
-	// DryRun only counts. Erase deletes the segments at once, so that nothing can bring them back.
+	// DryRun only counts. Erase allows no undo, and deletes the segments as soon as mayErase allows it.
 	DryRun, Erase bool
 }
 

@@ -39,7 +39,8 @@ type Env struct {
 	IsMaster    func() bool
 	// Slaves counts the other members that the broker knows of.
 	Slaves func(context.Context) int
-	// MayWrite reports whether the broker is the master, and consumers may see all of its queues.
+	// MayWrite reports whether the broker is the master, consumers may see all of its queues, and it has recovered the
+	// messages in flight.
 	MayWrite func() bool
 	// Replicated returns the position from which a fail-over may lose the log.
 	Replicated func(context.Context) message.PhysicalOffset

@@ -100,7 +100,8 @@ type queue struct {
 	id      int32
 	archive archive.Queue // in the newest generation
 
-	// work is held while the view is read from the archive, and while the archive is changed.
+	// work is held while the view is read from the archive, and for each change of the archive that changes the view.
+	// A sweep deletes only what is erased, and needs no lock.
 	work base.Semaphore
 	view atomic.Pointer[view] // nil: not known yet
 	// preferLogUntil is set when the archive of a compaction topic has failed, in ns since 1970.

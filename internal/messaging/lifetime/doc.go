@@ -5,9 +5,11 @@
 // Who still needs the commit log? Each such component of the broker has a [Hold]. The store's
 // retention gets the oldest one from [Keeper.KeepFrom], and the metrics, the doctor and the console
 // get them by name from [Keeper.Holds]. A component that cannot tell what it needs says [Unknown],
-// which keeps the whole log. Only a full disk overrules a hold, and not those of [Keeper.RetryHolds].
+// which keeps the whole log. Only a full disk overrules a hold. It spares those of
+// [Keeper.RetryHolds], except on a member that serves no consumer and is stuck behind them.
 //
-// May this be deleted now? [Keeper.MayDelete] asks the role, the replicas and the clock.
+// May this be deleted now? [Keeper.MayDelete] asks the role, the replicas and the clock. Package
+// archived adds its own conditions for segments.
 //
 // The Keeper itself ends messages in two cases, and only on a master: it purges topics whose
 // reserve.time is below the broker's (expire.go), and lets readers skip missing messages that would
