@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
@@ -53,7 +54,7 @@ func (r *Replication) QueueEnds(ctx context.Context, first, end message.Physical
 		return nil, err
 	}
 	for q := range s.queues.All() {
-		name := queueKey{q.Topic(), q.ID()}
+		name := base.Queue{Topic: q.Topic(), ID: q.ID()}
 		_, known := ends[name]
 		if last := q.MaxPhysical(); known || first < last && last <= end {
 			continue
@@ -72,17 +73,17 @@ func (r *Replication) QueueEnds(ctx context.Context, first, end message.Physical
 // undispatchedEnds returns the ends that follow from the records before a position which the
 // dispatcher has not reached. Waiting for it could take for ever: it may be held at the confirm
 // offset until the very follower that asks has joined.
-func (s *Store) undispatchedEnds(ctx context.Context, before message.PhysicalOffset) (map[queueKey]QueueEnd, error) {
+func (s *Store) undispatchedEnds(ctx context.Context, before message.PhysicalOffset) (map[base.Queue]QueueEnd, error) {
 	s.dispatcher.Lock()
 	from, removed := s.dispatcher.To(), s.removed
 	s.dispatcher.Unlock()
-	ends := make(map[queueKey]QueueEnd)
+	ends := make(map[base.Queue]QueueEnd)
 	if before = min(before, s.log.Confirmed()); from >= before {
 		return ends, nil
 	}
 	add := func(topic string, id int32, u derive.Unit) {
 		if u.Count > 0 && !removed.Covers(topic, u.Physical) {
-			ends[queueKey{topic, id}] = QueueEnd{topic, id, u.Next(), s.opts.IsBatchTopic(topic)}
+			ends[base.Queue{Topic: topic, ID: id}] = QueueEnd{topic, id, u.Next(), s.opts.IsBatchTopic(topic)}
 		}
 	}
 	_, err := s.log.Scan(ctx, from, before, commitlog.ScanOptions{}, func(v *message.View) error {
@@ -182,14 +183,14 @@ func (r *Replication) Continued() uint64 { return r.continued.Load() }
 // endsToChange returns the ends that differ from those of the queues without units. With
 // complete, it adds the end 0 for each such queue that is not named.
 func (s *Store) endsToChange(ends []QueueEnd, complete bool) (changes []queueends.End) {
-	named := make(map[queueKey]bool, len(ends))
+	named := make(map[base.Queue]bool, len(ends))
 	for _, end := range ends {
 		e := end.entry()
 		if err := e.Check(); err != nil {
 			s.reportDamage(fmt.Errorf("the end of a queue at the leader: %w", err))
 			continue
 		}
-		named[queueKey{e.Topic, e.QueueID}] = true
+		named[base.Queue{Topic: e.Topic, ID: e.QueueID}] = true
 		if q := s.queues.Get(e.Topic, e.QueueID); q == nil || !q.HasUnits() && q.Max() != e.Offset {
 			changes = append(changes, e)
 		}
@@ -198,7 +199,7 @@ func (s *Store) endsToChange(ends []QueueEnd, complete bool) (changes []queueend
 		return changes
 	}
 	for q := range s.queues.All() {
-		if !q.HasUnits() && q.Max() > 0 && !named[queueKey{q.Topic(), q.ID()}] {
+		if !q.HasUnits() && q.Max() > 0 && !named[base.Queue{Topic: q.Topic(), ID: q.ID()}] {
 			changes = append(changes, queueends.End{Topic: q.Topic(), QueueID: q.ID()})
 		}
 	}

@@ -90,7 +90,7 @@ func (s *Store) Scrub(ctx context.Context) (Scrub, error) {
 	})
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	p := scrubPass{s: s, ctx: ctx, stop: stop, queues: make(map[queueKey]*consumequeue.Cursor), began: time.Now()}
+	p := scrubPass{s: s, ctx: ctx, stop: stop, queues: make(map[base.Queue]*consumequeue.Cursor), began: time.Now()}
 	err := p.run()
 	s.scrubbing.change(func(c *Scrub) {
 		c.Running, c.Bytes = false, p.read
@@ -151,7 +151,7 @@ type scrubPass struct {
 	read   int64 // bytes
 	unpaid int64 // of them, not yet made up for by a pause
 	saved  int64 // findings that scrubFileName holds
-	queues map[queueKey]*consumequeue.Cursor
+	queues map[base.Queue]*consumequeue.Cursor
 }
 
 const (
@@ -268,11 +268,11 @@ func (p *scrubPass) saveFindings() {
 // record counts a valid record and verifies its unit.
 func (p *scrubPass) record(v *message.View) {
 	p.s.scrubbing.change(func(c *Scrub) { c.Records++ })
-	key, off := queueKey{v.Topic(), v.QueueID}, v.QueueOffset
+	key, off := base.Queue{Topic: v.Topic(), ID: v.QueueID}, v.QueueOffset
 	// A removed topic has no queue, or a new one with fewer messages. The units
 	// of a light queue point at records of other topics.
-	q := p.s.queues.Get(key.topic, key.id)
-	if q == nil || off < q.Min() || off >= q.Max() || !v.SysFlag.Queued() || message.IsLight(key.topic) {
+	q := p.s.queues.Get(key.Topic, key.ID)
+	if q == nil || off < q.Min() || off >= q.Max() || !v.SysFlag.Queued() || message.IsLight(key.Topic) {
 		return
 	}
 	r := p.queues[key]
@@ -288,7 +288,7 @@ func (p *scrubPass) record(v *message.View) {
 		err = base.Corruptf(queueDir, int64(off)*consumequeue.UnitSize, "the unit is %+v, the record at %d has %d bytes", u.Unit, v.PhysicalOffset, v.Size)
 	}
 	if err != nil && !errors.Is(err, ErrNotFound) { // not found: expired meanwhile
-		p.report(fmt.Errorf("consume queue %s/%d at offset %d: %w", key.topic, key.id, off, err))
+		p.report(fmt.Errorf("consume queue %s/%d at offset %d: %w", key.Topic, key.ID, off, err))
 	}
 	p.pace(consumequeue.UnitSize)
 }
@@ -301,9 +301,4 @@ func (p *scrubPass) fits(u consumequeue.Place, v *message.View) bool {
 	}
 	h, err := p.s.log.ReadHeader(u.Physical)
 	return err == nil && u.Valid() && h.QueueOffset == v.QueueOffset && h.QueueID == v.QueueID && h.Size == u.Size
-}
-
-type queueKey struct {
-	topic string
-	id    int32
 }

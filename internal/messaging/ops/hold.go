@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -29,7 +30,7 @@ type holds struct {
 
 	mu      sync.Mutex
 	closed  bool
-	queues  map[queueKey]holdList
+	queues  map[base.Queue]holdList
 	callers map[<-chan struct{}]holdList // by the Done channel of their context
 	// One timer serves all deadlines. It fires at alarm, which is at or before the earliest of them.
 	deadlines deadlines
@@ -40,15 +41,10 @@ type holds struct {
 	wakers wakers
 }
 
-type queueKey struct {
-	topic   string
-	queueID int32
-}
-
-func (p *pull) queueKey() queueKey { return queueKey{p.req.Topic, p.req.QueueID} }
+func (p *pull) queueKey() base.Queue { return base.Queue{Topic: p.req.Topic, ID: p.req.QueueID} }
 
 func newHolds(st *store.Store) *holds {
-	return &holds{store: st, queues: make(map[queueKey]holdList), callers: make(map[<-chan struct{}]holdList)}
+	return &holds{store: st, queues: make(map[base.Queue]holdList), callers: make(map[<-chan struct{}]holdList)}
 }
 
 // add holds p until its deadline. It returns false after StopHolding and for a cancelled pull. end
@@ -141,7 +137,7 @@ func (b *Broker) Arrived(a store.Arrival) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	fresh := 0
-	for p := range h.queues[queueKey{a.Topic, a.QueueID}].all(inQueue) {
+	for p := range h.queues[base.Queue{Topic: a.Topic, ID: a.QueueID}].all(inQueue) {
 		switch {
 		case !p.wants(a.QueueOffset, a.TagsCode):
 		case fresh < freshPerMessage && p.req.NoWait && a.QueueOffset-p.next <= keepUpLag && h.fresh.add(p):
@@ -177,7 +173,7 @@ func (h *holds) wakeQueue(group, topic string, queueID int32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.resets.Add(1)
-	for p := range h.queues[queueKey{topic, queueID}].all(inQueue) {
+	for p := range h.queues[base.Queue{Topic: topic, ID: queueID}].all(inQueue) {
 		if p.req.Group == group {
 			h.wakeLocked(p)
 		}
@@ -190,13 +186,13 @@ func (h *holds) wakeTopic(topic string) {
 	defer h.mu.Unlock()
 	h.resets.Add(1)
 	if _, _, ok := message.ParseLiteQueue(topic); ok { // thousands expire together, and each has one queue
-		for p := range h.queues[queueKey{topic: topic}].all(inQueue) {
+		for p := range h.queues[base.Queue{Topic: topic}].all(inQueue) {
 			h.wakeLocked(p)
 		}
 		return
 	}
 	for k, waiting := range h.queues {
-		if k.topic == topic {
+		if k.Topic == topic {
 			for p := range waiting.all(inQueue) {
 				h.wakeLocked(p)
 			}

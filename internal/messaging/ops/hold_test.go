@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -35,7 +36,7 @@ func TestHoldMovesOn(t *testing.T) {
 		}
 		synctest.Wait()
 		results := r.hold(t.Context(), "x")
-		for p := range r.holds.queues[queueKey{"T", 0}].all(inQueue) {
+		for p := range r.holds.queues[base.Queue{Topic: "T", ID: 0}].all(inQueue) {
 			if p.next != 5 {
 				t.Errorf("it would read again from %d", p.next)
 			}

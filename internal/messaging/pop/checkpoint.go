@@ -4,6 +4,7 @@ import (
 	"container/heap"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
@@ -31,7 +32,7 @@ type checkPoint struct {
 	numUnacked int                   // entries of queue.inFlight that point to this checkpoint
 	sharesID   bool                  // it replaced a Java checkpoint with the same popID; see storedPop
 
-	revive reviveQueue // gets the checkpoint's record and its acks
+	revive base.Queue // gets the checkpoint's record and its acks
 	// isTimer says that the checkpoint's newest record is stored as a timer.
 	isTimer bool
 	// hasTimer says that any of its records is. Its acks are then stored as timers too, so that they
@@ -85,7 +86,7 @@ func (k *checkPoint) accepts(h popwire.Handle) bool {
 
 func (k *checkPoint) handle(off message.QueueOffset) popwire.Handle {
 	return popwire.Handle{
-		Start: k.Start, PopTime: k.Time, Invisible: k.invisible, ReviveQueue: k.revive.id,
+		Start: k.Start, PopTime: k.Time, Invisible: k.invisible, ReviveQueue: k.revive.ID,
 		Retry: k.queue.retry, Broker: k.broker, QueueID: k.QueueID, Offset: off,
 	}
 }
@@ -136,7 +137,7 @@ func (g *groupTopic) openCheckPoint(k *checkPoint, next message.QueueOffset) err
 func (g *groupTopic) writeCheckPoint(k *checkPoint, rec *reviveRecord, due int64) error {
 	var neededFrom message.QueueOffset
 	if due > 0 {
-		_, neededFrom = g.tracker.queueRange(k.revive.topic, k.revive.id)
+		_, neededFrom = g.tracker.queueRange(k.revive.Topic, k.revive.ID)
 	}
 	g.assertServing()
 	res, err := g.tracker.journal.write(k.revive, rec, due)
@@ -144,7 +145,7 @@ func (g *groupTopic) writeCheckPoint(k *checkPoint, rec *reviveRecord, due int64
 	if err != nil {
 		return err
 	}
-	k.isTimer = res.Topic != k.revive.topic
+	k.isTimer = res.Topic != k.revive.Topic
 	k.hasTimer = k.hasTimer || k.isTimer
 	if !k.isTimer {
 		neededFrom = res.QueueOffset

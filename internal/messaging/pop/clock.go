@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -35,11 +36,11 @@ func (k *checkPoint) noteClock(shown int64) {
 // A clock may be ahead so briefly that only the timers see it. The checkpoints that they deliver then
 // have that store time, and so do later records. If Compact passed such a checkpoint, recovery would
 // find neither it nor its timer, and would never redeliver its messages.
-func (t *Tracker) lastStoreTime(q reviveQueue, end message.QueueOffset) int64 {
-	if first, _ := t.queueRange(q.topic, q.id); first >= end {
+func (t *Tracker) lastStoreTime(q base.Queue, end message.QueueOffset) int64 {
+	if first, _ := t.queueRange(q.Topic, q.ID); first >= end {
 		return 0
 	}
-	at, err := t.env.Store.StoreTimeAt(q.topic, q.id, end-1)
+	at, err := t.env.Store.StoreTimeAt(q.Topic, q.ID, end-1)
 	if err != nil {
 		return math.MaxInt64 // no timer is then known to be pending
 	}

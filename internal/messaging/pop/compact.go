@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"sort"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 )
@@ -42,8 +43,8 @@ func (t *Tracker) Compact() error {
 	// Read the ends of the revive queues first. A record is written and applied under the lock of
 	// its groupTopic, so the state visited below reflects every record before these ends.
 	began := t.env.Now()
-	ends, needed := make(map[reviveQueue]message.QueueOffset), make(map[reviveQueue]message.QueueOffset)
-	recent, storedTo := make(map[reviveQueue]message.QueueOffset), make(map[reviveQueue]int64)
+	ends, needed := make(map[base.Queue]message.QueueOffset), make(map[base.Queue]message.QueueOffset)
+	recent, storedTo := make(map[base.Queue]message.QueueOffset), make(map[base.Queue]int64)
 	for _, q := range t.reviveQueues {
 		recent[q], ends[q] = t.recentRange(q)
 		needed[q], storedTo[q] = ends[q], t.lastStoreTime(q, ends[q])
@@ -70,14 +71,14 @@ func (t *Tracker) Compact() error {
 		return err
 	}
 	for q, first := range needed {
-		t.env.Offsets.Commit(metadata.ReviveGroup, q.topic, q.id, int64(first)-1)
+		t.env.Offsets.Commit(metadata.ReviveGroup, q.Topic, q.ID, int64(first)-1)
 	}
 	return nil
 }
 
 // recentRange returns the offsets of a revive queue whose records may stay where they are.
-func (t *Tracker) recentRange(q reviveQueue) (from, end message.QueueOffset) {
-	first, end := t.queueRange(q.topic, q.id)
+func (t *Tracker) recentRange(q base.Queue) (from, end message.QueueOffset) {
+	first, end := t.queueRange(q.Topic, q.ID)
 	if t.env.RewriteBefore == nil {
 		return first, end
 	}
@@ -86,7 +87,7 @@ func (t *Tracker) recentRange(q reviveQueue) (from, end message.QueueOffset) {
 		return first, end
 	}
 	old := sort.Search(int(end-first), func(i int) bool {
-		at, err := t.env.Store.PhysicalOffsetOf(q.topic, q.id, first+message.QueueOffset(i))
+		at, err := t.env.Store.PhysicalOffsetOf(q.Topic, q.ID, first+message.QueueOffset(i))
 		return err == nil && at >= before
 	})
 	return first + message.QueueOffset(old), end

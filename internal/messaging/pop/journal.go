@@ -6,15 +6,10 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
-
-// reviveQueue is a queue of a revive topic.
-type reviveQueue struct {
-	topic string
-	id    int32
-}
 
 // journal writes revive records and retry copies to the store, and remembers the last write. It
 // never waits for a sync, because its callers hold the lock of a groupTopic. A request that must be
@@ -22,7 +17,7 @@ type reviveQueue struct {
 type journal struct {
 	store Store
 	now   func() int64
-	own   reviveQueue // gets all new checkpoints and progress, which keeps them in one order
+	own   base.Queue // gets all new checkpoints and progress, which keeps them in one order
 
 	mu   sync.Mutex
 	last store.PutResult
@@ -74,10 +69,10 @@ var messagePool = sync.Pool{New: func() any { return new(message.Message) }}
 
 // write stores a revive record: directly if due is 0, otherwise as a timer for that time. If the
 // store rejects the timer, as it does with timers disabled, the record is stored directly.
-func (j *journal) write(to reviveQueue, rec *reviveRecord, due int64) (store.PutResult, error) {
+func (j *journal) write(to base.Queue, rec *reviveRecord, due int64) (store.PutResult, error) {
 	m := messagePool.Get().(*message.Message)
 	defer messagePool.Put(m)
-	*m = message.Message{Topic: to.topic, QueueID: to.id, Body: rec.appendTo(m.Body[:0]), BornTimestamp: j.now()}
+	*m = message.Message{Topic: to.Topic, QueueID: to.ID, Body: rec.appendTo(m.Body[:0]), BornTimestamp: j.now()}
 	if due > 0 {
 		m.Properties = message.NewProperties(message.PropTags, rec.tag, message.PropUniqKey, rec.uniqKey(), message.PropTimerDeliverMS, strconv.FormatInt(due, 10))
 		if res, err := j.putNoWait(m); !isRejected(err) {

@@ -19,7 +19,7 @@ import (
 // of each group in each queue. A restorer turns it into the tracker's state.
 type recoveredState struct {
 	tracker      *Tracker
-	reviveQueues map[reviveQueue]bool
+	reviveQueues map[base.Queue]bool
 	pops         map[popID]*storedPop
 	progress     map[groupQueue]progress
 	shortened    []*reviveRecord
@@ -66,7 +66,7 @@ type progress struct {
 // each revive queue that Compact has not passed.
 func (t *Tracker) readRecoveredState(ctx context.Context, keepDone bool) (*recoveredState, error) {
 	s := &recoveredState{
-		tracker: t, reviveQueues: map[reviveQueue]bool{t.journal.own: true}, keepDone: keepDone,
+		tracker: t, reviveQueues: map[base.Queue]bool{t.journal.own: true}, keepDone: keepDone,
 		pops: make(map[popID]*storedPop), progress: make(map[groupQueue]progress), dropped: make(map[uint64]struct{}),
 	}
 	s.readOrders()
@@ -77,7 +77,7 @@ func (t *Tracker) readRecoveredState(ctx context.Context, keepDone bool) (*recov
 		if err := t.env.Store.PendingTimers(ctx, topic, func(m *message.Ext) error {
 			id, _ := m.Properties.Get(message.PropRealQueueID)
 			queueID, _ := strconv.ParseUint(id, 10, 31)
-			q := reviveQueue{topic, int32(queueID)}
+			q := base.Queue{Topic: topic, ID: int32(queueID)}
 			s.reviveQueues[q] = true
 			s.add(m, q, true)
 			return nil
@@ -90,7 +90,7 @@ func (t *Tracker) readRecoveredState(ctx context.Context, keepDone bool) (*recov
 	}
 	for _, topic := range topics {
 		for _, q := range t.env.Store.TopicQueues(topic) {
-			if err := s.readQueue(ctx, reviveQueue{topic, q.QueueID}); err != nil {
+			if err := s.readQueue(ctx, base.Queue{Topic: topic, ID: q.QueueID}); err != nil {
 				return nil, err
 			}
 		}
@@ -120,18 +120,18 @@ func (s *recoveredState) readOrders() {
 
 // replayFrom returns the offset from which recovery reads a revive queue. Unlike other groups, the
 // revive group commits the offset of the last record that it is done with, not of the next one.
-func (t *Tracker) replayFrom(q reviveQueue) message.QueueOffset {
-	if off, ok := t.env.Offsets.Query(metadata.ReviveGroup, q.topic, q.id); ok {
+func (t *Tracker) replayFrom(q base.Queue) message.QueueOffset {
+	if off, ok := t.env.Offsets.Query(metadata.ReviveGroup, q.Topic, q.ID); ok {
 		return message.QueueOffset(off + 1)
 	}
 	return 0
 }
 
-func (s *recoveredState) readQueue(ctx context.Context, q reviveQueue) error {
+func (s *recoveredState) readQueue(ctx context.Context, q base.Queue) error {
 	s.reviveQueues[q] = true
-	_, end := s.tracker.queueRange(q.topic, q.id)
+	_, end := s.tracker.queueRange(q.Topic, q.ID)
 	for off := s.tracker.replayFrom(q); off < end && ctx.Err() == nil; {
-		got, err := s.tracker.env.Store.Get(q.topic, q.id, off, store.GetOptions{Max: 1024})
+		got, err := s.tracker.env.Store.Get(q.Topic, q.ID, off, store.GetOptions{Max: 1024})
 		if err != nil {
 			return err
 		}
@@ -140,7 +140,7 @@ func (s *recoveredState) readQueue(ctx context.Context, q reviveQueue) error {
 			return err
 		}
 		if got.NextOffset <= off {
-			return fmt.Errorf("offset %d of %s/%d cannot be read: %v", off, q.topic, q.id, got.Status)
+			return fmt.Errorf("offset %d of %s/%d cannot be read: %v", off, q.Topic, q.ID, got.Status)
 		}
 		for _, d := range got.Damaged {
 			s.damaged(d)
@@ -159,7 +159,7 @@ func (s *recoveredState) damaged(err error) {
 
 // add applies a message of the revive queue q. isTimer says that the message is still a pending
 // timer for q. Messages with unknown tags are skipped.
-func (s *recoveredState) add(m *message.Ext, q reviveQueue, isTimer bool) {
+func (s *recoveredState) add(m *message.Ext, q base.Queue, isTimer bool) {
 	if _, known := directProperties[m.Tags()]; !known {
 		return
 	}

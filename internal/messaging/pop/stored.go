@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -26,7 +27,7 @@ type storedCheckPoint struct {
 	*reviveRecord
 	written    int64 // ms
 	byJava     bool
-	revive     reviveQueue
+	revive     base.Queue
 	isTimer    bool
 	neededFrom message.QueueOffset
 }

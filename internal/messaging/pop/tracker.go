@@ -87,7 +87,7 @@ type Tracker struct {
 	// lifecycleMu serialises Start, Stop, Compact and Holds, and guards the fields below. It
 	// is taken before the lock of a groupTopic.
 	lifecycleMu  sync.Mutex
-	reviveQueues []reviveQueue // all queues that may get revive records; nil while stopped
+	reviveQueues []base.Queue // all queues that may get revive records; nil while stopped
 	orderSaver   javajson.Saver
 	wereOpen     int // checkpoints, at the last Compact
 	passed       passedRecords
@@ -98,7 +98,7 @@ type Tracker struct {
 
 // New returns a tracker that is stopped.
 func New(env Env) *Tracker {
-	return &Tracker{env: env, journal: journal{store: env.Store, now: env.Now, own: reviveQueue{topic: metadata.RevivePrefix + env.Cluster}}}
+	return &Tracker{env: env, journal: journal{store: env.Store, now: env.Now, own: base.Queue{Topic: metadata.RevivePrefix + env.Cluster}}}
 }
 
 // CheckStarted returns ErrStopped unless the tracker serves.
@@ -317,7 +317,7 @@ func (g *groupTopic) inFlightFrom(q *queue) message.PhysicalOffset {
 func (t *Tracker) RecordHolds() (holds []lifetime.Hold) {
 	for _, topic := range t.env.ReviveTopics() {
 		for _, q := range t.env.Store.TopicQueues(topic) {
-			holds = append(holds, lifetime.QueueHolds(lifetime.InFlight, t.env.Store, q, t.replayFrom(reviveQueue{topic, q.QueueID}))...)
+			holds = append(holds, lifetime.QueueHolds(lifetime.InFlight, t.env.Store, q, t.replayFrom(base.Queue{Topic: topic, ID: q.QueueID}))...)
 		}
 	}
 	return holds
@@ -335,7 +335,7 @@ func (g *groupTopic) checkPointsFrom(q *queue) message.PhysicalOffset {
 	}
 	for _, k := range g.open {
 		if k.queue == q {
-			keep(k.revive.topic, k.revive.id, k.neededFrom)
+			keep(k.revive.Topic, k.revive.ID, k.neededFrom)
 			keep(q.topic, q.id, k.Start)
 		}
 	}

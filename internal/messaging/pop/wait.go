@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -36,17 +37,11 @@ type longPolls struct {
 
 	mu      sync.Mutex
 	lists   map[groupQueue]*waitList
-	watched map[watched]map[uint64]*waitList // by serial
-	opened  uint64                           // how many lists there have been
+	watched map[base.Queue]map[uint64]*waitList // those that a queue's new messages wake, by serial
+	opened  uint64                              // how many lists there have been
 }
 
-// watched is a queue whose new messages wake waitLists. The id anyQueue stands for all queues of
-// the topic.
-type watched struct {
-	topic string
-	id    int32
-}
-
+// anyQueue is the id that stands for all queues of a topic.
 const anyQueue = -1
 
 // waitList has the waiting requests of one groupQueue, oldest first.
@@ -70,9 +65,9 @@ func (r *Request) groupQueue() groupQueue {
 }
 
 // watches returns the queues that a pop of p reads: its own and those of its retry topics.
-func (p groupQueue) watches() [3]watched {
+func (p groupQueue) watches() [3]base.Queue {
 	retry := popwire.RetryTopics(p.group, p.topic)
-	return [...]watched{{p.topic, p.id}, {retry[0], anyQueue}, {retry[1], anyQueue}}
+	return [...]base.Queue{{Topic: p.topic, ID: p.id}, {Topic: retry[0], ID: anyQueue}, {Topic: retry[1], ID: anyQueue}}
 }
 
 // Await long-polls. It calls try at once, and again whenever req may find messages, until try
@@ -169,7 +164,7 @@ func (s *longPolls) enter(p groupQueue, w *waiter, wait Wait) (*waitList, error)
 
 func (s *longPolls) openLocked(p groupQueue) *waitList {
 	if s.lists == nil {
-		s.lists, s.watched = make(map[groupQueue]*waitList), make(map[watched]map[uint64]*waitList)
+		s.lists, s.watched = make(map[groupQueue]*waitList), make(map[base.Queue]map[uint64]*waitList)
 	}
 	s.opened++
 	l := &waitList{groupQueue: p, serial: s.opened}
@@ -250,7 +245,7 @@ func (s *longPolls) visit(topic string, id int32, fn func(*waitList)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range [...]int32{anyQueue, id} {
-		for _, l := range s.watched[watched{topic, id}] {
+		for _, l := range s.watched[base.Queue{Topic: topic, ID: id}] {
 			fn(l)
 			s.tidyLocked(l)
 		}

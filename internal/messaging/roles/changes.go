@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
@@ -60,10 +61,7 @@ type ChangesRequest struct {
 }
 
 // A LogRange is a part of the commit log.
-type LogRange struct {
-	From message.PhysicalOffset `json:"from"`
-	To   message.PhysicalOffset `json:"to"`
-}
+type LogRange = base.Range[message.PhysicalOffset]
 
 // Changes says which tables of a broker have changed, and carries the state for which
 // RocketMQ has no request.

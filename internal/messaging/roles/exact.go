@@ -61,10 +61,10 @@ func (m *exactMirror) copy(ctx context.Context, all bool) error {
 		_, req.Archive = m.Ops.ArchiveLedger().Ledger()
 	}
 	if from, to, ok := m.Store.Replication().TakeTimersToCopy(); ok {
-		req.CopyTimers = &LogRange{from, to}
+		req.CopyTimers = &LogRange{From: from, To: to}
 	}
 	if part := m.Ops.Lifetime().LeftOut(); part != nil && m.ofMaster && !all && time.Since(m.leftOutAt) >= leftOutInterval {
-		req.LeftOut, m.leftOutAt = &LogRange{part.From, part.To}, time.Now()
+		req.LeftOut, m.leftOutAt = &LogRange{From: part.From, To: part.To}, time.Now()
 		if !m.describes && part.Queues == nil {
 			req.LeftOut.From = lifetime.Unknown
 		}

@@ -17,7 +17,7 @@ const leftOutInterval = 3 * time.Second
 func (r *Roles) noteLeftOut(ctx context.Context, from replica.QueueSource, first message.PhysicalOffset) error {
 	part := r.Ops.Lifetime().Untold(from.First, first)
 	if first > 0 && !from.Java {
-		c, err := askChanges(ctx, from.Peer, ChangesRequest{LeftOut: &LogRange{lifetime.Unknown, first}})
+		c, err := askChanges(ctx, from.Peer, ChangesRequest{LeftOut: &LogRange{From: lifetime.Unknown, To: first}})
 		if err != nil && !replica.IsUnknownRequest(err) {
 			return err
 		}

@@ -79,7 +79,7 @@ func (m *mirror) findDeleted(ctx context.Context, end message.PhysicalOffset) er
 			final = false // its first message is about to be dispatched
 			continue
 		}
-		theirs, err := askQueueEnd(ctx, m.master, queue{q.Topic, q.QueueID})
+		theirs, err := askQueueEnd(ctx, m.master, base.Queue{Topic: q.Topic, ID: q.QueueID})
 		m.deleted[q.Topic] = end
 		if err != nil || theirs != 0 {
 			kept[q.Topic] = true

@@ -43,8 +43,8 @@ func (r *Roles) CopyQueueEnds(ctx context.Context, from replica.QueueSource, fir
 		if r.hasQueueEnds {
 			return nil
 		}
-		s := survey{from: from, first: first, lacks: func(q queue) bool {
-			_, end := r.Ops.QueueRange(q.topic, q.id)
+		s := survey{from: from, first: first, lacks: func(q base.Queue) bool {
+			_, end := r.Ops.QueueRange(q.Topic, q.ID)
 			return empty || end == 0
 		}}
 		complete = empty
@@ -82,11 +82,6 @@ func fetchQueueEnds(ctx context.Context, from replica.QueueSource, first, end me
 	}
 }
 
-type queue struct {
-	topic string
-	id    int32
-}
-
 // A survey finds the ends of queues with the requests that RocketMQ and earlier releases know.
 //
 // No request lists all queues, so it asks for those of the configured topics, those that have a
@@ -98,10 +93,10 @@ type queue struct {
 type survey struct {
 	from  replica.QueueSource
 	first message.PhysicalOffset // of the local log
-	lacks func(queue) bool
+	lacks func(base.Queue) bool
 
 	mu   sync.Mutex
-	open map[queue]bool // the queues whose end is still wanted
+	open map[base.Queue]bool // the queues whose end is still wanted
 	ends []store.QueueEnd
 }
 
@@ -132,9 +127,9 @@ func (s *survey) list(ctx context.Context) (topics []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.open = make(map[queue]bool)
+	s.open = make(map[base.Queue]bool)
 	want := func(topic string, id int32) {
-		if q := (queue{topic, id}); topic != "" && s.lacks(q) {
+		if q := (base.Queue{Topic: topic, ID: id}); topic != "" && s.lacks(q) {
 			s.open[q] = true
 		}
 	}
@@ -177,12 +172,12 @@ func (s *survey) askTopic(ctx context.Context, topic string) error {
 		if o.LastUpdateTimestamp > 0 && s.first <= s.from.First {
 			end = o.MinOffset
 		}
-		s.found(queue{topic, q.QueueID}, end)
+		s.found(base.Queue{Topic: topic, ID: q.QueueID}, end)
 	}
 	return nil
 }
 
-func (s *survey) askQueue(ctx context.Context, q queue) error {
+func (s *survey) askQueue(ctx context.Context, q base.Queue) error {
 	end, err := askQueueEnd(ctx, s.from.Peer, q)
 	if code := call.Code(err); code == remoting.CodeTopicNotExist || code == remoting.CodeNotLeaderForQueue {
 		return nil // the second is for a queue of a static topic that another broker has
@@ -192,8 +187,8 @@ func (s *survey) askQueue(ctx context.Context, q queue) error {
 }
 
 // askQueueEnd returns the end of a queue at another broker.
-func askQueueEnd(ctx context.Context, from replica.Peer, q queue) (int64, error) {
-	resp, err := from.Ask(ctx, remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: q.topic, QueueID: q.id, Committed: true}, nil)
+func askQueueEnd(ctx context.Context, from replica.Peer, q base.Queue) (int64, error) {
+	resp, err := from.Ask(ctx, remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: q.Topic, QueueID: q.ID, Committed: true}, nil)
 	var end remoting.OffsetResponse
 	if err == nil {
 		err = remoting.DecodeHeader(resp.Ext, &end)
@@ -201,11 +196,11 @@ func askQueueEnd(ctx context.Context, from replica.Peer, q queue) (int64, error)
 	return end.Offset, err
 }
 
-func (s *survey) found(q queue, end int64) {
+func (s *survey) found(q base.Queue, end int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open[q] && end > 0 {
-		s.ends = append(s.ends, store.QueueEnd{Topic: q.topic, QueueID: q.id, Offset: message.QueueOffset(end)})
+		s.ends = append(s.ends, store.QueueEnd{Topic: q.Topic, QueueID: q.ID, Offset: message.QueueOffset(end)})
 	}
 	delete(s.open, q)
 }

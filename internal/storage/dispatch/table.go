@@ -72,11 +72,6 @@ func (q *Queue) Usable() bool {
 	}
 }
 
-type queueKey struct {
-	topic string
-	id    int32
-}
-
 // Table holds a Queue for each queue that has been written since opening.
 type Table struct {
 	queues    *derive.Queues
@@ -84,7 +79,7 @@ type Table struct {
 	recent    [256]atomic.Pointer[Queue] // a cache of m that needs no lock
 
 	mu sync.RWMutex
-	m  map[queueKey]*Queue
+	m  map[base.Queue]*Queue
 	// removing has the topics between Retire and Settle. Entries that are made
 	// meanwhile start at their former end, or at offset 0.
 	removing    map[string]bool
@@ -92,7 +87,7 @@ type Table struct {
 }
 
 func newTable(env *Env) *Table {
-	t := &Table{queues: env.Queues, formerEnd: env.FormerEnd, m: make(map[queueKey]*Queue)}
+	t := &Table{queues: env.Queues, formerEnd: env.FormerEnd, m: make(map[base.Queue]*Queue)}
 	if t.formerEnd == nil {
 		t.formerEnd = func(string, int32) message.QueueOffset { return 0 }
 	}
@@ -118,7 +113,7 @@ func (t *Table) Get(topic string, id int32) *Queue {
 func (t *Table) Find(topic string, id int32) *Queue {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.m[queueKey{topic, id}]
+	return t.m[base.Queue{Topic: topic, ID: id}]
 }
 
 // Next returns the offset of the next put to a queue, without making an entry.
@@ -132,7 +127,7 @@ func (t *Table) Next(topic string, id int32) message.QueueOffset {
 func (t *Table) add(topic string, id int32) *Queue {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	key := queueKey{topic, id}
+	key := base.Queue{Topic: topic, ID: id}
 	if q := t.m[key]; q != nil {
 		return q
 	}
@@ -205,10 +200,10 @@ func (t *Table) Retire(topics ...string) (found map[string]bool) {
 	t.removing, t.removalDone = base.SetOf(topics), make(chan struct{})
 	found = make(map[string]bool)
 	for key, q := range t.m {
-		if t.removing[key.topic] {
+		if t.removing[key.Topic] {
 			q.removed.Store(true)
 			delete(t.m, key)
-			found[key.topic] = true
+			found[key.Topic] = true
 		}
 	}
 	for _, topic := range topics {

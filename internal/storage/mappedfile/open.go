@@ -40,7 +40,7 @@ type Report struct {
 }
 
 // Gap is the range [From, To) of offsets without a file.
-type Gap struct{ From, To int64 }
+type Gap = base.Range[int64]
 
 // Misfit is a file of the wrong length.
 type Misfit struct {
@@ -261,7 +261,7 @@ func checkSegments(fsys vfs.FS, entries []segmentEntry, size int64, rep *Report)
 		}
 		if i > 0 {
 			if end := entries[i-1].start + size; e.start > end {
-				rep.Gaps = append(rep.Gaps, Gap{end, e.start})
+				rep.Gaps = append(rep.Gaps, Gap{From: end, To: e.start})
 			}
 		}
 	}

@@ -51,7 +51,7 @@ func TestWrongSizesAndForeignFiles(t *testing.T) {
 			want: Report{FileSize: size, Foreign: []string{"/log/.DS_Store", "/log/00000000000000000000.bak",
 				path(7 * size), "/log/00000000000000147456.delete", "/log/1048576", "/log/99999999999999999999", "/log/lost+found"}}},
 		{name: "L20 gap", files: good(0, size, 4*size, 6*size), starts: []int64{0, size, 4 * size, 6 * size},
-			want: Report{FileSize: size, Gaps: []Gap{{2 * size, 4 * size}, {5 * size, 6 * size}}}},
+			want: Report{FileSize: size, Gaps: []Gap{{From: 2 * size, To: 4 * size}, {From: 5 * size, To: 6 * size}}}},
 		{name: "middle file short", files: append(good(0, 2*size), file{FileName(size), size - 1, nil}),
 			badFile: path(size), badText: "size 16383, expected 16384"},
 		{name: "middle file long", files: append(good(0, 2*size), file{FileName(size), size + 1, nil}),

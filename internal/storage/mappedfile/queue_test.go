@@ -310,7 +310,7 @@ func TestFind(t *testing.T) {
 		writeFile(t, mem, seg(start), nil, 1000)
 	}
 	q, rep := openReport(t, mem, 1000)
-	if len(rep.Gaps) != 1 || rep.Gaps[0] != (Gap{4000, 6000}) {
+	if len(rep.Gaps) != 1 || rep.Gaps[0] != (Gap{From: 4000, To: 6000}) {
 		t.Fatalf("gaps %v", rep.Gaps)
 	}
 	for _, tt := range []struct {

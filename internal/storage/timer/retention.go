@@ -3,6 +3,7 @@ package timer
 import (
 	"context"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -38,7 +39,7 @@ func (e *Engine) noteSaved(p *progress) {
 }
 
 // Range is a part of the commit log.
-type Range struct{ From, To message.PhysicalOffset }
+type Range = base.Range[message.PhysicalOffset]
 
 // CopyForward asks the engine to roll the pending timers in r early, which copies them to
 // the end of the commit log. r is the oldest part of the log, which retention wants to

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -43,10 +44,7 @@ type catalogQueue struct {
 }
 
 // offsets are those of a queue from one to before another.
-type offsets struct {
-	From message.QueueOffset `json:"from"`
-	To   message.QueueOffset `json:"to"`
-}
+type offsets = base.Range[message.QueueOffset]
 
 // An extent is a directory of segments with a part of one queue.
 type extent struct {
@@ -57,7 +55,7 @@ type extent struct {
 // within returns a new list of the extents, cut to a range of offsets.
 func within(all []extent, from, to message.QueueOffset) (cut []extent) {
 	for _, s := range all {
-		s.offsets = offsets{max(s.From, from), min(s.To, to)}
+		s.offsets = offsets{From: max(s.From, from), To: min(s.To, to)}
 		if s.From < s.To {
 			cut = append(cut, s)
 		}
@@ -70,12 +68,12 @@ func (q catalogQueue) gaps(from, to message.QueueOffset) (gaps []offsets) {
 	from = max(from, q.First)
 	for _, s := range q.Extents {
 		if end := min(s.From, to); from < end {
-			gaps = append(gaps, offsets{from, end})
+			gaps = append(gaps, offsets{From: from, To: end})
 		}
 		from = max(from, s.To)
 	}
 	if from < to {
-		gaps = append(gaps, offsets{from, to})
+		gaps = append(gaps, offsets{From: from, To: to})
 	}
 	return gaps
 }
@@ -172,7 +170,7 @@ func (b *Backup) parseCatalog(t Table, content []byte) (cat catalog, err error) 
 // readExtent passes the records of an extent to take, and its damaged ranges to gap.
 func (b *Backup) readExtent(ctx context.Context, e extent, take func(archive.Record) error, gap func(offsets, error) error) error {
 	part := archive.Part{Queue: archive.QueueAt(b.objects, e.Name), From: e.From, To: e.To}
-	return part.Read(ctx, take, func(g archive.Gap) error { return gap(offsets{g.From, g.To}, b.damaged(e.Name, 0, g.Err)) })
+	return part.Read(ctx, take, func(g archive.Gap) error { return gap(offsets{From: g.From, To: g.To}, b.damaged(e.Name, 0, g.Err)) })
 }
 
 // archiveOf returns the archive of the store in dir.

@@ -167,7 +167,7 @@ func (d *catalogUpdate) queue(h archive.Holding, held archive.HeldQueue) catalog
 	inPoint := held.InLog
 	if d.pointStart > int64(d.logStart) {
 		inPoint += message.QueueOffset(sort.Search(int(held.LogEnd-held.InLog), func(i int) bool {
-			return d.position(key, offsets{held.InLog + message.QueueOffset(i), held.LogEnd}) >= d.pointStart
+			return d.position(key, offsets{From: held.InLog + message.QueueOffset(i), To: held.LogEnd}) >= d.pointStart
 		}))
 	}
 	var q catalogQueue

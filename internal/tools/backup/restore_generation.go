@@ -64,7 +64,7 @@ func (w *generationWriter) spoil() error { return w.journal.noteDurably(w.journa
 func (q catalogQueue) archivedExtents() []extent {
 	end := q.First
 	for i, e := range q.Extents {
-		if gap := (extent{offsets: offsets{end, e.From}}); end < e.From && len(gap.without(q.Lacks)) > 0 {
+		if gap := (extent{offsets: offsets{From: end, To: e.From}}); end < e.From && len(gap.without(q.Lacks)) > 0 {
 			return q.Extents[:i]
 		}
 		end = e.To

@@ -111,7 +111,7 @@ func (b *Backup) salvageExtent(ctx context.Context, c *Point, e queueExtent, tak
 		}
 		for _, other := range replacements(c, e, gap, newest, cat) {
 			if gap.From < other.From {
-				if err := lost(offsets{gap.From, other.From}, damage); err != nil {
+				if err := lost(offsets{From: gap.From, To: other.From}, damage); err != nil {
 					return err
 				}
 			}

@@ -203,7 +203,7 @@ func (w *extentWriter) close(ctx context.Context, to message.QueueOffset) error 
 	if err := w.open().Flush(ctx, to); err != nil {
 		return err
 	}
-	w.closed(extent{w.name, offsets{w.from, to}})
+	w.closed(extent{w.name, offsets{From: w.from, To: to}})
 	w.from, w.size, w.segments = to, 0, nil
 	return nil
 }

@@ -536,8 +536,8 @@ func TestMessagesThatComeBackToTheArchiveAreUploaded(t *testing.T) {
 
 func TestRestoredArchiveEndsBeforeAGapThatIsInTheLog(t *testing.T) {
 	t.Parallel()
-	extents := []extent{{"a", offsets{2, 4}}, {"b", offsets{6, 8}}}
-	for want, lacks := range [][]offsets{{{0, 1}}, {{0, 2}, {4, 5}}, {{0, 2}, {4, 6}}} {
+	extents := []extent{{"a", offsets{From: 2, To: 4}}, {"b", offsets{From: 6, To: 8}}}
+	for want, lacks := range [][]offsets{{{To: 1}}, {{To: 2}, {From: 4, To: 5}}, {{To: 2}, {From: 4, To: 6}}} {
 		if got := (catalogQueue{Extents: extents, Lacks: lacks}).archivedExtents(); len(got) != want {
 			t.Errorf("if %v are not in the log: %v", lacks, got)
 		}

@@ -52,12 +52,12 @@ func TestGoldenDLedger(t *testing.T) {
 }
 
 func compareWithList(t *testing.T, s *store.Store, list []golden.Listed) {
-	ends, listed := map[queueKey][2]int64{}, map[string]bool{}
+	ends, listed := map[base.Queue][2]int64{}, map[string]bool{}
 	for _, q := range s.Queues() {
-		ends[queueKey{q.Topic, q.QueueID}] = [2]int64{int64(q.MinOffset), int64(q.MaxOffset)}
+		ends[base.Queue{Topic: q.Topic, ID: q.QueueID}] = [2]int64{int64(q.MinOffset), int64(q.MaxOffset)}
 	}
 	for _, l := range list {
-		switch key := (queueKey{l.Topic, l.Queue}); l.Kind {
+		switch key := (base.Queue{Topic: l.Topic, ID: l.Queue}); l.Kind {
 		case "topic":
 			listed[l.Topic] = true
 		case "queue":
@@ -73,7 +73,7 @@ func compareWithList(t *testing.T, s *store.Store, list []golden.Listed) {
 		}
 	}
 	for key := range ends {
-		if listed[key.topic] {
+		if listed[key.Topic] {
 			t.Errorf("the source had no queue %v", key)
 		}
 	}

@@ -96,7 +96,7 @@ func (p *logPass) run(ctx context.Context) error {
 	}
 	for _, q := range expired {
 		u := derive.Unit{Physical: q.old.last, Size: message.MinRecordSize, Base: q.old.next - 1, Count: 1, StoreTime: 1}
-		if err := p.deriver.AddExpired(q.topic, q.id, u); err != nil {
+		if err := p.deriver.AddExpired(q.Topic, q.ID, u); err != nil {
 			return err
 		}
 	}

@@ -5,16 +5,12 @@ import (
 	"context"
 	"path/filepath"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
-
-type queueKey struct {
-	topic string
-	id    int32
-}
 
 // sourceQueue is the two ends of a queue of the source. Their messages may have expired.
 type sourceQueue struct {
@@ -26,22 +22,22 @@ type sourceQueue struct {
 
 // sourceQueues are the queues that have ever had a message.
 type sourceQueues struct {
-	queues     map[queueKey]sourceQueue
+	queues     map[base.Queue]sourceQueue
 	dispatched message.PhysicalOffset // the records before it have got their units
 }
 
 // queueFolders reads the ordinary queues of the source.
 type queueFolders struct {
 	sourceQueues
-	raw    map[queueKey]*consumequeue.RawQueue
+	raw    map[base.Queue]*consumequeue.RawQueue
 	reader consumequeue.RawReader
 	lister // its error is also that of the first failed read
 }
 
 func readQueueFolders(ctx context.Context, s *source) (*queueFolders, error) {
-	f := &queueFolders{raw: map[queueKey]*consumequeue.RawQueue{}, lister: lister{fs: s.fs}}
+	f := &queueFolders{raw: map[base.Queue]*consumequeue.RawQueue{}, lister: lister{fs: s.fs}}
 	defer f.close()
-	f.queues = map[queueKey]sourceQueue{}
+	f.queues = map[base.Queue]sourceQueue{}
 	f.reader.Open = func(path string) *logwalk.File {
 		file, err := logwalk.Open(s.fs, path, func(_, _ int64, err error) { f.err = cmp.Or(f.err, err) })
 		f.err = cmp.Or(f.err, err)
@@ -68,7 +64,7 @@ func (f *queueFolders) readEnds(q *consumequeue.RawQueue) {
 		return
 	}
 	first := f.reader.At(q, f.reader.Search(q, func(derive.Unit) bool { return false }))
-	key := queueKey{q.Topic, q.ID}
+	key := base.Queue{Topic: q.Topic, ID: q.ID}
 	f.raw[key] = q
 	f.queues[key] = sourceQueue{next: last.Next(), last: last.Physical, first: first.Physical, firstOffset: first.Base}
 	f.dispatched = max(f.dispatched, last.End())

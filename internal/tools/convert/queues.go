@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
@@ -26,7 +27,7 @@ const flushMargin = 3000
 type queueTracker struct {
 	*source
 	folders *queueFolders
-	queues  map[queueKey]*trackedQueue
+	queues  map[base.Queue]*trackedQueue
 	topics  map[string]*trackedTopic
 	// A record before this position and this store time has a unit, unless its queue was deleted.
 	dispatched message.PhysicalOffset
@@ -44,7 +45,7 @@ type trackedTopic struct {
 }
 
 type trackedQueue struct {
-	queueKey
+	base.Queue
 	of      *trackedTopic
 	old     sourceQueue         // last is -1 if the source does not have the queue
 	next    message.QueueOffset // -1 before the first record
@@ -61,7 +62,7 @@ func newQueueTracker(ctx context.Context, s *source, r *rocks) (*queueTracker, e
 		return nil, err
 	}
 	t := &queueTracker{
-		source: s, folders: folders, queues: map[queueKey]*trackedQueue{}, topics: map[string]*trackedTopic{},
+		source: s, folders: folders, queues: map[base.Queue]*trackedQueue{}, topics: map[string]*trackedTopic{},
 		dispatched: folders.dispatched, flushed: math.MaxInt64, removed: removals.Table{},
 	}
 	if s.crashed && len(folders.queues) > 0 {
@@ -87,7 +88,7 @@ func newQueueTracker(ctx context.Context, s *source, r *rocks) (*queueTracker, e
 
 // add takes queues of the source. Where a database and a folder have the same queue, one of
 // them may have been switched off or on at some time, so the outer ends count.
-func (t *queueTracker) add(queues map[queueKey]sourceQueue) {
+func (t *queueTracker) add(queues map[base.Queue]sourceQueue) {
 	for key, old := range queues {
 		q := t.queue(key)
 		if old.last >= q.old.last {
@@ -96,16 +97,16 @@ func (t *queueTracker) add(queues map[queueKey]sourceQueue) {
 			delete(t.folders.raw, key)
 		}
 		q.of.liveFrom = min(q.of.liveFrom, old.first)
-		t.hasLight = t.hasLight || message.IsLight(key.topic)
+		t.hasLight = t.hasLight || message.IsLight(key.Topic)
 	}
 }
 
-func (t *queueTracker) queue(key queueKey) *trackedQueue {
+func (t *queueTracker) queue(key base.Queue) *trackedQueue {
 	if t.queues[key] == nil {
-		if t.topics[key.topic] == nil {
-			t.topics[key.topic] = &trackedTopic{liveFrom: math.MaxInt64}
+		if t.topics[key.Topic] == nil {
+			t.topics[key.Topic] = &trackedTopic{liveFrom: math.MaxInt64}
 		}
-		t.queues[key] = &trackedQueue{queueKey: key, of: t.topics[key.topic], old: sourceQueue{last: -1}, next: -1}
+		t.queues[key] = &trackedQueue{Queue: key, of: t.topics[key.Topic], old: sourceQueue{last: -1}, next: -1}
 	}
 	return t.queues[key]
 }
@@ -118,14 +119,14 @@ func (t *queueTracker) admit(v *message.View, at message.PhysicalOffset) (offset
 		return offset, true, nil
 	}
 	for _, l := range derive.LightUnitsOf(v) {
-		if q := t.queue(queueKey{l.Name, l.QueueID}); !t.hideDeleted(q, v, l.Base, at) {
+		if q := t.queue(base.Queue{Topic: l.Name, ID: l.QueueID}); !t.hideDeleted(q, v, l.Base, at) {
 			q.next = l.Next()
 			q.sawLast = q.sawLast || v.PhysicalOffset == q.old.last
 		}
 	}
-	q := t.queues[queueKey{string(v.TopicBytes()), v.QueueID}] // this lookup does not allocate
+	q := t.queues[base.Queue{Topic: string(v.TopicBytes()), ID: v.QueueID}] // this lookup does not allocate
 	if q == nil {
-		q = t.queue(queueKey{v.Topic(), v.QueueID})
+		q = t.queue(base.Queue{Topic: v.Topic(), ID: v.QueueID})
 	}
 	if t.hideDeleted(q, v, offset, at) {
 		return offset, true, nil
@@ -142,7 +143,7 @@ func (t *queueTracker) admit(v *message.View, at message.PhysicalOffset) (offset
 		if q.next != q.old.next && count == 1 {
 			t.obstacleAt(v, "has offset %d in the log, but %d in its queue", offset, q.old.next-1)
 		}
-		if q.topic == message.ScheduleTopic {
+		if q.Topic == message.ScheduleTopic {
 			err = t.compareDelay(q, v)
 		}
 	}
@@ -152,7 +153,7 @@ func (t *queueTracker) admit(v *message.View, at message.PhysicalOffset) (offset
 // compareDelay checks the delay levels against the last message of a level. A record has
 // only its level, so under other levels than the broker's its new unit would be due at another time.
 func (t *queueTracker) compareDelay(q *trackedQueue, v *message.View) error {
-	raw := t.folders.raw[q.queueKey]
+	raw := t.folders.raw[q.Queue]
 	if t.store.DelayLevels != "" || raw == nil {
 		return nil
 	}
@@ -160,7 +161,7 @@ func (t *queueTracker) compareDelay(q *trackedQueue, v *message.View) error {
 	u, err := t.folders.find(raw, v.PhysicalOffset, q.old.next-1)
 	had, gets := int64(u.Tags)-v.StoreTimestamp, int64(v.TagsCode(levels.Delay))-v.StoreTimestamp
 	if u.Valid() && !consumequeue.IsExtAddress(u.Tags) && had != gets {
-		t.report.obstacle(obstacleDelays, "messages of delay level %d waited %d ms, and would wait %d; give the broker's messageDelayLevel with --config or --set", q.id+1, had, gets)
+		t.report.obstacle(obstacleDelays, "messages of delay level %d waited %d ms, and would wait %d; give the broker's messageDelayLevel with --config or --set", q.ID+1, had, gets)
 	}
 	return err
 }
@@ -181,7 +182,7 @@ func (t *queueTracker) hideDeleted(q *trackedQueue, v *message.View, offset mess
 		begunAgain := q.of.deleted > 0 && q.of.liveFrom != math.MaxInt64 && offset > 0
 		deleted = begunAgain || v.PhysicalOffset < t.dispatched && v.StoreTimestamp < t.flushed
 	}
-	switch q.topic {
+	switch q.Topic {
 	case message.ScheduleTopic, message.TimerTopic, message.HalfTopic, message.OpHalfTopic:
 		deleted = false
 	}
@@ -190,7 +191,7 @@ func (t *queueTracker) hideDeleted(q *trackedQueue, v *message.View, offset mess
 		return false
 	}
 	q.of.deleted++
-	t.removed[q.topic] = at + message.PhysicalOffset(v.Size)
+	t.removed[q.Topic] = at + message.PhysicalOffset(v.Size)
 	return true
 }
 
@@ -199,7 +200,7 @@ func (t *queueTracker) hideDeleted(q *trackedQueue, v *message.View, offset mess
 // false for a skipped one.
 func (t *queueTracker) offsetOf(q *trackedQueue, v *message.View) (offset message.QueueOffset, ok bool, err error) {
 	offset, pos := v.QueueOffset, v.PhysicalOffset
-	switch raw := t.folders.raw[q.queueKey]; {
+	switch raw := t.folders.raw[q.Queue]; {
 	case pos > q.old.last && offset == 0 && raw == nil && !t.isDLedger():
 		// After a kill the queue database lacks its latest changes, also that a topic was
 		// deleted and created again. The queue then begins again, as consumers have seen it.
@@ -240,7 +241,7 @@ func (t *queueTracker) offsetOf(q *trackedQueue, v *message.View) (offset messag
 // unitBefore reports whether the source's queue has an unexpired unit before the record at pos.
 func (t *queueTracker) unitBefore(q *trackedQueue, pos message.PhysicalOffset, offset message.QueueOffset) bool {
 	earlier := q.old.first
-	if raw := t.folders.raw[q.queueKey]; raw != nil {
+	if raw := t.folders.raw[q.Queue]; raw != nil {
 		if u := t.folders.reader.At(raw, int64(offset-1)); u.Valid() {
 			earlier = u.Physical
 		}
@@ -252,7 +253,7 @@ func (t *queueTracker) unitBefore(q *trackedQueue, pos message.PhysicalOffset, o
 // queues whose messages have all expired.
 func (t *queueTracker) finish(end int64) (expired []*trackedQueue) {
 	for _, q := range slices.SortedFunc(maps.Values(t.queues), func(a, b *trackedQueue) int {
-		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id))
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.ID, b.ID))
 	}) {
 		if q.next >= 0 || q.old.last >= 0 {
 			t.report.Queues++
@@ -261,9 +262,9 @@ func (t *queueTracker) finish(end int64) (expired []*trackedQueue) {
 		case last < 0 || q.sawLast:
 		case last >= end:
 			t.report.obstacle(obstacleLostTail, "%s: the log ends, but queue %s/%d has later messages, up to offset %d; another replica may have them",
-				t.place(end), q.topic, q.id, q.old.next-1)
+				t.place(end), q.Topic, q.ID, q.old.next-1)
 		case q.old.last >= t.logMin:
-			t.report.obstacle(obstacleQueues, "%s: offset %d of queue %s/%d points here, but the log has no such message", t.place(last), q.old.next-1, q.topic, q.id)
+			t.report.obstacle(obstacleQueues, "%s: offset %d of queue %s/%d points here, but the log has no such message", t.place(last), q.old.next-1, q.Topic, q.ID)
 		case q.next < 0:
 			expired = append(expired, q)
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/rocksread"
 	"github.com/gantrymq/gantry/message"
@@ -22,7 +23,7 @@ func (r *rocks) queues(ctx context.Context) (*sourceQueues, error) {
 		if r.databases[database] == nil {
 			continue
 		}
-		q := rocksQueueReader{sourceQueues: sourceQueues{queues: make(map[queueKey]sourceQueue)}}
+		q := rocksQueueReader{sourceQueues: sourceQueues{queues: make(map[base.Queue]sourceQueue)}}
 		err := r.scan(ctx, database, rocksEndsFamily, q.addEnd)
 		if err == nil {
 			err = r.scan(ctx, database, rocksread.Default, q.addUnit)
@@ -39,11 +40,11 @@ func (r *rocks) queues(ctx context.Context) (*sourceQueues, error) {
 
 // queuedTopics returns the topics that have had a message. It reads no units.
 func (r *rocks) queuedTopics(ctx context.Context) ([]string, error) {
-	q := rocksQueueReader{sourceQueues: sourceQueues{queues: make(map[queueKey]sourceQueue)}}
+	q := rocksQueueReader{sourceQueues: sourceQueues{queues: make(map[base.Queue]sourceQueue)}}
 	err := cmp.Or(r.scan(ctx, rocksQueues, rocksEndsFamily, q.addEnd), r.scan(ctx, rocksSeparateQueues, rocksEndsFamily, q.addEnd))
 	var topics []string
 	for key := range q.queues {
-		topics = append(topics, key.topic)
+		topics = append(topics, key.Topic)
 	}
 	slices.Sort(topics)
 	return slices.Compact(topics), rocksAdvice(err)
@@ -52,7 +53,7 @@ func (r *rocks) queuedTopics(ctx context.Context) ([]string, error) {
 // rocksQueueReader collects the first and the last unit of each queue.
 type rocksQueueReader struct {
 	sourceQueues
-	current queueKey // of the last unit
+	current base.Queue // of the last unit
 }
 
 // topic takes the start of a key in the database of the queues.
@@ -78,7 +79,7 @@ func (q *rocksQueueReader) addEnd(key, value []byte) error {
 		q.dispatched = at
 	default:
 		if last := message.QueueOffset(v.int64()); last >= 0 {
-			q.queues[queueKey{topic, id}] = sourceQueue{next: last + 1, last: at, first: at, firstOffset: last}
+			q.queues[base.Queue{Topic: topic, ID: id}] = sourceQueue{next: last + 1, last: at, first: at, firstOffset: last}
 		}
 	}
 	return cmp.Or(k.end(), v.end())
@@ -91,8 +92,8 @@ func (q *rocksQueueReader) addUnit(key, value []byte) error {
 	k.separator()
 	offset, at := message.QueueOffset(k.int64()), message.PhysicalOffset(v.int64())
 	v.take(4 + 8 + 8) // size, tags code and store time, which the log has too
-	if string(topic) != q.current.topic || id != q.current.id {
-		q.current = queueKey{string(topic), id}
+	if string(topic) != q.current.Topic || id != q.current.ID {
+		q.current = base.Queue{Topic: string(topic), ID: id}
 		// Java truncates a queue by lowering its end, and leaves the later units.
 		if queue, ok := q.queues[q.current]; ok && offset < queue.next {
 			queue.first, queue.firstOffset = at, offset

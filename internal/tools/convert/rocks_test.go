@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
@@ -309,7 +310,7 @@ func FuzzRocksKeys(f *testing.F) {
 	f.Add([]byte("12345678@g"), []byte(`{"offsetTable":{0:1}}`))
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		r := rocks{source: &source{report: &Report{}}, config: newRocksConfig(), transactions: newRocksTransactions()}
-		q := rocksQueueReader{sourceQueues: sourceQueues{queues: map[queueKey]sourceQueue{}}}
+		q := rocksQueueReader{sourceQueues: sourceQueues{queues: map[base.Queue]sourceQueue{}}}
 		_, err := parseRocksPopped(value)
 		for _, err := range []error{err, q.addEnd(key, value), q.addUnit(key, value), r.addConfigV2(key, value), r.config.offsets.Offsets.addOffsets(key, value), r.transactions.add(key, value)} {
 			if err != nil && err != errRocksForm {

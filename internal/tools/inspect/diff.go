@@ -85,17 +85,14 @@ func (d *differ) report(x Difference) {
 	d.o.Report(x)
 }
 
-// logSpan is the part of a log that has records.
-type logSpan struct{ from, to int64 }
-
 func (d *differ) log() error {
-	var spans [2]logSpan
+	var spans [2]base.Range[int64] // the part of each log that has records
 	for i, s := range []*Store{d.a, d.b} {
 		end, err := s.writtenTo(d.ctx)
 		if err != nil {
 			return err
 		}
-		spans[i] = logSpan{s.Min(), end}
+		spans[i] = base.Range[int64]{From: s.Min(), To: end}
 	}
 	if err := d.outside(spans[0], spans[1], d.a, "the first", func(n int64) (int64, int64) { d.res.OnlyA += n; return n, 0 }); err != nil {
 		return err
@@ -103,7 +100,7 @@ func (d *differ) log() error {
 	if err := d.outside(spans[1], spans[0], d.b, "the second", func(n int64) (int64, int64) { d.res.OnlyB += n; return 0, n }); err != nil {
 		return err
 	}
-	from, to := max(spans[0].from, spans[1].from), min(spans[0].to, spans[1].to)
+	from, to := max(spans[0].From, spans[1].From), min(spans[0].To, spans[1].To)
 	d.commonEnd = to
 	if from >= to {
 		return nil
@@ -113,13 +110,13 @@ func (d *differ) log() error {
 
 // outside reports the records of one log that lie before or behind those of the
 // other.
-func (d *differ) outside(mine, other logSpan, s *Store, which string, count func(n int64) (onlyA, onlyB int64)) error {
-	for _, r := range []logSpan{{mine.from, min(mine.to, other.from)}, {max(mine.from, other.to), mine.to}} {
-		if r.from >= r.to {
+func (d *differ) outside(mine, other base.Range[int64], s *Store, which string, count func(n int64) (onlyA, onlyB int64)) error {
+	for _, r := range []base.Range[int64]{{From: mine.From, To: min(mine.To, other.From)}, {From: max(mine.From, other.To), To: mine.To}} {
+		if r.From >= r.To {
 			continue
 		}
 		n := int64(0)
-		err := s.walkLog(d.ctx, r.from, r.to, func(it logwalk.Item, _ *message.View) {
+		err := s.walkLog(d.ctx, r.From, r.To, func(it logwalk.Item, _ *message.View) {
 			if it.Kind == logwalk.Record {
 				n++
 			}
@@ -131,8 +128,8 @@ func (d *differ) outside(mine, other logSpan, s *Store, which string, count func
 			continue // a blank record
 		}
 		onlyA, onlyB := count(n)
-		d.report(Difference{Part: PartLog, File: s.logName(r.from), Offset: r.from, OnlyA: onlyA, OnlyB: onlyB,
-			Detail: fmt.Sprintf("positions %d to %d are only in %s, messages: %d", r.from, r.to, which, n)})
+		d.report(Difference{Part: PartLog, File: s.logName(r.From), Offset: r.From, OnlyA: onlyA, OnlyB: onlyB,
+			Detail: fmt.Sprintf("positions %d to %d are only in %s, messages: %d", r.From, r.To, which, n)})
 	}
 	return nil
 }

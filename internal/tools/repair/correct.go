@@ -20,13 +20,13 @@ func (r *repairer) reclaimStrays(d *derivation) error {
 	for _, q := range d.sorted() {
 		var suspects []derive.Unit
 		for _, g := range q.gaps {
-			slot := q.old.slotOf(g.from)
+			slot := q.old.slotOf(g.From)
 			switch u := q.old.at(slot); {
 			case !q.holds(q.old.at(slot - 1)):
-			case q.kind == consumequeue.Batch && u.Base == g.from && u.Next() <= g.to:
+			case q.kind == consumequeue.Batch && u.Base == g.From && u.Next() <= g.To:
 				suspects = append(suspects, u)
-			case q.kind == consumequeue.Simple && q.holds(q.old.at(g.to)):
-				for ; slot < min(g.to, g.from+maxDetails); slot++ {
+			case q.kind == consumequeue.Simple && q.holds(q.old.at(g.To)):
+				for ; slot < min(g.To, g.From+maxDetails); slot++ {
 					if u := q.old.at(slot); u.Valid() && !r.isLost(u) {
 						suspects = append(suspects, u)
 					}

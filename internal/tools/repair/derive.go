@@ -38,7 +38,7 @@ type derivation struct {
 
 	queues *derive.Queues // nil: they are not made
 	index  *indexer       // likewise
-	states map[queueKey]*queueState
+	states map[base.Queue]*queueState
 
 	end        message.PhysicalOffset // of the valid records
 	messages   int64                  // fillers and placeholders are none
@@ -47,26 +47,18 @@ type derivation struct {
 	lastQueued message.PhysicalOffset
 }
 
-type queueKey struct {
-	topic string
-	id    int32
-}
-
 // queueState is a queue that is being made.
 type queueState struct {
 	queueName
 	queue      *consumequeue.Queue
-	old        *oldQueue              // nil: the source has none
-	first, end message.QueueOffset    // of the first record, and the next one; -1: none yet
-	lastPhy    message.PhysicalOffset // of the record that was put last
-	gaps       []offsetGap
+	old        *oldQueue                         // nil: the source has none
+	first, end message.QueueOffset               // of the first record, and the next one; -1: none yet
+	lastPhy    message.PhysicalOffset            // of the record that was put last
+	gaps       []base.Range[message.QueueOffset] // the queue offsets that no record of the log has
 	// held is a record whose offset was not the next one. The record that follows
 	// it in the queue decides its place.
 	held *claim
 }
-
-// offsetGap is the queue offsets [from, to), which no record of the log has.
-type offsetGap struct{ from, to message.QueueOffset }
 
 // run replays the log into new queues, a new index or both below dir, up to the
 // first place without a valid record. step names the work in progress reports.
@@ -90,12 +82,12 @@ func (d *derivation) run(ctx context.Context, dir, step string, queues, index bo
 
 // begin creates empty queues, an empty index or both below dir.
 func (d *derivation) begin(ctx context.Context, dir string, queues, index bool) (err error) {
-	d.states, d.last.Physical = map[queueKey]*queueState{}, -1
+	d.states, d.last.Physical = map[base.Queue]*queueState{}, -1
 	if queues {
 		o := consumequeue.Options{FS: d.fs, MaxGap: max(consumequeue.DefaultMaxGap, d.sum.DamagedBytes/minFiller)}
 		o.OnGap = func(topic string, id int32, from, to message.QueueOffset) {
-			q := d.states[queueKey{topic, id}]
-			q.gaps = append(q.gaps, offsetGap{from, to})
+			q := d.states[base.Queue{Topic: topic, ID: id}]
+			q.gaps = append(q.gaps, base.Range[message.QueueOffset]{From: from, To: to})
 		}
 		if d.queues, _, err = derive.OpenQueues(ctx, dir, d.form, o, math.MaxInt64); err != nil {
 			return err
@@ -153,7 +145,7 @@ func (d *derivation) take(v *message.View) error {
 // state returns the queue of a topic and id, made as a batch queue if need be.
 // It is nil for a topic that is left out or is no folder name.
 func (d *derivation) state(topic string, id int32, batch bool) (*queueState, error) {
-	q := d.states[queueKey{topic, id}]
+	q := d.states[base.Queue{Topic: topic, ID: id}]
 	if q != nil || d.topic != "" && topic != d.topic || consumequeue.CheckTopic(topic) != nil {
 		return q, nil
 	}
@@ -166,7 +158,7 @@ func (d *derivation) state(topic string, id int32, batch bool) (*queueState, err
 		return nil, err
 	}
 	q = &queueState{queueName: name, queue: queue, old: d.old[name], first: -1, end: -1, lastPhy: -1}
-	d.states[queueKey{topic, id}] = q
+	d.states[base.Queue{Topic: topic, ID: id}] = q
 	return q, nil
 }
 

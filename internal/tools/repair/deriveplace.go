@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/message"
@@ -26,7 +27,7 @@ func (d *derivation) putOwn(v *message.View, u derive.Unit) (err error) {
 	if d.removed.Covers(string(topic), u.Physical) || d.topic != "" && d.topic != string(topic) {
 		return nil
 	}
-	q := d.states[queueKey{string(topic), v.QueueID}] // this lookup does not allocate
+	q := d.states[base.Queue{Topic: string(topic), ID: v.QueueID}] // this lookup does not allocate
 	if q == nil {
 		if q, err = d.state(v.Topic(), v.QueueID, d.isBatch(v.Topic())); err != nil {
 			return err
@@ -151,9 +152,9 @@ func (d *derivation) place(q *queueState, c *claim, off message.QueueOffset) err
 			return err
 		}
 		q.end = off
-		q.gaps = slices.DeleteFunc(q.gaps, func(g offsetGap) bool { return g.from >= off })
+		q.gaps = slices.DeleteFunc(q.gaps, func(g base.Range[message.QueueOffset]) bool { return g.From >= off })
 		for i := range q.gaps {
-			q.gaps[i].to = min(q.gaps[i].to, off)
+			q.gaps[i].To = min(q.gaps[i].To, off)
 		}
 	}
 	return d.put(q, c.Unit)

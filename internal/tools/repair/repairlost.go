@@ -44,7 +44,7 @@ func (r *repairer) fillLost(ctx context.Context, d *derivation) error {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			l.between(q, g.from, g.to)
+			l.between(q, g.From, g.To)
 		}
 	}
 	for _, q := range queues {
