@@ -21,6 +21,7 @@ const modulePrefix = "github.com/gantrymq/gantry/"
 // coveredPackages have the operations, their state, and the edges.
 var coveredPackages = []string{
 	"internal/messaging/ops", "internal/messaging/pop", "internal/messaging/archived", "internal/messaging/transaction", "internal/cluster/replica",
+	"internal/messaging/subscriptions", "internal/messaging/drain", "internal/messaging/lite",
 	"internal/api/remotingapi", "internal/api/grpcapi", "internal/api/proxy",
 }
 
