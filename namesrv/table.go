@@ -35,7 +35,7 @@ var defaultBounds = bounds{
 	membersPerBroker: 64,
 	topics:           1 << 18,
 	queues:           1 << 21,
-	queueNums:        1 << 16,
+	queueNums:        1 << 17, // as many as a broker may have stored
 	filterServers:    64,
 	mappingBytes:     32 << 20,
 	cachedBytes:      64 << 20,

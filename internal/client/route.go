@@ -19,8 +19,8 @@ import (
 const (
 	// defaultTopic is the template of topics that are made by the first send.
 	defaultTopic = "TBW102"
-	// maxTopicQueues bounds the queues of a topic that a route may name.
-	maxTopicQueues = 1 << 16
+	// MaxTopicQueues bounds the queues that a route may name, on all brokers of its topic together.
+	MaxTopicQueues = 1 << 20
 	masterID       = 0
 )
 
@@ -92,8 +92,8 @@ func (r *Route) logicalQueues(mappings remoting.RawJSON) error {
 }
 
 func (r *Route) appendQueues(dst []remoting.MessageQueue, broker string, n int32) ([]remoting.MessageQueue, error) {
-	if int(max(n, 0)) > maxTopicQueues-len(dst) {
-		return nil, fmt.Errorf("route of topic %s: more than %d queues", r.Topic, maxTopicQueues)
+	if int(max(n, 0)) > MaxTopicQueues-len(dst) {
+		return nil, fmt.Errorf("route of topic %s: more than %d queues", r.Topic, MaxTopicQueues)
 	}
 	for id := range n {
 		dst = append(dst, remoting.MessageQueue{Topic: r.Topic, BrokerName: broker, QueueID: id})

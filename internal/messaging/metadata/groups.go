@@ -167,13 +167,14 @@ const negativeRetries = "would make a dead letter at the first failure; give 0 f
 // *InvalidError or ErrFull.
 func (g *Groups) Update(config remoting.GroupConfig) (*remoting.GroupConfig, error) {
 	name := config.GroupName
-	if _, ok := g.table.get(name); !ok { // one that Find created may have a longer name
-		if err := ValidGroup(name); err != nil {
-			return nil, err
-		}
+	most := int32(MaxNewQueueNums)
+	if e, ok := g.table.get(name); ok { // one that Find created may have a longer name, and one from a file more queues
+		most = max(most, e.config.RetryQueueNums)
+	} else if err := ValidGroup(name); err != nil {
+		return nil, err
 	}
-	if config.RetryQueueNums < 0 || config.RetryQueueNums > MaxQueueNums {
-		return nil, invalid(fmt.Sprintf("retryQueueNums %d is not from 0 to %d", config.RetryQueueNums, MaxQueueNums))
+	if config.RetryQueueNums < 0 || config.RetryQueueNums > most {
+		return nil, invalid(fmt.Sprintf("retryQueueNums %d is not from 0 to %d", config.RetryQueueNums, MaxNewQueueNums))
 	}
 	var err error
 	if config.RetryPolicy, err = passedOn("groupRetryPolicy", config.RetryPolicy, '{'); err != nil {

@@ -36,10 +36,13 @@ const (
 
 // Bounds of what one broker keeps.
 const (
-	// MaxQueueNums bounds the queues of a topic, and so queue ids.
+	// MaxQueueNums bounds the queues of a stored topic, and so queue ids.
 	MaxQueueNums = 1 << 17
-	MaxTopics    = 1 << 18
-	MaxGroups    = 1 << 18
+	// MaxNewQueueNums bounds the queues that an administrator gives a topic. With more, the list of
+	// their offsets can outgrow a frame, and the name servers of earlier releases refuse the topic.
+	MaxNewQueueNums = 1 << 16
+	MaxTopics       = 1 << 18
+	MaxGroups       = 1 << 18
 )
 
 // InvalidError says why a name, an attribute or a configuration was refused, in

@@ -260,13 +260,17 @@ func (t *Topics) Update(config remoting.TopicConfig) (*remoting.TopicConfig, err
 	if err := ValidTopic(name); err != nil {
 		return nil, err
 	}
+	most := int32(MaxNewQueueNums)
+	if old, ok := t.Get(name); ok { // a topic that has more from its file can still be changed otherwise
+		most = max(most, old.ReadQueueNums, old.WriteQueueNums)
+	}
 	switch {
 	case t.IsSystem(name):
 		return nil, systemConflict(name)
 	case config.Perm < 0 || config.Perm >= remoting.PermPriority:
 		return nil, invalid(fmt.Sprintf("perm %d is not from 0 to 7", config.Perm))
-	case !validQueueNums(config.ReadQueueNums) || !validQueueNums(config.WriteQueueNums):
-		return nil, invalid(fmt.Sprintf("%d read queues and %d write queues: a topic has 0 to %d", config.ReadQueueNums, config.WriteQueueNums, MaxQueueNums))
+	case min(config.ReadQueueNums, config.WriteQueueNums) < 0 || max(config.ReadQueueNums, config.WriteQueueNums) > most:
+		return nil, invalid(fmt.Sprintf("%d read queues and %d write queues: a topic has 0 to %d", config.ReadQueueNums, config.WriteQueueNums, MaxNewQueueNums))
 	case config.TopicFilterType != remoting.FilterTypeSingle && config.TopicFilterType != "MULTI_TAG":
 		return nil, invalid(fmt.Sprintf("topicFilterType %.40q is neither SINGLE_TAG nor MULTI_TAG", config.TopicFilterType))
 	}

@@ -39,8 +39,9 @@ func TestUpdateTopic(t *testing.T) {
 		{"system topic", topic("SCHEDULE_TOPIC_XXXX", 4), remoting.TopicConfig{}, "The topic[SCHEDULE_TOPIC_XXXX] is conflict with system topic."},
 		{"cluster", topic("DefaultCluster", 4), remoting.TopicConfig{}, "The topic[DefaultCluster] is conflict with system topic."},
 		{"bad perm", topic("T", 4, func(c *remoting.TopicConfig) { c.Perm = 8 }), remoting.TopicConfig{}, "perm 8 is not from 0 to 7"},
-		{"negative queues", topic("T", 4, func(c *remoting.TopicConfig) { c.ReadQueueNums = -1 }), remoting.TopicConfig{}, "-1 read queues and 4 write queues: a topic has 0 to 131072"},
-		{"too many queues", topic("T", 1<<30), remoting.TopicConfig{}, "1073741824 read queues and 1073741824 write queues: a topic has 0 to 131072"},
+		{"negative queues", topic("T", 4, func(c *remoting.TopicConfig) { c.ReadQueueNums = -1 }), remoting.TopicConfig{}, "-1 read queues and 4 write queues: a topic has 0 to 65536"},
+		{"one queue too many", topic("T", MaxNewQueueNums+1), remoting.TopicConfig{}, "65537 read queues and 65537 write queues: a topic has 0 to 65536"},
+		{"too many queues", topic("T", 1<<30), remoting.TopicConfig{}, "1073741824 read queues and 1073741824 write queues: a topic has 0 to 65536"},
 		{"bad filter type", topic("T", 4, func(c *remoting.TopicConfig) { c.TopicFilterType = "X" }), remoting.TopicConfig{}, `topicFilterType "X" is neither SINGLE_TAG nor MULTI_TAG`},
 		{"bad attribute", topic("T", 4, func(c *remoting.TopicConfig) { c.Attributes = map[string]string{"+x": "1"} }), remoting.TopicConfig{}, `unsupported attribute "x", known are archive.id, cleanup.policy, lite.topic.expiration, message.type, queue.type, reserve.time, send.bytes, send.rate`},
 	}
