@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
@@ -61,12 +62,10 @@ func (a *Admin) conflictsAt(ctx context.Context, b Broker, group string) (c Conf
 	return c, nil
 }
 
-// noteIdleWait returns a note if a change sets a subscription.wait that has no effect.
-func noteIdleWait(steps []GroupStep) []string {
-	for _, s := range steps {
-		if wait := s.After.Attributes[metadata.AttrSubscriptionWait]; wait != "" && wait != s.Config.Attributes[metadata.AttrSubscriptionWait] && metadata.SubscriptionWait(&s.After) == 0 {
-			return []string{"subscription.wait has no effect without --subscription-conflict wait"}
-		}
+// noteIdleWait says so if a change sets a subscription.wait that has no effect.
+func noteIdleWait(w *groupWeighing) {
+	before, after := w.Config.Attributes[metadata.AttrSubscriptionWait], w.After.Attributes[metadata.AttrSubscriptionWait]
+	if after != "" && after != before && metadata.SubscriptionWait(&w.After) == 0 {
+		w.plan.note(phrase.Of("subscription.wait has no effect without --subscription-conflict wait"))
 	}
-	return nil
 }

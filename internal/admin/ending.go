@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
@@ -17,12 +18,9 @@ import (
 
 // WeighTopicDeletion returns the stakes of deleting a topic from some masters. As for the other
 // changes whose purpose is to end or skip messages, only those count that somebody has yet to read.
-func (a *Admin) WeighTopicDeletion(ctx context.Context, brokers []Broker, topic string) (stakes Stakes, err error) {
-	if err := requireMasters(brokers); err != nil {
-		return nil, err
-	}
+func (a *Admin) WeighTopicDeletion(ctx context.Context, brokers []Broker, topic string) (stakes Stakes) {
 	for _, b := range brokers {
-		stakes.add(b, "deleting topic "+topic+" would end {} that a group has yet to read, or that no group reads", a.stockAt(ctx, b, topic).tally().onlyUnread())
+		stakes.add(b, phrase.Of("deleting topic %s would end %s that a group has yet to read, or that no group reads", topic), a.stockAt(ctx, b, topic).tally().onlyUnread())
 		groups, _ := a.GroupsAt(ctx, b.Addr, topic) // stockAt has reported an error
 		for _, group := range groups {
 			for _, retries := range popwire.RetryTopics(group, topic) {
@@ -30,7 +28,7 @@ func (a *Admin) WeighTopicDeletion(ctx context.Context, brokers []Broker, topic 
 				if HasCode(t.err, remoting.CodeNoPermission) { // the owner of a topic may have no right to its readers' retries
 					continue
 				}
-				stakes.add(b, "deleting topic "+topic+" would end the retries of {}", t)
+				stakes.add(b, phrase.Of("deleting topic %s would end the retries of %s", topic), t)
 			}
 		}
 	}
@@ -42,13 +40,13 @@ func (a *Admin) WeighTopicDeletion(ctx context.Context, brokers []Broker, topic 
 		if i < 0 || c.Topic != topic || c.AllRecalled {
 			continue
 		}
-		harm := "deleting topic " + topic + " would leave {} with a delay and no topic"
+		harm := phrase.Of("deleting topic %s would leave %s with a delay and no topic", topic)
 		if c.Level == 0 {
-			harm += `; the count includes recalled ones, and "gantry admin delayed -t ` + ShellWord(topic) + `" lists those that still wait`
+			harm = phrase.Of(`deleting topic %[1]s would leave %[3]s with a delay and no topic; the count includes recalled ones, and "gantry admin delayed -t %[2]s" lists those that still wait`, topic, ShellWord(topic))
 		}
 		stakes.add(brokers[i], harm, tally{c.Count, c.Count, nil})
 	}
-	return stakes, nil
+	return stakes
 }
 
 // RemoveTopic is DeleteTopic for some masters of one cluster. A name server can only forget a topic
@@ -78,9 +76,6 @@ func (a *Admin) RemoveTopic(ctx context.Context, brokers []Broker, topic string)
 
 // WeighPurge returns the stakes of a purge at some masters. It fails if one of them cannot purge.
 func (a *Admin) WeighPurge(ctx context.Context, brokers []Broker, req remoting.PurgeTopicRequest) (stakes Stakes, err error) {
-	if err := requireMasters(brokers); err != nil {
-		return nil, err
-	}
 	req.DryRun = true
 	for _, b := range brokers {
 		if _, err := a.PurgeTopic(ctx, b.Addr, req); err != nil {
@@ -90,18 +85,15 @@ func (a *Admin) WeighPurge(ctx context.Context, brokers []Broker, req remoting.P
 		if req.Before != math.MaxInt64 {
 			held = a.storedBefore(ctx, held, time.UnixMilli(req.Before))
 		}
-		stakes.add(b, "the purge would end {} that a group has yet to read, or that no group reads", held.tally().onlyUnread())
+		stakes.add(b, phrase.Of("the purge would end %s that a group has yet to read, or that no group reads"), held.tally().onlyUnread())
 	}
 	return stakes, nil
 }
 
 // WeighGroupDeletion returns the stakes of deleting a group from some masters.
-func (a *Admin) WeighGroupDeletion(ctx context.Context, brokers []Broker, group string) (stakes Stakes, err error) {
-	if err := requireMasters(brokers); err != nil {
-		return nil, err
-	}
+func (a *Admin) WeighGroupDeletion(ctx context.Context, brokers []Broker, group string) (stakes Stakes) {
 	for _, b := range brokers {
-		harm := "deleting group " + group + " would drop its offsets and its backlog of {}"
+		harm := phrase.Of("deleting group %s would drop its offsets and its backlog of %s", group)
 		g, _, err := a.GroupConfigAt(ctx, b.Addr, group)
 		named, _ := metadata.KeepsUnread(&g)
 		backlog := a.waitingAt(ctx, b, group, func(topic string) bool { return !slices.Contains(named, topic) })
@@ -113,12 +105,12 @@ func (a *Admin) WeighGroupDeletion(ctx context.Context, brokers []Broker, group 
 		for _, topic := range named {
 			stakes.add(b, harm, a.unreadBy(ctx, b, group, topic))
 		}
-		stakes.add(b, "deleting group "+group+" would end {} among its dead letters", a.unreadBy(ctx, b, group, metadata.DLQTopic(group)))
+		stakes.add(b, phrase.Of("deleting group %s would end %s among its dead letters", group), a.unreadBy(ctx, b, group, metadata.DLQTopic(group)))
 		if online, _ := a.ConsumersAt(ctx, b.Addr, group); len(online) > 0 { // waitingAt has reported an error
-			stakes.addAlways(b, "group "+group+" has members online, which would lose their place with a backlog of {}", backlog)
+			stakes.addAlways(b, phrase.Of("group %s has members online, which would lose their place with a backlog of %s", group), backlog)
 		}
 	}
-	return stakes, nil
+	return stakes
 }
 
 // RemoveGroup deletes a group from some masters of one cluster, with its offsets, retries and dead letters.
@@ -139,6 +131,6 @@ func (a *Admin) WeighMoves(ctx context.Context, stakes *Stakes, moves []Move) {
 		}
 		q, err := a.QueueAt(ctx, m.QueueRef)
 		m.From = min(max(m.From, q.MinOffset), m.To)
-		stakes.add(Broker{Name: m.BrokerName}, "the seek would skip {} that the group has not read", tally{m.To - m.From, m.To - m.From, err})
+		stakes.add(Broker{Name: m.BrokerName}, phrase.Of("the seek would skip %s that the group has not read"), tally{m.To - m.From, m.To - m.From, err})
 	}
 }

@@ -3,33 +3,26 @@ package admin
 import (
 	"cmp"
 	"context"
-	"errors"
-	"maps"
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// The parts of a change of a group.
-type (
-	GroupCopy = Copy[remoting.GroupConfig]
-	GroupStep = Revision[remoting.GroupConfig]
-	GroupPlan = Plan[remoting.GroupConfig]
-)
+// A GroupCopy is what one broker has of a group.
+type GroupCopy = Copy[remoting.GroupConfig]
 
 // GroupCopies returns what each broker has of a group.
 func (a *Admin) GroupCopies(ctx context.Context, group string) ([]GroupCopy, error) {
-	return fromLeaders(ctx, a, func(b Broker) ([]GroupCopy, error) {
-		g, ok, err := a.GroupConfigAt(ctx, b.Addr, group)
-		if !ok {
-			g = remoting.NewGroupConfig(group)
-		}
-		return One(GroupCopy{b, g, ok}, err)
-	})
+	brokers, err := a.Brokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return copiesAt(Leaders(brokers), remoting.NewGroupConfig(group), func(addr string) (groupConfig, bool, error) { return a.GroupConfigAt(ctx, addr, group) })
 }
 
 // AllGroupCopies returns the copies of each group that exists, ordered by name.
@@ -56,133 +49,87 @@ func (a *Admin) GroupNames(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
-// A GroupEdit has the wanted settings of a group. What is nil stays as it is.
-type GroupEdit struct {
-	Ordered, Consume, Broadcast, KeepUnread *bool
-	Pause                                   *bool // false resumes the group at its rate
-	Retries                                 *int32
-	RetryPolicy                             remoting.RawJSON
-	Attributes                              metadata.WantedAttributes
+// backlog returns what waits for the group of a weighing on its broker, in the topics that match.
+func backlog(w *groupWeighing, match func(topic string) bool) tally {
+	if !w.Exists {
+		return tally{}
+	}
+	return w.a.waitingAt(w.ctx, w.Broker, w.Config.GroupName, match)
 }
 
-// Apply is an Edit.
-func (e GroupEdit) Apply(g *remoting.GroupConfig, exists bool) (err error) {
-	g.ConsumeMessageOrderly, g.RetryMaxTimes = *cmp.Or(e.Ordered, &g.ConsumeMessageOrderly), *cmp.Or(e.Retries, &g.RetryMaxTimes)
-	g.ConsumeEnable, g.ConsumeBroadcastEnable = *cmp.Or(e.Consume, &g.ConsumeEnable), *cmp.Or(e.Broadcast, &g.ConsumeBroadcastEnable)
-	if e.RetryPolicy != nil {
-		g.RetryPolicy = e.RetryPolicy
-	}
-	wanted := make(metadata.WantedAttributes)
-	maps.Copy(wanted, e.Attributes)
-	switch {
-	case e.KeepUnread == nil:
-	case *e.KeepUnread:
-		wanted[AttrKeepUnread] = new("true")
-	case g.Attributes[attrKeepUnreadTopics] != "" || wanted[attrKeepUnreadTopics] != nil: // the list alone would imply true
-		wanted[AttrKeepUnread] = new("false")
-	default: // a Java broker refuses the attribute, whatever its value
-		wanted[AttrKeepUnread] = nil
-	}
-	if e.Pause != nil {
-		wantPause(wanted, g.Attributes, *e.Pause)
-	}
-	g.Attributes, err = wanted.ForGroup(g.Attributes, exists)
-	return err
-}
-
-// Like returns the Edit that gives a new group the settings of model, and then those of e.
-func (e GroupEdit) Like(model remoting.GroupConfig) Edit[remoting.GroupConfig] {
-	inherited := wantedOf(model.Attributes)
-	maps.Copy(inherited, e.Attributes)
-	e.Attributes, model.Attributes = inherited, nil
-	return func(g *remoting.GroupConfig, _ bool) error {
-		*g = model
-		return e.Apply(g, false)
-	}
-}
-
-// PlanGroup returns what an edit would do to some copies of a group, and changes nothing.
-func (a *Admin) PlanGroup(ctx context.Context, copies []GroupCopy, edit Edit[remoting.GroupConfig]) (p GroupPlan, err error) {
-	p.Steps, err = stepsOf(copies, edit, func(g *remoting.GroupConfig) *map[string]string { return &g.Attributes })
-	p.Notes = append(p.Notes, noteIdleWait(p.Steps)...)
-	for _, s := range p.Steps {
-		if s.Exists {
-			a.weighDelivery(ctx, &p.Stakes, s)
-			a.weighKeeping(ctx, &p.Stakes, s)
-		}
-	}
-	noteStandstill(&p)
-	if err == nil {
-		err = planLimits(ctx, a, &p, func() ([]GroupCopy, error) { return a.everywhere().GroupCopies(ctx, copies[0].Config.GroupName) })
-	}
-	return p, err
-}
-
-// CarryOutGroup makes the change of a plan, whatever its stakes. See carryOut for the result.
-func (a *Admin) CarryOutGroup(ctx context.Context, p GroupPlan) ([]GroupStep, error) {
-	return carryOut(p.Steps, func(s GroupStep) error { return a.UpdateGroup(ctx, s.Broker.Addr, s.Request) },
-		func(addr string) (remoting.GroupConfig, bool, error) {
-			return a.GroupConfigAt(ctx, addr, p.Steps[0].Config.GroupName)
-		})
-}
-
-// weighDelivery finds the messages that a group would not get after a step, or not in their order.
-func (a *Admin) weighDelivery(ctx context.Context, stakes *Stakes, s GroupStep) {
-	b, before, after, group := s.Broker, &s.Config, &s.After, s.Config.GroupName
-	waiting := func(match func(topic string) bool) tally { return a.waitingAt(ctx, b, group, match) }
-	if before.ConsumeMessageOrderly && !after.ConsumeMessageOrderly {
-		stakes.addAlways(b, "a group that is no longer ordered could get its backlog of {}, and all later ones, out of order", waiting(anyTopic))
-	}
-	if !before.ConsumeMessageOrderly && after.ConsumeMessageOrderly {
-		stakes.add(b, "an ordered group that pops reads no retry topic, which would hide {} there", waiting(func(topic string) bool {
-			_, retry := popwire.Origin(group, topic)
+func weighOrdered(w *groupWeighing) {
+	switch was, is := w.Config.ConsumeMessageOrderly, w.After.ConsumeMessageOrderly; {
+	case was && !is:
+		w.stakeAlways(phrase.Of("a group that is no longer ordered could get its backlog of %s, and all later ones, out of order"), backlog(w, anyTopic))
+	case is && !was:
+		w.stake(phrase.Of("an ordered group that pops reads no retry topic, which would hide %s there"), backlog(w, func(topic string) bool {
+			_, retry := popwire.Origin(w.Config.GroupName, topic)
 			return retry != popwire.NotRetried
 		}))
 	}
-	if before.ConsumeEnable && !after.ConsumeEnable {
-		stakes.add(b, "a group that may not consume would not get its backlog of {}, which may expire meanwhile", waiting(anyTopic))
+}
+
+func weighConsume(w *groupWeighing) {
+	if w.Config.ConsumeEnable && !w.After.ConsumeEnable {
+		w.plan.note(phrase.Of("the group gets no messages from %s; they wait, and may expire", w.Broker.Name))
+		w.stake(phrase.Of("a group that may not consume would not get its backlog of %s, which may expire meanwhile"), backlog(w, anyTopic))
 	}
-	if after.RetryQueueNums < before.RetryQueueNums {
-		stakes.addAlways(b, "fewer retry queues could hide {} in the retry topic, and with none a message that fails is dropped",
-			waiting(func(topic string) bool { return strings.HasPrefix(topic, message.RetryPrefix) }))
+}
+
+func weighRetryQueues(w *groupWeighing) {
+	switch {
+	case w.After.RetryQueueNums >= w.Config.RetryQueueNums:
+	case w.Exists:
+		w.stakeAlways(phrase.Of("fewer retry queues could hide %s in the retry topic, and with none a message that fails is dropped"),
+			backlog(w, func(topic string) bool { return strings.HasPrefix(topic, message.RetryPrefix) }))
+	default:
+		w.plan.note(phrase.Of("without a retry queue, a message that fails is dropped"))
 	}
-	was, isLite := metadata.LiteGroupOf(before)
-	if is, _ := metadata.LiteGroupOf(after); is.Parent != was.Parent {
-		backlog := waiting(anyTopic)
-		if isLite {
-			backlog = a.stockAt(ctx, b, was.Parent).tally()
-			backlog.err = ignoreNotFound(backlog.err)
-		}
-		stakes.add(b, "another lite.bind.topic would hide {} from the group", backlog)
+}
+
+func weighLiteParent(w *groupWeighing) {
+	was, isLite := metadata.LiteGroupOf(&w.Config)
+	if is, _ := metadata.LiteGroupOf(&w.After); is.Parent == was.Parent {
+		return
 	}
-	if before.ConsumeBroadcastEnable && !after.ConsumeBroadcastEnable {
-		online, err := a.ConsumersAt(ctx, b.Addr, group)
-		if err != nil || len(online) > 0 && online[0].Model == remoting.Broadcasting {
-			stakes.add(b, "members that broadcast would be refused, which hides {} from them", tally{err: cmp.Or(err, errors.New("they keep their offsets themselves"))})
-		}
+	hidden := backlog(w, anyTopic)
+	if isLite {
+		hidden = w.a.stockAt(w.ctx, w.Broker, was.Parent).tally()
+		hidden.err = ignoreNotFound(hidden.err)
+	}
+	w.stake(phrase.Of("another lite.bind.topic would hide %s from the group"), hidden)
+}
+
+func weighBroadcast(w *groupWeighing) {
+	if !w.Exists || !w.Config.ConsumeBroadcastEnable || w.After.ConsumeBroadcastEnable {
+		return
+	}
+	online, err := w.a.ConsumersAt(w.ctx, w.Broker.Addr, w.Config.GroupName)
+	if err != nil || len(online) > 0 && online[0].Model == remoting.Broadcasting {
+		w.stake(phrase.Of("members that broadcast would be refused, which hides %s from them"), tally{err: cmp.Or(err, phrase.Errorf("they keep their offsets themselves"))})
 	}
 }
 
 // weighKeeping finds the unread messages for which expiry would no longer wait.
-func (a *Admin) weighKeeping(ctx context.Context, stakes *Stakes, s GroupStep) {
-	const harm = "expiry would no longer wait for the group's backlog of {}"
-	group := s.Config.GroupName
+func weighKeeping(w *groupWeighing) {
+	harm := phrase.Of("expiry would no longer wait for the group's backlog of %s")
+	group := w.Config.GroupName
 	keeps := func(g *remoting.GroupConfig, topic string) bool {
 		only, on := metadata.KeepsUnread(g)
 		origin, _ := popwire.Origin(group, topic)
 		return on && (len(only) == 0 || slices.Contains(only, origin) || topic == metadata.RetryTopic(group))
 	}
-	named, kept := metadata.KeepsUnread(&s.Config)
-	if !kept || SettingOf(s.Config, "keep-unread") == SettingOf(s.After, "keep-unread") {
+	named, kept := metadata.KeepsUnread(&w.Config)
+	if !kept || describeKeeping(&w.Config) == describeKeeping(&w.After) {
 		return
 	}
-	stakes.add(s.Broker, harm, a.waitingAt(ctx, s.Broker, group, func(topic string) bool {
-		return !slices.Contains(named, topic) && keeps(&s.Config, topic) && !keeps(&s.After, topic)
+	w.stake(harm, backlog(w, func(topic string) bool {
+		return !slices.Contains(named, topic) && keeps(&w.Config, topic) && !keeps(&w.After, topic)
 	}))
-	stillNamed, stillKept := metadata.KeepsUnread(&s.After)
+	stillNamed, stillKept := metadata.KeepsUnread(&w.After)
 	for _, topic := range named { // such a topic is kept before the group has offsets in it
 		if !stillKept || len(stillNamed) > 0 && !slices.Contains(stillNamed, topic) {
-			stakes.add(s.Broker, harm, a.unreadBy(ctx, s.Broker, group, topic))
+			w.stake(harm, w.a.unreadBy(w.ctx, w.Broker, group, topic))
 		}
 	}
 }

@@ -7,44 +7,11 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/summarywire"
 	"github.com/gantrymq/gantry/remoting"
 )
-
-// Unlimited is the value of a rate's setting where there is no limit.
-const Unlimited = "unlimited"
-
-// A rateSetting is an attribute that limits a rate.
-type rateSetting struct{ name, attribute, unit string }
-
-var (
-	groupRates = []rateSetting{{"rate", metadata.AttrConsumeRate, "messages"}}
-	topicRates = []rateSetting{{"send-rate", metadata.AttrSendRate, "messages"}, {"send-bytes", metadata.AttrSendBytes, "bytes"}}
-)
-
-func ratesOf[T Config](config T) (rates []rateSetting, attributes map[string]string) {
-	if t, ok := any(config).(remoting.TopicConfig); ok {
-		return topicRates, t.Attributes
-	}
-	return groupRates, any(config).(remoting.GroupConfig).Attributes
-}
-
-func (r rateSetting) in(attributes map[string]string) Setting {
-	return Setting{r.name, cmp.Or(attributes[r.attribute], Unlimited), true}
-}
-
-// wantPause adds to wanted what pauses or resumes a group that has the current attributes.
-func wantPause(wanted metadata.WantedAttributes, current map[string]string, pause bool) {
-	if pause {
-		wanted[metadata.AttrConsumePaused] = new("true")
-		return
-	}
-	wanted[metadata.AttrConsumePaused] = nil
-	if l := metadata.ConsumeLimitOf(current); l.HasRate && l.Rate == 0 { // that rate is a pause too
-		wanted[metadata.AttrConsumeRate] = nil
-	}
-}
 
 // A ClusterLimit is what the limits of single brokers add up to.
 type ClusterLimit struct {
@@ -70,12 +37,13 @@ func (l ClusterLimit) String() string {
 // ClusterLimits sums up each rate that some of the copies limit.
 func ClusterLimits[T Config](copies []Copy[T]) []ClusterLimit {
 	all := []ClusterLimit{}
-	rates, _ := ratesOf(*new(T))
-	for _, r := range rates {
-		sum := ClusterLimit{Setting: r.name, unit: r.unit}
+	for _, p := range kindOf[T]().Properties {
+		if p.unit == "" {
+			continue
+		}
+		sum := ClusterLimit{Setting: p.Word, unit: p.unit}
 		for _, c := range Existing(copies) {
-			_, attributes := ratesOf(c.Config)
-			if n, err := strconv.ParseInt(attributes[r.attribute], 10, 64); err == nil {
+			if n, err := strconv.ParseInt(p.Stored(c.Config), 10, 64); err == nil {
 				sum.Total, sum.Brokers = sum.Total+n, sum.Brokers+1
 			} else {
 				sum.Others++
@@ -89,13 +57,13 @@ func ClusterLimits[T Config](copies []Copy[T]) []ClusterLimit {
 }
 
 // planLimits refuses a plan that gives a limit to a Java broker. If the plan sets a rate, it notes
-// what that makes together with the cluster's other copies, which all returns.
-func planLimits[T Config](ctx context.Context, a *Admin, p *Plan[T], all func() ([]Copy[T], error)) error {
+// what that makes together with the cluster's other copies.
+func (k *Kind[T]) planLimits(ctx context.Context, a *Admin, p *Plan[T]) error {
 	var copies []Copy[T]
 	setsRate := false
 	for _, s := range p.Steps {
-		rates, changes := ratesOf(s.Request)
-		rated := slices.ContainsFunc(rates, func(r rateSetting) bool { return changes["+"+r.attribute] != "" })
+		changes := attributesOf(s.Request)
+		rated := slices.ContainsFunc(k.Properties, func(r *Property[T]) bool { return r.unit != "" && changes["+"+r.Attribute] != "" })
 		copies, setsRate = append(copies, Copy[T]{s.Broker, s.After, true}), setsRate || rated
 		if !rated && changes["+"+metadata.AttrConsumePaused] == "" {
 			continue
@@ -108,9 +76,9 @@ func planLimits[T Config](ctx context.Context, a *Admin, p *Plan[T], all func() 
 	if !setsRate {
 		return nil
 	}
-	others, err := all()
+	others, err := k.Copies(a.everywhere(), ctx, k.name(&copies[0].Config))
 	if err != nil {
-		p.Notes = append(p.Notes, "the limit holds for each broker; its sum is unknown, because not every broker has responded")
+		p.note(phrase.Of("the limit holds for each broker; its sum is unknown, because not every broker has responded"))
 		return nil
 	}
 	for _, c := range others {
@@ -123,20 +91,14 @@ func planLimits[T Config](ctx context.Context, a *Admin, p *Plan[T], all func() 
 }
 
 // noteStandstill says why a group gets no messages after a change of its rate or pause.
-func noteStandstill(p *GroupPlan) {
-	for _, s := range p.Steps {
-		before, after := metadata.ConsumeLimitOf(s.Config.Attributes), metadata.ConsumeLimitOf(s.After.Attributes)
-		var note string
-		switch name := ShellWord(s.Config.GroupName); {
-		case after == before:
-		case after.Paused:
-			note = fmt.Sprintf("the group gets no messages until \"gantry group resume %s\"; they wait, and may expire", name)
-		case !s.After.ConsumeEnable:
-			note = fmt.Sprintf("the group may still not consume; \"gantry group update %s --consume\" allows it", name)
-		}
-		if note != "" && !slices.Contains(p.Notes, note) {
-			p.Notes = append(p.Notes, note)
-		}
+func noteStandstill(w *groupWeighing) {
+	before, after := metadata.ConsumeLimitOf(w.Config.Attributes), metadata.ConsumeLimitOf(w.After.Attributes)
+	switch name := ShellWord(w.Config.GroupName); {
+	case after == before:
+	case after.Paused:
+		w.plan.note(phrase.Of(`the group gets no messages until "gantry group resume %s"; they wait, and may expire`, name))
+	case !w.After.ConsumeEnable:
+		w.plan.note(phrase.Of(`the group may still not consume; "gantry group update %s --consume" allows it`, name))
 	}
 }
 

@@ -3,19 +3,14 @@ package admin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/remoting"
 )
-
-// A Config is the configuration of a topic or of a group.
-type Config interface {
-	remoting.TopicConfig | remoting.GroupConfig
-}
 
 // A Copy is the configuration that one broker has, or the defaults if it has none of that name.
 type Copy[T Config] struct {
@@ -38,9 +33,24 @@ func BrokersOf[T Config](copies []Copy[T]) []Broker {
 	return brokers
 }
 
-// An Edit turns a configuration into the request that changes it. The attributes of a request
-// are changes; see UpdateTopic.
-type Edit[T Config] func(config *T, exists bool) error
+// copiesAt returns what each of some brokers has of a name. defaults stands in where one has nothing.
+func copiesAt[T Config](brokers []Broker, defaults T, read func(addr string) (T, bool, error)) ([]Copy[T], error) {
+	return fromBrokers(brokers, func(b Broker) ([]Copy[T], error) {
+		config, ok, err := read(b.Addr)
+		if !ok {
+			config = defaults
+		}
+		return One(Copy[T]{b, config, ok}, err)
+	})
+}
+
+// CopiesAt is Copies for some brokers.
+func (k *Kind[T]) CopiesAt(ctx context.Context, a *Admin, brokers []Broker, name string) ([]Copy[T], error) {
+	return copiesAt(brokers, k.Defaults(name), func(addr string) (T, bool, error) { return k.configAt(a, ctx, addr, name) })
+}
+
+// An Edit returns the request that changes a copy. The attributes of a request are changes; see UpdateTopic.
+type Edit[T Config] func(Copy[T]) (request T, err error)
 
 // A Revision is a change on one broker.
 type Revision[T Config] struct {
@@ -53,23 +63,66 @@ type Revision[T Config] struct {
 type Plan[T Config] struct {
 	Steps  []Revision[T]
 	Stakes Stakes
-	Notes  []string       // effects that are no reason to refuse
-	Limits []ClusterLimit // after a change that sets a rate
+	Notes  []phrase.Phrase // effects that are no reason to refuse
+	Limits []ClusterLimit  // after a change that sets a rate
 }
 
-// stepsOf edits each copy. It fails unless all brokers could take the change.
-func stepsOf[T Config](copies []Copy[T], edit Edit[T], attributes func(*T) *map[string]string) (steps []Revision[T], err error) {
+// Plan returns what an edit would do to some copies, and changes nothing.
+func (k *Kind[T]) Plan(ctx context.Context, a *Admin, copies []Copy[T], edit Edit[T]) (p Plan[T], err error) {
+	if p.Steps, err = k.Steps(copies, edit); err != nil || len(copies) == 0 {
+		return p, err
+	}
+	for _, s := range p.Steps {
+		w := &weighing[T]{Revision: s, ctx: ctx, a: a, plan: &p}
+		for _, property := range k.Properties {
+			if property.harm != nil {
+				property.harm(w)
+			}
+		}
+		k.harm(w)
+	}
+	if k.review != nil {
+		err = k.review(a, ctx, &p)
+	}
+	return p, cmp.Or(err, k.planLimits(ctx, a, &p))
+}
+
+// A weighing finds the harms of one Revision. It lasts for one call of Plan.
+type weighing[T Config] struct {
+	Revision[T]
+	ctx   context.Context
+	a     *Admin
+	plan  *Plan[T]
+	stock *stock // see held
+}
+
+// stake records a harm, unless it is known to concern no message.
+func (w *weighing[T]) stake(harm phrase.Phrase, t tally) { w.plan.Stakes.add(w.Broker, harm, t) }
+
+// stakeAlways records a harm that also concerns the messages that are sent later.
+func (w *weighing[T]) stakeAlways(harm phrase.Phrase, t tally) {
+	w.plan.Stakes.addAlways(w.Broker, harm, t)
+}
+
+func (p *Plan[T]) note(note phrase.Phrase) {
+	if !slices.ContainsFunc(p.Notes, func(other phrase.Phrase) bool { return other.String() == note.String() }) {
+		p.Notes = append(p.Notes, note)
+	}
+}
+
+// Steps edits each copy, and asks no server. It fails unless all brokers could take the change.
+func (k *Kind[T]) Steps(copies []Copy[T], edit Edit[T]) (steps []Revision[T], err error) {
 	if err := requireMasters(BrokersOf(copies)); err != nil {
 		return nil, err
 	}
 	for _, c := range copies {
-		s := Revision[T]{Copy: c, Request: c.Config}
-		if err := edit(&s.Request, c.Exists); err != nil {
+		s := Revision[T]{Copy: c}
+		if s.Request, err = edit(c); err != nil {
 			return nil, err
 		}
 		after := make(map[string]string)
-		maps.Copy(after, *attributes(&c.Config))
-		for change, value := range *attributes(&s.Request) {
+		maps.Copy(after, attributesOf(c.Config))
+		for change, value := range attributesOf(s.Request) {
 			if name, removed := strings.CutPrefix(change, "-"); removed {
 				delete(after, name)
 			} else {
@@ -77,17 +130,16 @@ func stepsOf[T Config](copies []Copy[T], edit Edit[T], attributes func(*T) *map[
 			}
 		}
 		s.After = s.Request
-		*attributes(&s.After) = after
+		*k.attributes(&s.After) = after
 		steps = append(steps, s)
 	}
 	return steps, nil
 }
 
-func requireMasters(brokers []Broker) error {
-	if i := slices.IndexFunc(brokers, func(b Broker) bool { return b.ID != 0 }); i >= 0 {
-		return fmt.Errorf("broker %s has no master, so nothing was changed; wait for one, or name the other brokers with --broker", brokers[i].Name)
-	}
-	return nil
+// CarryOut makes the steps of a plan, whatever its stakes. See carryOut for the result.
+func (k *Kind[T]) CarryOut(ctx context.Context, a *Admin, steps []Revision[T]) ([]Revision[T], error) {
+	return carryOut(steps, func(s Revision[T]) error { return k.write(a, ctx, s) },
+		func(addr string) (T, bool, error) { return k.configAt(a, ctx, addr, k.name(&steps[0].Config)) })
 }
 
 // carryOut writes each step and reads it back. It returns the steps that were written, with
@@ -106,7 +158,7 @@ func carryOut[T Config](steps []Revision[T], write func(Revision[T]) error, read
 		// A broker of an earlier RocketMQ accepts the settings of a later one, and drops them.
 		if dropped := Differences(wanted, s.After); len(dropped) > 0 {
 			d := dropped[0]
-			return fmt.Errorf("broker %s has %s %s instead of %s; its version may lack the setting", s.Broker.Name, d.Name, d.After, d.Before)
+			return phrase.Errorf("broker %s has %s %s instead of %s; its version may lack the setting", s.Broker.Name, d.Name, d.After, d.Before)
 		}
 		if err != nil {
 			return fmt.Errorf("broker %s has taken the change, but reading it back has failed: %w", s.Broker.Name, err)
@@ -129,21 +181,4 @@ func (a *Admin) leadersFor(ctx context.Context, topics ...string) ([]Broker, err
 		return nil, err
 	}
 	return Leaders(brokers), nil
-}
-
-// CheckVanished returns an error, for which Partial is true, if a broker has vanished that may have a
-// topic, or any topic if that is "". Only the brokers of these clusters count, unless there are none.
-// A change would miss such a broker. Java's name servers do not remember it.
-func (a *Admin) CheckVanished(ctx context.Context, clusters []string, topic string) error {
-	l, err := a.listingAt(ctx, AnyNameServer, false)
-	if HasCode(err, remoting.CodeNoPermission) { // the owner of a topic is not told
-		return nil
-	}
-	errs := []error{err}
-	for _, b := range Absences(l) {
-		if b.Whole && b.TopicCount > 0 && (topic == "" || b.MayHave(topic)) && (len(clusters) == 0 || slices.Contains(clusters, b.Cluster)) {
-			errs = append(errs, partialError{fmt.Errorf(`broker %s is not running; start it, or run "gantry cluster retire %s" if it is gone for good`, b.Name, ShellWord(b.Name))})
-		}
-	}
-	return errors.Join(errs...)
 }

@@ -5,12 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestNoPlanForABrokerWithoutAMaster(t *testing.T) {
 	copies := []GroupCopy{{Broker{Name: "a"}, remoting.NewGroupConfig("G"), true}, {Broker{Name: "b", ID: 1}, remoting.NewGroupConfig("G"), true}}
-	p, err := new(Admin).PlanGroup(t.Context(), copies, GroupEdit{Retries: new(int32(3))}.Apply)
+	p, err := GroupKind.Plan(t.Context(), new(Admin), copies, wanting(t, GroupKind, "retries", "3").Apply)
 	if len(p.Steps) > 0 || err == nil || !strings.Contains(err.Error(), "broker b has no master") {
 		t.Errorf("%+v, %v", p, err)
 	}
@@ -18,12 +19,11 @@ func TestNoPlanForABrokerWithoutAMaster(t *testing.T) {
 
 func TestDroppedSettingIsReported(t *testing.T) {
 	before := NewTopicConfig("T")
-	steps, err := stepsOf([]TopicCopy{{Broker{Name: "old"}, before, true}}, TopicEdit{Attributes: wantedOf(map[string]string{AttrMessageType: "FIFO"})}.Apply,
-		func(t *remoting.TopicConfig) *map[string]string { return &t.Attributes })
+	steps, err := TopicKind.Steps([]TopicCopy{{Broker{Name: "old"}, before, true}}, wanting(t, TopicKind, "type", "fifo").Apply)
 	if err != nil {
 		t.Fatal(err)
 	}
-	done, err := carryOut(steps, func(TopicStep) error { return nil }, func(string) (remoting.TopicConfig, bool, error) { return before, true, nil })
+	done, err := carryOut(steps, func(Revision[topicConfig]) error { return nil }, func(string) (remoting.TopicConfig, bool, error) { return before, true, nil })
 	if err == nil || !strings.Contains(err.Error(), "broker old has type unspecified instead of fifo") || len(Differences(before, done[0].After)) > 0 {
 		t.Errorf("%+v, %v", done, err)
 	}
@@ -31,11 +31,12 @@ func TestDroppedSettingIsReported(t *testing.T) {
 
 func TestUncountedMessagesAreAtStake(t *testing.T) {
 	var stakes Stakes
-	if stakes.add(Broker{Name: "a"}, "it would end {}", tally{}); stakes.Refusal() != nil {
+	harm := phrase.Of("it would end %s")
+	if stakes.add(Broker{Name: "a"}, harm, tally{}); stakes.Refusal() != nil {
 		t.Errorf("no messages: %v", stakes)
 	}
-	stakes.add(Broker{Name: "b"}, "it would end {}", tally{err: errors.New("no response")})
-	stakes.add(Broker{Name: "c"}, "it would end {}", tally{messages: 2})
+	stakes.add(Broker{Name: "b"}, harm, tally{err: errors.New("no response")})
+	stakes.add(Broker{Name: "c"}, harm, tally{messages: 2})
 	if err := stakes.Refusal(); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "it would end at least 2 messages (on b, c): no response") {
 		t.Error(err)
 	}

@@ -104,7 +104,7 @@ func (a *Admin) PlanSpread(ctx context.Context, s Spread) (p SpreadPlan, err err
 		}
 		return One(h, err)
 	})
-	if err = cmp.Or(err, a.CheckVanished(ctx, []string{p.Target.Cluster}, "")); err != nil {
+	if err = cmp.Or(err, a.RequireAll(ctx, Reach{Brokers: members})); err != nil {
 		return p, fmt.Errorf("not every broker has responded; --broker limits the command to the others:\n%v", err) // not wrapped: there is no partial result
 	}
 	for _, h := range from {
@@ -171,8 +171,8 @@ func (p *SpreadPlan) planGroups(target *holdings, from []*holdings) error {
 		if slices.ContainsFunc(holders, func(h *holdings) bool { return len(Differences(h.groups[name], want)) > 0 }) {
 			p.noteModel(name, model.Name)
 		}
-		var request remoting.GroupConfig
-		if err := (GroupEdit{}).Like(want)(&request, false); err != nil {
+		request, err := Wanted[groupConfig]{}.Like(want)(GroupCopy{})
+		if err != nil {
 			return fmt.Errorf("group %s of broker %s: %w", name, model.Name, err)
 		}
 		p.groups = append(p.groups, request)

@@ -242,7 +242,7 @@ func (p topicPlanner) copyOf(model *holdings, name string) (t topicSpread, err e
 	have, exists := p.target.topics[name]
 	t.config, t.missing = have, !exists
 	if t.missing {
-		if err := (TopicEdit{}).Like(model.topics[name])(&t.config, false); err != nil {
+		if t.config, err = (Wanted[topicConfig]{}).Like(model.topics[name])(TopicCopy{}); err != nil {
 			return t, fmt.Errorf("topic %s of broker %s: %w; --exclude leaves it out", name, model.Name, err)
 		}
 	}

@@ -9,39 +9,51 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
 
 // A Stake is a harm that a change would do: it would hide or end messages, or break their order.
 type Stake struct {
-	// Harm is a sentence in which "{}" stands for the messages.
-	Harm     string   `json:"-"`
-	Brokers  []string `json:"brokers"`
-	Messages int64    `json:"messages"`
-	Unread   int64    `json:"unread"` // those of Messages that a group has yet to read, or that no group reads
-	Err      error    `json:"-"`      // why there may be more
+	// Harm lacks the last argument of its format, which is the count of messages.
+	Harm     phrase.Phrase `json:"-"`
+	About    string        `json:"-"` // what String begins with, where several topics or groups are changed
+	Brokers  []string      `json:"brokers"`
+	Messages int64         `json:"messages"`
+	Unread   int64         `json:"unread"` // those of Messages that a group has yet to read, or that no group reads
+	Err      error         `json:"-"`      // why there may be more
 }
 
-func (s Stake) String() string {
-	count := base.Plural(s.Messages, "message")
+// Phrase returns the warning that commands and console give.
+func (s Stake) Phrase() phrase.Phrase {
+	count := phrase.Of("%d messages", s.Messages)
+	if s.Messages == 1 {
+		count = phrase.Of("1 message")
+	}
 	switch {
 	case s.Err != nil && s.Messages == 0:
-		count = "an unknown number of messages"
+		count = phrase.Of("an unknown number of messages")
 	case s.Err != nil:
-		count = "at least " + count
+		count = phrase.Of("at least %s", count)
 	case s.Unread < s.Messages:
-		count += fmt.Sprintf(" (%d unread)", s.Unread)
+		count = phrase.Of("%s (%d unread)", count, s.Unread)
 	}
-	text := strings.Replace(s.Harm, "{}", count, 1) + " (on " + strings.Join(s.Brokers, ", ") + ")"
+	text := phrase.Of("%s (on %s)", s.Harm.With(count), strings.Join(s.Brokers, ", "))
 	if s.Err != nil {
-		text += ": " + s.Err.Error()
+		return phrase.Of("%s: %v", text, s.Err)
 	}
 	return text
 }
 
+func (s Stake) String() string { return s.About + s.Phrase().String() }
+
 // Stakes are all harms of a change. A caller goes on only if there are none, or if the user insists.
 type Stakes []Stake
+
+// Index returns the position of the stake with a harm, or -1.
+func (all Stakes) Index(harm phrase.Phrase) int {
+	return slices.IndexFunc(all, func(s Stake) bool { return s.Harm.With("").String() == harm.With("").String() })
+}
 
 // A tally counts the messages that a harm concerns on one broker.
 type tally struct {
@@ -50,15 +62,15 @@ type tally struct {
 }
 
 // add records a harm, unless it is known to concern no message.
-func (all *Stakes) add(b Broker, harm string, t tally) {
+func (all *Stakes) add(b Broker, harm phrase.Phrase, t tally) {
 	if t.messages > 0 || t.err != nil {
 		all.addAlways(b, harm, t)
 	}
 }
 
 // addAlways records a harm that also concerns the messages that are sent later.
-func (all *Stakes) addAlways(b Broker, harm string, t tally) {
-	i := slices.IndexFunc(*all, func(s Stake) bool { return s.Harm == harm })
+func (all *Stakes) addAlways(b Broker, harm phrase.Phrase, t tally) {
+	i := all.Index(harm)
 	if i < 0 {
 		i, *all = len(*all), append(*all, Stake{Harm: harm})
 	}

@@ -1,26 +1,20 @@
 package admin
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-	"maps"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// The parts of a change of a topic.
-type (
-	TopicCopy = Copy[remoting.TopicConfig]
-	TopicStep = Revision[remoting.TopicConfig]
-	TopicPlan = Plan[remoting.TopicConfig]
-)
+// A TopicCopy is what one broker has of a topic.
+type TopicCopy = Copy[remoting.TopicConfig]
 
 // TopicCopies returns what each broker has of a topic.
 func (a *Admin) TopicCopies(ctx context.Context, topic string) ([]TopicCopy, error) {
@@ -28,13 +22,7 @@ func (a *Admin) TopicCopies(ctx context.Context, topic string) ([]TopicCopy, err
 	if err != nil {
 		return nil, err
 	}
-	return fromBrokers(brokers, func(b Broker) ([]TopicCopy, error) {
-		t, ok, err := a.TopicConfigAt(ctx, b.Addr, topic)
-		if !ok {
-			t = NewTopicConfig(topic)
-		}
-		return One(TopicCopy{b, t, ok}, err)
-	})
+	return copiesAt(brokers, NewTopicConfig(topic), func(addr string) (topicConfig, bool, error) { return a.TopicConfigAt(ctx, addr, topic) })
 }
 
 // TopicNames returns the topics that are not the brokers' own, sorted.
@@ -48,121 +36,95 @@ func (a *Admin) TopicNames(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
-// A TopicEdit has the wanted settings of a topic. What is nil stays as it is.
-type TopicEdit struct {
-	ReadQueues, WriteQueues *int32
-	Perm                    *int32 // only the bits to read and to write
-	Attributes              metadata.WantedAttributes
-}
-
-// Apply is an Edit.
-func (e TopicEdit) Apply(t *remoting.TopicConfig, exists bool) (err error) {
-	t.ReadQueueNums, t.WriteQueueNums = *cmp.Or(e.ReadQueues, &t.ReadQueueNums), *cmp.Or(e.WriteQueues, &t.WriteQueueNums)
-	if e.Perm != nil {
-		t.Perm = t.Perm&^(remoting.PermRead|remoting.PermWrite) | *e.Perm
-		t.TopicSysFlag &^= topicFlagSpreading // a later spread must not undo the permission
+func (a *Admin) writeTopic(ctx context.Context, s Revision[topicConfig]) error {
+	err := a.UpdateTopic(ctx, s.Broker.Addr, s.Request)
+	// Producers take the queues of an ordered topic from a list in the name servers.
+	if err == nil && s.After.Order && (!s.Exists || s.After.WriteQueueNums != s.Config.WriteQueueNums) {
+		err = a.AddToOrder(ctx, s.Broker, s.After)
 	}
-	t.Attributes, err = e.Attributes.ForTopic(t.Attributes, exists)
 	return err
 }
 
-// Like returns the Edit that gives a new topic the settings of model, and then those of e. It leaves
-// out the id of model's archive, and a reserve.time that nobody has put into effect.
-func (e TopicEdit) Like(model remoting.TopicConfig) Edit[remoting.TopicConfig] {
-	inherited := wantedOf(model.Attributes)
-	delete(inherited, metadata.AttrArchiveID)
-	if lifetime.PolicyOf(&model, lifetime.AnyBroker).Set == 0 {
-		delete(inherited, metadata.AttrReserveTime)
+// held returns what the topic of a weighing holds on its broker. It asks at most once.
+func held(w *topicWeighing) stock {
+	if !w.Exists {
+		return stock{}
 	}
-	maps.Copy(inherited, e.Attributes)
-	e.Attributes, model.Attributes = inherited, nil
-	return func(t *remoting.TopicConfig, _ bool) error {
-		*t = model
-		return e.Apply(t, false)
+	if w.stock == nil {
+		w.stock = new(w.a.stockAt(w.ctx, w.Broker, w.Config.TopicName))
+	}
+	return *w.stock
+}
+
+func weighReadQueues(w *topicWeighing) {
+	if before, after := w.Config.ReadQueueNums, w.After.ReadQueueNums; after < before {
+		w.stake(phrase.Of("fewer queues would hide %s in the queues that are dropped"), held(w).between(after, before).tally())
 	}
 }
 
-func wantedOf(attributes map[string]string) metadata.WantedAttributes {
-	wanted := make(metadata.WantedAttributes)
-	for name, value := range attributes {
-		wanted[name] = &value
-	}
-	return wanted
-}
-
-// PlanTopic returns what an edit would do to some copies of a topic, and changes nothing.
-func (a *Admin) PlanTopic(ctx context.Context, copies []TopicCopy, edit Edit[remoting.TopicConfig]) (p TopicPlan, err error) {
-	p.Steps, err = stepsOf(copies, edit, func(t *remoting.TopicConfig) *map[string]string { return &t.Attributes })
-	for _, s := range p.Steps {
-		held := sync.OnceValue(func() stock {
-			if !s.Exists {
-				return stock{}
-			}
-			return a.stockAt(ctx, s.Broker, s.Config.TopicName)
-		})
-		weighQueues(&p.Stakes, s, held)
-		if s.Exists {
-			a.weighAttributes(ctx, &p.Stakes, s, held)
-		}
-		a.weighRetention(ctx, &p, s, held)
-	}
-	a.weighOrder(ctx, &p)
-	if err == nil {
-		err = planLimits(ctx, a, &p, func() ([]TopicCopy, error) { return a.everywhere().TopicCopies(ctx, copies[0].Config.TopicName) })
-	}
-	return p, err
-}
-
-// CarryOutTopic makes the change of a plan, whatever its stakes. See carryOut for the result.
-func (a *Admin) CarryOutTopic(ctx context.Context, p TopicPlan) ([]TopicStep, error) {
-	return carryOut(p.Steps, func(s TopicStep) error {
-		err := a.UpdateTopic(ctx, s.Broker.Addr, s.Request)
-		// Producers take the queues of an ordered topic from a list in the name servers.
-		if err == nil && s.After.Order && (!s.Exists || s.After.WriteQueueNums != s.Config.WriteQueueNums) {
-			err = a.AddToOrder(ctx, s.Broker, s.After)
-		}
-		return err
-	}, func(addr string) (remoting.TopicConfig, bool, error) {
-		return a.TopicConfigAt(ctx, addr, p.Steps[0].Config.TopicName)
-	})
-}
-
-// weighQueues finds the messages that nobody could read after a step.
-func weighQueues(stakes *Stakes, s TopicStep, held func() stock) {
-	before, after := s.Config, s.After
-	if after.ReadQueueNums < before.ReadQueueNums {
-		stakes.add(s.Broker, "fewer queues would hide {} in the queues that are dropped", held().between(after.ReadQueueNums, before.ReadQueueNums).tally())
-	}
+func weighWriteQueues(w *topicWeighing) {
+	before, after := w.Config, w.After
 	if after.WriteQueueNums > after.ReadQueueNums && (after.WriteQueueNums > before.WriteQueueNums || after.ReadQueueNums < before.ReadQueueNums) {
-		stakes.addAlways(s.Broker, "more write queues than read queues would hide what is sent to the extra queues, which hold {} now",
-			held().between(after.ReadQueueNums, after.WriteQueueNums).tally())
+		w.stakeAlways(phrase.Of("more write queues than read queues would hide what is sent to the extra queues, which hold %s now"),
+			held(w).between(after.ReadQueueNums, after.WriteQueueNums).tally())
 	}
-	if s.Exists && before.Perm&^after.Perm&remoting.PermRead != 0 {
-		if after.Perm&remoting.PermWrite != 0 {
-			stakes.addAlways(s.Broker, "the loss of the read permission would hide {} and all that is sent later", held().tally())
-		} else {
-			stakes.add(s.Broker, "the loss of the read permission would hide {}", held().tally())
-		}
+	if w.Exists && after.WriteQueueNums != before.WriteQueueNums { // a broker cannot see that a consumer's listener is orderly
+		w.plan.note(phrase.Of("producers that choose the queue by a key will choose other queues"))
 	}
 }
 
-func (a *Admin) weighAttributes(ctx context.Context, stakes *Stakes, s TopicStep, held func() stock) {
-	before, after := &s.Config, &s.After
-	was, is := metadata.MessageType(before), metadata.MessageType(after)
-	if was == typeFIFO && is != was || before.Order && !after.Order {
-		stakes.add(s.Broker, "a topic that is no longer ordered could deliver {} out of order", held().tally())
+func weighPermission(w *topicWeighing) {
+	before, after := w.Config, w.After
+	if writable(before) > 0 && writable(after) == 0 {
+		w.plan.note(phrase.Of("producers cannot send to the topic on %s", w.Broker.Name))
+	}
+	if before.Perm&^after.Perm&remoting.PermRead == 0 {
+		return
+	}
+	w.plan.note(phrase.Of("consumers cannot read the topic on %s", w.Broker.Name))
+	if w.Exists && after.Perm&remoting.PermWrite != 0 {
+		w.stakeAlways(phrase.Of("the loss of the read permission would hide %s and all that is sent later"), held(w).tally())
+	} else {
+		w.stake(phrase.Of("the loss of the read permission would hide %s"), held(w).tally())
+	}
+}
+
+// writable returns the number of queues that producers can write.
+func writable(t topicConfig) int32 { return t.WriteQueueNums * min(t.Perm&remoting.PermWrite, 1) }
+
+var disorder = phrase.Of("a topic that is no longer ordered could deliver %s out of order")
+
+func weighType(w *topicWeighing) {
+	was, is := metadata.MessageType(&w.Config), metadata.MessageType(&w.After)
+	if was == metadata.TypeFIFO && is != was && !losesFixedOrder(w) { // otherwise weighFixedOrder counts the messages
+		w.stake(disorder, held(w).tally())
 	}
 	if was != is && (was == metadata.TypeLite || is == metadata.TypeLite) {
-		stakes.add(s.Broker, "lite topics have other readers than ordinary ones, so the new type would hide {}", held().tally())
+		w.stake(phrase.Of("lite topics have other readers than ordinary ones, so the new type would hide %s"), held(w).tally())
 	}
-	if lifetime.IsCompacted(after) && !lifetime.IsCompacted(before) {
-		stakes.add(s.Broker, "compaction would end all but the newest of each key among {}", held().tally())
+}
+
+func losesFixedOrder(w *topicWeighing) bool { return w.Config.Order && !w.After.Order }
+
+func weighFixedOrder(w *topicWeighing) {
+	if losesFixedOrder(w) {
+		w.stake(disorder, held(w).tally())
 	}
-	if archiveID(*before) != "" && archiveID(*after) == "" {
-		stakes.add(s.Broker, "a new archive would hide up to {}", held().tally())
+}
+
+func weighCompaction(w *topicWeighing) {
+	if lifetime.IsCompacted(&w.After) && !lifetime.IsCompacted(&w.Config) {
+		w.stake(phrase.Of("compaction would end all but the newest of each key among %s"), held(w).tally())
 	}
-	if old, now := metadata.LiteExpiration(before), metadata.LiteExpiration(after); is == metadata.TypeLite && now > 0 && (old == 0 || now < old) {
-		stakes.add(s.Broker, "the shorter life of lite topics would end up to {}", a.storedBefore(ctx, held(), time.Now().Add(-now)).tally())
+}
+
+func weighTopicAttributes(w *topicWeighing) {
+	if archiveID(w.Config) != "" && archiveID(w.After) == "" {
+		w.stake(phrase.Of("a new archive would hide up to %s"), held(w).tally())
+	}
+	old, now := metadata.LiteExpiration(&w.Config), metadata.LiteExpiration(&w.After)
+	if metadata.MessageType(&w.After) == metadata.TypeLite && now > 0 && (old == 0 || now < old) {
+		w.stake(phrase.Of("the shorter life of lite topics would end up to %s"), w.a.storedBefore(w.ctx, held(w), time.Now().Add(-now)).tally())
 	}
 }
 
@@ -189,23 +151,23 @@ func (a *Admin) reservedAt(ctx context.Context, b Broker) (reserved time.Duratio
 const maxHours = 1 << 20
 
 // weighRetention finds the messages that a new retention time ends at once.
-func (a *Admin) weighRetention(ctx context.Context, p *TopicPlan, s TopicStep, held func() stock) {
+func weighRetention(w *topicWeighing) {
 	// Setting the stored value again counts too: that puts a value into effect which Java has stored.
-	if !changesAttribute(s.Request.Attributes, metadata.AttrReserveTime) {
+	if !changesAttribute(w.Request.Attributes, metadata.AttrReserveTime) {
 		return
 	}
-	asked := lifetime.PolicyOf(&s.After, lifetime.AnyBroker).Asked
-	reserved, isGantry, err := a.reservedAt(ctx, s.Broker)
+	asked := lifetime.PolicyOf(&w.After, lifetime.AnyBroker).Asked
+	reserved, isGantry, err := w.a.reservedAt(w.ctx, w.Broker)
 	if err == nil && !isGantry {
-		p.Notes = append(p.Notes, fmt.Sprintf("%s is RocketMQ, which stores a topic's retention but keeps its log for fileReservedTime", s.Broker.Name))
+		w.plan.note(phrase.Of("%s is RocketMQ, which stores a topic's retention but keeps its log for fileReservedTime", w.Broker.Name))
 		return
 	}
-	hours := min(asked, lifetime.ForEver)
-	switch before := lifetime.PolicyOf(&s.Config, reserved); {
-	case !s.Exists, asked == 0 && before.Compacted:
+	hours, before := min(asked, lifetime.ForEver), lifetime.PolicyOf(&w.Config, reserved)
+	switch {
+	case asked == 0 && (before.Compacted || !w.Exists):
 		return
 	case err != nil && asked == 0:
-		p.Stakes.add(s.Broker, "the broker's own retention time may end {}", tally{err: err})
+		w.stake(phrase.Of("the broker's own retention time may end %s"), tally{err: err})
 		return
 	case err != nil: // the new time may be the shorter one
 	case asked == 0 && before.Longer:
@@ -213,9 +175,12 @@ func (a *Admin) weighRetention(ctx context.Context, p *TopicPlan, s TopicStep, h
 	case asked == 0, before.Own > 0 && hours >= before.Own:
 		return
 	}
+	if hours < before.Hours {
+		w.plan.note(phrase.Of("%s ends the topic's messages when they are %s old, consumed or not", w.Broker.Name, HoursText(hours)))
+	}
 	if hours < maxHours {
-		old := a.storedBefore(ctx, held(), time.Now().Add(-time.Duration(hours)*time.Hour))
-		p.Stakes.add(s.Broker, "a retention of "+HoursText(hours)+" would end {} at once", old.tally())
+		old := w.a.storedBefore(w.ctx, held(w), time.Now().Add(-time.Duration(hours)*time.Hour))
+		w.stake(phrase.Of("a retention of %s would end %s at once", HoursText(hours)), old.tally())
 	}
 }
 
@@ -226,16 +191,29 @@ func changesAttribute(changes map[string]string, name string) bool {
 	return sets || removes
 }
 
-const typeFIFO = "FIFO"
+// reviewQueues weighs the queues of all brokers together, and refuses more than a route may have.
+func (a *Admin) reviewQueues(ctx context.Context, p *Plan[topicConfig]) error {
+	var before, after int
+	for _, s := range p.Steps {
+		if s.Exists {
+			before += int(max(s.Config.ReadQueueNums, s.Config.WriteQueueNums))
+		}
+		after += int(max(s.After.ReadQueueNums, s.After.WriteQueueNums))
+	}
+	if after > max(before, client.MaxTopicQueues) {
+		return phrase.Errorf("the brokers would have %d queues together, and a topic has at most %d", after, client.MaxTopicQueues)
+	}
+	a.weighOrder(ctx, p)
+	return nil
+}
 
 // weighOrder finds the messages that later ones could overtake. A producer chooses the queue of a key
 // from the writable queues of all brokers, so a change on one broker moves the keys of every broker.
-func (a *Admin) weighOrder(ctx context.Context, p *TopicPlan) {
-	writable := func(perm, queues int32) int32 { return queues * min(perm&remoting.PermWrite, 1) }
+func (a *Admin) weighOrder(ctx context.Context, p *Plan[topicConfig]) {
 	var gained, left int32
 	changed := make(map[string]bool)
 	for _, s := range p.Steps {
-		before, after := writable(s.Config.Perm, s.Config.WriteQueueNums), writable(s.After.Perm, s.After.WriteQueueNums)
+		before, after := writable(s.Config), writable(s.After)
 		if !s.Exists {
 			before = 0
 		}
@@ -252,20 +230,20 @@ func (a *Admin) weighOrder(ctx context.Context, p *TopicPlan) {
 	copies = Existing(copies)
 	for _, c := range copies {
 		if !changed[c.Broker.Name] {
-			left += writable(c.Config.Perm, c.Config.WriteQueueNums)
+			left += writable(c.Config)
 		}
 	}
 	// No key moves when the whole topic is closed for writing, or opened again with the queues that it had.
-	resized := slices.ContainsFunc(p.Steps, func(s TopicStep) bool { return s.Config.WriteQueueNums != s.After.WriteQueueNums })
+	resized := slices.ContainsFunc(p.Steps, func(s Revision[topicConfig]) bool { return s.Config.WriteQueueNums != s.After.WriteQueueNums })
 	if err == nil && !resized && (left == 0 || left == gained) {
 		return
 	}
 	brokers := BrokersOf(copies)
-	harm := "other queues would send keys elsewhere, so new messages could overtake {}"
+	harm := phrase.Of("other queues would send keys elsewhere, so new messages could overtake %s")
 	switch {
-	case slices.ContainsFunc(p.Steps, func(s TopicStep) bool { return lifetime.IsCompacted(&s.After) }):
-		harm = "other queues would send keys elsewhere, so compaction would keep outdated values among {}"
-	case slices.ContainsFunc(p.Steps, func(s TopicStep) bool { return isOrdered(&s.Config) || isOrdered(&s.After) }):
+	case slices.ContainsFunc(p.Steps, func(s Revision[topicConfig]) bool { return lifetime.IsCompacted(&s.After) }):
+		harm = phrase.Of("other queues would send keys elsewhere, so compaction would keep outdated values among %s")
+	case slices.ContainsFunc(p.Steps, func(s Revision[topicConfig]) bool { return isOrdered(&s.Config) || isOrdered(&s.After) }):
 	case !a.hasOrderedReader(ctx, brokers, topic):
 		return
 	}
@@ -276,7 +254,7 @@ func (a *Admin) weighOrder(ctx context.Context, p *TopicPlan) {
 }
 
 func isOrdered(t *remoting.TopicConfig) bool {
-	return t.Order || metadata.MessageType(t) == typeFIFO || metadata.MessageType(t) == metadata.TypeLite
+	return t.Order || metadata.MessageType(t) == metadata.TypeFIFO || metadata.MessageType(t) == metadata.TypeLite
 }
 
 // hasOrderedReader reports whether a broker says that an ordered group reads a topic.

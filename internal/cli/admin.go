@@ -47,7 +47,7 @@ in fewer words, and their updates change only what they name.`,
 
 func (a *app) adminEnv(cf *clientFlags) admincmd.Env {
 	return admincmd.Env{
-		Out: a.console, Note: a.note, Now: a.now, JSON: &a.json, ScreenRows: a.height, Origin: a.origin, Reach: a.reach,
+		Input: a.input, Out: a.console, Note: a.note, Now: a.now, JSON: &a.json, ScreenRows: a.height, Origin: a.origin, Reach: a.reach,
 		Connect: func() (*client.Client, error) { return a.connect(cf) },
 		Exit:    func(err error) error { return adminExit(a.forgiveBrokers(err)) },
 	}

@@ -19,7 +19,7 @@ func TestActing(t *testing.T) {
 	s := serve(t, "--set", "messageDelayLevel=1s 1h")
 	b := newTab(t, s.Console)
 	delivered := s.plantTroubles()
-	b.await("findings", "Skip offset 0").await("findings", "Permission: read and write")
+	b.await("findings", "Skip offset 0").await("findings", "Permission: read-write")
 	if shown := b.text(); strings.Contains(shown, "malformed-requests") {
 		t.Errorf("the commands have raised an alarm: %s", shown)
 	}

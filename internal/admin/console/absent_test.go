@@ -67,7 +67,17 @@ func TestVanishedBrokerIsShown(t *testing.T) {
 			r.get(path).want(200, missing)
 		}
 		r.get("").want(200, "Lag in messages 1 incomplete")
-		r.post("delete-group", "name=billing").want(200, "Lag in messages 1 incomplete", "broker broker-b has vanished", "Nothing has been changed yet")
+		for action, form := range map[string]string{
+			"delete-group": "name=billing", "delete-topic": "name=Orders", "reset": "group=billing&topic=Orders&to=oldest",
+			"topic-settings": "name=Orders&broker=broker-a&broker=broker-b&perm=4",
+		} {
+			r.post(action, form).want(409, "broker broker-b is not running", "!Nothing has been changed yet")
+		}
+		if chosen := r.get("group-settings?name=billing").all(`name="broker" value="([^"]*)" checked`); len(chosen) != 2 {
+			t.Errorf("the form has chosen %q, so it would miss broker-b in silence", chosen)
+		}
+		r.post("group-settings", "name=billing&broker=broker-a&retries=1").want(200, "16 → 1")
+		r.post("delete-topic", "name=Mine").want(200, "Nothing has been changed yet")
 		r.get("group?name=billing").want(200, "Lag in messages 1 incomplete", finding)
 		r.get("topics").want(200, "Orders 1 finding", "Mine broker-a")
 		r.get("topic?name=OnlyThere").want(404, missing)

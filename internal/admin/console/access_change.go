@@ -17,6 +17,10 @@ var policyActions = []string{"Pub", "Sub", "Get", "List", "Create", "Update", "D
 // askAccess asks for a change that goes to all masters and slaves of r, since each Java broker
 // keeps its own users. changeAt returns the request for one of them.
 func (v *visit) askAccess(r realm, c change, d data, changeAt func(v *visit, addr string) (admin.AccessChange, error)) {
+	if err := v.admin.RequireAll(v.ctx(), admin.Reach{Brokers: r.brokers}); err != nil {
+		v.refuse(err)
+		return
+	}
 	c.run = func(v *visit) (done phrase.Phrase, err error) {
 		var warning string
 		changed, err := onEach(r.brokers, func(b admin.Broker) error {

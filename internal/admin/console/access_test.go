@@ -109,3 +109,12 @@ func TestNamesOfUsersStayText(t *testing.T) {
 		}
 	})
 }
+
+func TestNoUserIsChangedWhileABrokerHasVanished(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newGuardedRig(t, Options{})
+		must(0, r.pair.StartBroker(t, "broker-b").Shutdown(t.Context()))
+		r.post("user-settings", "new=1&name=ann&type=Normal&status=enable&password=password").want(409, "broker broker-b is not running")
+	})
+}

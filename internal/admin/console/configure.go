@@ -2,8 +2,8 @@ package console
 
 import (
 	"cmp"
-	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -15,60 +15,34 @@ import (
 )
 
 // A kind is topics or groups, whose configuration T is shown, created and changed in the same way.
-type kind[T any] struct {
-	page, section string // the page of one, and that of all
-	settings      []setting[T]
-	newTitle      phrase.Phrase
-
-	valid    func(name string) error
-	defaults func(name string) T
-	read     func(a *admin.Admin, ctx context.Context, addr, name string) (T, bool, error)
+type kind[T admin.Config] struct {
+	*admin.Kind[T]
+	section  string // the page of all; that of one is named Noun
+	newTitle phrase.Phrase
 	// request stands for the writing of a configuration when the user's rights are checked.
-	request func(T) *remoting.Command
-	write   func(v *visit, b admin.Broker, from, to T) error
-	// warnings say what harm a change may do. from is nil on a broker that lacks the name.
-	warnings func(v *visit, b admin.Broker, from *T, to T) []phrase.Phrase
+	request func(name string) *remoting.Command
 }
 
-// A placed is the configuration that one broker has, or the defaults.
-type placed[T any] struct {
-	broker admin.Broker
-	config T
-	exists bool
-}
+var topicKind = &kind[remoting.TopicConfig]{admin.TopicKind, "topics", phrase.Of("New topic"), func(name string) *remoting.Command {
+	return remoting.NewRequest(remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{Topic: name})
+}}
 
-func (k *kind[T]) readAll(v *visit, brokers []admin.Broker, name string) ([]placed[T], error) {
-	return admin.Gather(brokers, func(b admin.Broker) ([]placed[T], error) {
-		config, ok, err := k.read(v.admin, v.ctx(), b.Addr, name)
-		if !ok {
-			config = k.defaults(name)
-		}
-		return admin.One(placed[T]{b, config, ok}, err)
-	})
-}
+var groupKind = &kind[remoting.GroupConfig]{admin.GroupKind, "groups", phrase.Of("New group"), func(name string) *remoting.Command {
+	req := remoting.NewRequest(remoting.ReqUpdateAndCreateSubscriptionGroup, nil)
+	req.Body = remoting.EncodeBody(new(remoting.NewGroupConfig(name)))
+	return req
+}}
 
-// values returns the settings in which to differs from from, or all if from is nil.
-func (k *kind[T]) values(from, to *T) (values []settingValue) {
-	for _, s := range k.settings {
-		value := settingValue{Name: s.name, Value: s.get(to), Label: s.label, Shown: s.shown(s.get(to))}
-		if from != nil {
-			value.Previous, value.PreviousShown = new(s.get(from)), s.shown(s.get(from))
-		}
-		if from == nil || *value.Previous != value.Value {
-			values = append(values, value)
-		}
-	}
-	return values
+func (k *kind[T]) readAll(v *visit, brokers []admin.Broker, name string) ([]admin.Copy[T], error) {
+	return k.CopiesAt(v.ctx(), v.admin, brokers, name)
 }
 
 // cards returns the settings of a name on the brokers that have it.
 func (k *kind[T]) cards(v *visit, brokers []admin.Broker, name string) (cards []settingsCard) {
 	all, err := k.readAll(v, brokers, name)
 	v.note(err)
-	for _, p := range all {
-		if p.exists {
-			cards = withCard(cards, p.broker.Name, k.values(nil, &p.config))
-		}
+	for _, c := range admin.Existing(all) {
+		cards = withCard(cards, c.Broker.Name, k.values(nil, &c.Config))
 	}
 	return cards
 }
@@ -85,33 +59,56 @@ const (
 
 type formField struct {
 	Name, Value string
+	Word        string // in the commands
 	Label, Hint phrase.Phrase
 	Choices     []choice
 	Hidden      []pair
 }
 
-// fieldOf returns the field for a setting of config, or after a mistake the field as it was posted.
-func fieldOf[T any](v *visit, s setting[T], config *T) formField {
+// formFields returns the fields for a configuration, or after a mistake the fields as they were posted.
+func (k *kind[T]) formFields(v *visit, config T) (fields []formField) {
 	posted := func(name, otherwise string) pair {
 		if v.r.PostForm.Has(name) {
 			return pair{name, v.Field(name)}
 		}
 		return pair{name, otherwise}
 	}
-	shown := posted(shownPrefix+s.name, s.inForm(config))
-	f := formField{s.name, posted(s.name, shown.Value).Value, s.label, s.hint, s.choices, []pair{shown}}
-	if s.dormant != nil {
-		f.Hidden = append(f.Hidden, posted(dormantPrefix+s.name, s.dormant(config)))
+	field := func(name, text string, label, hint phrase.Phrase) formField {
+		shown := posted(shownPrefix+name, text)
+		return formField{Name: name, Value: posted(name, shown.Value).Value, Label: label, Hint: hint, Hidden: []pair{shown}}
 	}
-	if f.Choices != nil && !slices.ContainsFunc(f.Choices, func(c choice) bool { return c.Value == shown.Value }) {
-		f.Choices = append(slices.Clone(f.Choices), choice{shown.Value, phrase.Verbatim(shown.Value)})
+	for _, p := range k.fields() {
+		text := p.Text(config)
+		f := field(fieldName(p), text, p.Label, p.Help)
+		f.Word = p.Word
+		if text != p.Text(k.Portable(config)) || v.r.PostForm.Has(dormantPrefix+f.Name) {
+			f.Hidden = append(f.Hidden, posted(dormantPrefix+f.Name, text))
+		}
+		texts := p.Choices
+		for _, own := range []string{f.Hidden[0].Value, f.Value} {
+			if texts != nil && !slices.Contains(texts, own) {
+				texts = append(slices.Clip(texts), own)
+			}
+		}
+		for _, text := range texts {
+			f.Choices = append(f.Choices, choice{text, admin.Translatable(text)})
+		}
+		fields = append(fields, f)
 	}
-	return f
+	return append(fields, field(attributesField, k.otherAttributes(config), attributesLabel, phrase.Of("NAME=VALUE, separated by commas")))
 }
 
 type brokerChoice struct {
 	admin.Broker
-	Chosen, Lacks, Differs bool
+	Chosen, Lacks, Differs, Vanished bool
+}
+
+// reach returns that of a change of a name in the clusters of some brokers.
+func (k *kind[T]) reach(brokers []admin.Broker, name string) admin.Reach {
+	if k.Noun == "topic" {
+		return admin.Reach{Brokers: brokers, Topic: name}
+	}
+	return admin.Reach{Brokers: brokers}
 }
 
 // form shows the settings of the parameter "name" for a change, or without it the defaults for a
@@ -122,227 +119,252 @@ func (k *kind[T]) form(v *visit) {
 	brokers, err := v.admin.Brokers(v.ctx())
 	v.need(err)
 	brokers = admin.Leaders(brokers)
-	var present []placed[T]
-	shown, title := placed[T]{config: k.defaults(name)}, k.newTitle
+	var present []admin.Copy[T]
+	shown, title := admin.Copy[T]{Config: k.Defaults(name)}, k.newTitle
+	home := brokers[:min(len(brokers), 1)] // brokers of the clusters that the form is for
 	if !isNew {
 		present, err = k.readAll(v, brokers, name)
-		present = slices.DeleteFunc(present, func(p placed[T]) bool { return !p.exists })
+		present = admin.Existing(present)
 		if !v.note(err) || len(present) == 0 {
 			v.refuse(cmp.Or(err, admin.NotFoundf("no broker has %q", name)))
 			return
 		}
-		i := slices.IndexFunc(present, func(p placed[T]) bool { return p.broker.Name == v.Field("from") })
-		shown, title = present[max(i, 0)], phrase.Of("Settings of %s", name)
-	}
-	var fields []formField
-	for _, s := range k.settings {
-		fields = append(fields, fieldOf(v, s, &shown.config))
+		i := slices.IndexFunc(present, func(c admin.Copy[T]) bool { return c.Broker.Name == v.Field("from") })
+		shown, title, home = present[max(i, 0)], phrase.Of("Settings of %s", name), admin.BrokersOf(present)
 	}
 	var draining []string
-	if isNew && k.page == "topic" {
+	if isNew && k.Noun == "topic" {
 		draining = v.admin.DrainingAmong(v.ctx(), brokers)
 	}
 	var choices []brokerChoice
 	for _, b := range brokers {
-		i := slices.IndexFunc(present, func(p placed[T]) bool { return p.broker == b })
+		i := slices.IndexFunc(present, func(c admin.Copy[T]) bool { return c.Broker == b })
 		has := i >= 0
-		c := brokerChoice{b, has || isNew && b.Cluster == brokers[0].Cluster, !has && !isNew, has && k.values(&shown.config, &present[i].config) != nil}
-		c.Chosen = c.Chosen && !slices.Contains(draining, b.Name)
-		if v.Posted() {
-			c.Chosen = slices.Contains(v.r.PostForm["broker"], b.Name)
-		}
-		choices = append(choices, c)
+		choices = append(choices, brokerChoice{
+			Broker: b, Chosen: (has || isNew && b.Cluster == brokers[0].Cluster) && !slices.Contains(draining, b.Name),
+			Lacks: !has && !isNew, Differs: has && k.values(&shown.Config, &present[i].Config) != nil,
+		})
 	}
-	v.render("configure", k.section, title, data{"action": k.page + "-settings", "new": isNew, "from": shown.broker.Name, "fields": fields, "brokers": choices})
+	// A broker that has vanished is chosen too. So the change is refused unless the user leaves it out.
+	reach := k.reach(home, name)
+	reach.Named = isNew && k.Noun == "topic"        // as for the command, a new topic need not be on every broker
+	vanished, _ := v.admin.Vanished(v.ctx(), reach) // Brokers has reported a name server that fails
+	for _, b := range vanished {
+		choices = append(choices, brokerChoice{Broker: admin.Broker{Cluster: b.Cluster, Name: b.Name}, Chosen: true, Vanished: true})
+	}
+	for i := range choices {
+		if v.Posted() {
+			choices[i].Chosen = slices.Contains(v.r.PostForm["broker"], choices[i].Name)
+		}
+	}
+	v.render("configure", k.section, title, data{
+		"action": k.Noun + "-settings", "new": isNew, "from": shown.Broker.Name, "fields": k.formFields(v, shown.Config), "brokers": choices,
+	})
 }
 
-// entered returns the configuration of p with the values of a form. It leaves the settings that
-// the form lacks, and those that it has unchanged from its hidden fields.
-func (k *kind[T]) entered(p placed[T], form url.Values) (T, error) {
-	config, prefix := p.config, dormantPrefix
-	if p.exists {
+// entered returns what a form asks of a copy. It leaves the settings that the form lacks, and those
+// that it has unchanged from its hidden fields. A field may also have the name of the command's flag.
+func (k *kind[T]) entered(c admin.Copy[T], form url.Values) (w admin.Wanted[T], err error) {
+	prefix := dormantPrefix
+	if c.Exists {
 		prefix = shownPrefix
 	}
-	for _, s := range k.settings {
-		before, text := s.get(&config), strings.TrimSpace(form.Get(s.name))
-		if form.Has(prefix + s.name) {
-			before = strings.TrimSpace(form.Get(prefix + s.name))
+	// changed returns the text of a field before and after. present is what the copy has.
+	changed := func(name, present string) (before, text string, ok bool) {
+		before, text = present, strings.TrimSpace(form.Get(name))
+		if form.Has(prefix + name) {
+			before = strings.TrimSpace(form.Get(prefix + name))
 		}
-		if !form.Has(s.name) || text == before {
-			continue
-		}
-		if s.choices != nil && !slices.ContainsFunc(s.choices, func(c choice) bool { return c.Value == text }) {
-			return config, invalidf("%s: %q is not one of the choices.", s.label, text)
-		}
-		var err error
-		if s.edit != nil {
-			err = s.edit(&config, before, text)
-		} else {
-			err = s.set(&config, text)
-		}
-		if err != nil {
-			return config, invalidf("%s: %v.", s.label, err)
+		return before, text, form.Has(name) && text != before
+	}
+	for _, p := range k.fields() {
+		for _, name := range slices.Compact([]string{fieldName(p), p.Word}) {
+			before, text, ok := changed(name, p.Text(c.Config))
+			text = cmp.Or(text, p.Empty)
+			stored, err := p.Parse(text)
+			if isRespelt := err == nil && p.Show(stored) == before; !ok || isRespelt {
+				continue
+			}
+			if err := w.Set(p, text); err != nil {
+				return w, invalidf("%s: %v.", p.Label, err)
+			}
 		}
 	}
-	return config, nil
+	if before, text, ok := changed(attributesField, k.scriptAttributes(c.Config)); ok {
+		if err := wantAttributes(&w, before, text); err != nil {
+			return w, invalidf("%s: %v.", attributesLabel, err)
+		}
+	}
+	return w, nil
 }
 
-// fillLike fills the posted form as the page does that shows the settings of a name on a broker.
-func (k *kind[T]) fillLike(v *visit, name, broker string) error {
+// edits returns the Edit that a form has for each broker, by its name. It leaves out the brokers where
+// nothing would change. With the field "like", a new copy gets the settings of that broker.
+func (k *kind[T]) edits(v *visit, name string, copies []admin.Copy[T]) (map[string]admin.Edit[T], error) {
+	model, err := k.model(v, name)
+	if err != nil {
+		return nil, err
+	}
+	edits := make(map[string]admin.Edit[T])
+	for _, c := range copies {
+		if c.Exists && v.Field("new") != "" {
+			return nil, refusef(http.StatusConflict, "%s exists on %s already.", name, c.Broker.Name)
+		}
+		w, err := k.entered(c, v.r.PostForm)
+		if err != nil {
+			return nil, err
+		}
+		edit := admin.Edit[T](w.Apply)
+		if model != nil && !c.Exists {
+			edit = w.Like(*model)
+		}
+		steps, err := k.Steps([]admin.Copy[T]{c}, edit)
+		if err != nil {
+			return nil, invalidf("%v", err)
+		}
+		if len(k.changesOf(steps[0])) > 0 {
+			edits[c.Broker.Name] = edit
+		}
+	}
+	if len(edits) == 0 {
+		return nil, invalidf("These are the present settings, so there is nothing to change.")
+	}
+	return edits, nil
+}
+
+func (k *kind[T]) changesOf(s admin.Revision[T]) []settingValue {
+	if !s.Exists {
+		return k.values(nil, &s.After)
+	}
+	return k.values(&s.Config, &s.After)
+}
+
+// model returns the settings on the broker of the field "like", or nil without that field.
+func (k *kind[T]) model(v *visit, name string) (*T, error) {
+	broker := v.Field("like")
+	if broker == "" {
+		return nil, nil
+	}
 	all, err := v.admin.Brokers(v.ctx())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	model, err := k.readAll(v, slices.DeleteFunc(admin.Leaders(all), func(b admin.Broker) bool { return b.Name != broker }), name)
-	if len(model) == 0 || !model[0].exists {
-		return cmp.Or(err, admin.NotFoundf("broker %s does not have %q", broker, name))
+	if len(model) == 0 || !model[0].Exists {
+		return nil, cmp.Or(err, admin.NotFoundf("broker %s does not have %q", broker, name))
 	}
-	for _, s := range k.settings {
-		f := fieldOf(v, s, &model[0].config)
-		for _, p := range append(f.Hidden, pair{f.Name, f.Value}) {
-			v.r.PostForm.Set(p.Name, p.Value)
-			v.r.Form.Set(p.Name, p.Value)
-		}
-	}
-	return nil
+	return &model[0].Config, nil
 }
 
-// chosenMasters returns the masters that the form's fields "broker" name.
-func (v *visit) chosenMasters() []admin.Broker {
+// copiesOn returns what the masters with some names have. It fails if one of them is missing.
+func (k *kind[T]) copiesOn(v *visit, names []string, name string) ([]admin.Copy[T], error) {
 	all, err := v.admin.Brokers(v.ctx())
-	v.fail(err)
-	chosen := slices.DeleteFunc(admin.Leaders(all), func(b admin.Broker) bool { return !slices.Contains(v.r.PostForm["broker"], b.Name) })
-	if v.OK() && (len(chosen) == 0 || len(chosen) < len(v.r.PostForm["broker"])) {
-		v.fail(invalidf("Choose at least one broker, and only brokers that are registered."))
+	if err != nil {
+		return nil, err
 	}
-	v.fail(requireMasters(chosen))
-	return chosen
+	chosen := slices.DeleteFunc(admin.Leaders(all), func(b admin.Broker) bool { return !slices.Contains(names, b.Name) })
+	reach := admin.Reach{Brokers: chosen, Named: len(chosen) == len(names)}
+	if err := v.admin.RequireAll(v.ctx(), reach); err != nil {
+		return nil, err
+	}
+	if len(chosen) == 0 || !reach.Named {
+		return nil, invalidf("Choose at least one broker, and only brokers that are registered.")
+	}
+	return k.readAll(v, chosen, name)
 }
 
-// requireMasters refuses a change that only some of the brokers could take.
-func requireMasters(brokers []admin.Broker) error {
-	for _, b := range admin.Leaders(brokers) {
-		if b.ID != 0 {
-			return refusef(http.StatusConflict, "The broker %s has no master. Nothing was changed.", b.Name)
-		}
+// plan returns what edits would do to those of the copies that they are for.
+func (k *kind[T]) plan(v *visit, copies []admin.Copy[T], edits map[string]admin.Edit[T]) (admin.Plan[T], error) {
+	copies = slices.DeleteFunc(copies, func(c admin.Copy[T]) bool { return edits[c.Broker.Name] == nil })
+	plan, err := k.Plan(v.ctx(), v.admin, copies, func(c admin.Copy[T]) (T, error) { return edits[c.Broker.Name](c) })
+	if err != nil {
+		return plan, invalidf("%v", err)
 	}
-	return nil
+	return plan, nil
 }
 
-// A brokerEdit has the values of a form that differ from what a broker had at the preview,
-// and as the form's hidden fields what it had.
-type brokerEdit struct {
-	broker string
-	exists bool
-	values url.Values
+// preview returns the edits of the posted form, and what they would do.
+func (k *kind[T]) preview(v *visit, name string) (edits map[string]admin.Edit[T], plan admin.Plan[T], err error) {
+	if err := k.Valid(name); err != nil {
+		return nil, plan, invalidf("%v", err)
+	}
+	if err := v.user.check(k.request(name)); err != nil {
+		return nil, plan, err
+	}
+	copies, err := k.copiesOn(v, v.r.PostForm["broker"], name)
+	if err == nil {
+		edits, err = k.edits(v, name, copies)
+	}
+	if err == nil {
+		plan, err = k.plan(v, copies, edits)
+	}
+	return edits, plan, err
 }
 
 func (k *kind[T]) ask(v *visit) {
-	name, isNew := v.required("name"), v.Field("new") != ""
-	if err := k.valid(name); v.OK() && err != nil {
-		v.fail(invalidf("%v", err))
-	}
-	if v.OK() {
-		v.fail(v.user.check(k.request(k.defaults(name))))
-	}
-	if v.OK() && v.Field("like") != "" {
-		v.fail(k.fillLike(v, name, v.Field("like")))
-	}
-	var present []placed[T]
-	if brokers := v.chosenMasters(); v.OK() {
-		var err error
-		present, err = k.readAll(v, brokers, name)
-		v.fail(err)
-	}
-	var (
-		cards    []settingsCard
-		warnings []phrase.Phrase
-		edits    []brokerEdit
-	)
-	for _, p := range present {
-		to, err := k.entered(p, v.r.PostForm)
-		v.fail(err)
-		var from *T
-		if p.exists {
-			from = &p.config
-		}
-		if p.exists && isNew {
-			v.fail(refusef(http.StatusConflict, "%s exists on %s already.", name, p.broker.Name))
-		}
-		if values := k.values(from, &to); v.OK() && len(values) > 0 {
-			edit := brokerEdit{p.broker.Name, p.exists, url.Values{}}
-			for _, value := range values {
-				edit.values.Set(value.Name, value.Value)
-				if value.Previous != nil {
-					edit.values.Set(shownPrefix+value.Name, *value.Previous)
-				}
-			}
-			cards, edits = withCard(cards, p.broker.Name, values), append(edits, edit)
-			warnings = append(warnings, k.warnings(v, p.broker, from, to)...)
-		}
-	}
-	if v.OK() && len(edits) == 0 {
-		v.fail(invalidf("These are the present settings, so there is nothing to change."))
-	}
+	name := v.required("name")
 	if !v.OK() {
 		k.form(v)
 		return
 	}
-	c := change{
-		Question: phrase.Of("Change the settings of %s?", name), Button: phrase.Of("Change"), Back: k.page + "?name=" + url.QueryEscape(name),
-		details: fmt.Sprint(edits), run: func(v *visit) (phrase.Phrase, error) { return k.apply(v, name, edits) },
+	edits, plan, err := k.preview(v, name)
+	if err != nil {
+		v.fail(err)
+		k.form(v)
+		return
 	}
-	if isNew {
+	var cards []settingsCard
+	var details []string
+	for _, s := range plan.Steps {
+		cards = withCard(cards, s.Broker.Name, k.changesOf(s))
+		details = append(details, fmt.Sprint(s.Broker.Name, admin.Differences(s.Config, s.After)))
+	}
+	c := change{
+		Question: phrase.Of("Change the settings of %s?", name), Button: phrase.Of("Change"), Back: k.Noun + "?name=" + url.QueryEscape(name),
+		details: strings.Join(details, " "), run: func(v *visit) (phrase.Phrase, error) { return k.apply(v, name, edits, plan) },
+	}
+	if v.Field("new") != "" {
 		c.Question, c.Button, c.cancel = phrase.Of("Create %s?", name), phrase.Of("Create"), k.section
 	}
-	warnings = slices.CompactFunc(warnings, func(a, b phrase.Phrase) bool { return a.String() == b.String() })
-	v.ask("ask settings", k.section, c, data{"Settings": cards, "Warnings": warnings})
+	v.ask("ask settings", k.section, c, data{"Settings": cards, "Warnings": append(warningsOf(plan.Stakes), plan.Notes...)})
+}
+
+// warningsOf returns the words with which a command refuses the same change.
+func warningsOf(stakes admin.Stakes) (warnings []phrase.Phrase) {
+	for _, stake := range stakes {
+		warnings = append(warnings, stake.Phrase())
+	}
+	return warnings
 }
 
 // apply makes the edits on the brokers as they are now: since the preview a master may have
-// changed, and so may the settings that the user has left alone.
-func (k *kind[T]) apply(v *visit, name string, edits []brokerEdit) (done phrase.Phrase, err error) {
-	brokers, err := v.admin.Brokers(v.ctx())
+// changed, and so may the settings that the user has left alone. It does no harm that the preview has not named.
+func (k *kind[T]) apply(v *visit, name string, edits map[string]admin.Edit[T], previewed admin.Plan[T]) (done phrase.Phrase, err error) {
+	copies, err := k.copiesOn(v, slices.Collect(maps.Keys(edits)), name)
 	if err != nil {
 		return done, err
 	}
+	for _, c := range copies {
+		if slices.ContainsFunc(previewed.Steps, func(s admin.Revision[T]) bool { return s.Broker.Name == c.Broker.Name && s.Exists != c.Exists }) {
+			return done, refusef(http.StatusConflict, "%s was created or deleted on %s since the preview, and was left as it is.", name, c.Broker.Name)
+		}
+	}
+	plan, err := k.plan(v, copies, edits)
+	if err != nil {
+		return done, err
+	}
+	for _, stake := range plan.Stakes {
+		if previewed.Stakes.Index(stake.Harm) < 0 {
+			return done, refusef(http.StatusConflict, "Nothing was changed, because the preview has lacked this warning: %s", stake.Phrase())
+		}
+	}
+	steps, err := k.CarryOut(v.ctx(), v.admin, plan.Steps)
 	var saved []string
-	err = admin.Each(edits, func(edit brokerEdit) error {
-		i := slices.IndexFunc(brokers, func(b admin.Broker) bool { return b.Name == edit.broker && b.ID == 0 })
-		if i < 0 {
-			return phrase.Errorf("broker %s has no master and was left out", edit.broker)
-		}
-		written, err := k.applyAt(v, brokers[i], name, edit)
-		if written {
-			saved = append(saved, edit.broker)
-		}
-		return err
-	})
+	for _, s := range steps {
+		saved = append(saved, s.Broker.Name)
+	}
 	if len(saved) > 0 {
 		done = phrase.Of("%s is saved on %s.", name, strings.Join(saved, ", "))
 	}
 	return done, err
-}
-
-func (k *kind[T]) applyAt(v *visit, b admin.Broker, name string, edit brokerEdit) (written bool, err error) {
-	now, err := k.readAll(v, []admin.Broker{b}, name)
-	if err != nil {
-		return false, err
-	}
-	if now[0].exists != edit.exists {
-		return false, refusef(http.StatusConflict, "%s was created or deleted on %s since the preview, and was left as it is.", name, b.Name)
-	}
-	to, err := k.entered(now[0], edit.values)
-	if err == nil {
-		err = k.write(v, b, now[0].config, to)
-	}
-	if err != nil {
-		return false, err
-	}
-	// A broker of an earlier RocketMQ accepts the settings of a later one, and drops them.
-	kept, _, err := k.read(v.admin, v.ctx(), b.Addr, name)
-	if dropped := k.values(&kept, &to); err == nil && len(dropped) > 0 {
-		err = phrase.Errorf("%s has not kept the setting “%s”; its version may lack it.", b.Name, dropped[0].Label)
-	}
-	return true, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"net/http"
 	"net/netip"
 	"net/url"
 	"os"
@@ -12,9 +13,11 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
@@ -41,17 +44,17 @@ func TestCreateAndChangeTopic(t *testing.T) {
 		b := r.addBroker("broker-b")
 		asked := r.get("topic-settings").want(200, "New topic", "broker-b").
 			submit("topic-settings", "name=Pay&broker=broker-a&readQueueNums=2&writeQueueNums=2&messageType=FIFO&attributes=queue.type%3DSimpleCQ").
-			want(200, "Create Pay?", "On broker-a Write queues 2", "FIFO")
+			want(200, "Create Pay?", "On broker-a Message type fifo Write queues 2")
 		r.get("topic?name=Pay").want(404)
 		asked.confirmed(200, "Pay is saved on broker-a.")
-		r.get("topic?name=Pay").want(200, "Message type FIFO Attributes queue.type=SimpleCQ", "!broker-b")
+		r.get("topic?name=Pay").want(200, "Message type fifo", "Attributes queue.type=SimpleCQ", "!broker-b")
 		r.post("topic-settings", "new=1&name=Pay&broker=broker-a").want(409, "exists on broker-a")
 
 		must(r.admin.SendTo(t.Context(), &message.Message{Topic: "Pay", Body: []byte("x")}, "broker-a", 1))
 		r.logEnd()
 		asked = r.get("topic-settings?name=Pay").want(200, "does not have it yet").
 			submit("topic-settings", "broker=broker-a&broker=broker-b&readQueueNums=1&writeQueueNums=2&perm=6").
-			want(200, "Read queues 2 → 1", "broker-a drops have 1 message,", "more write queues", "On broker-b")
+			want(200, "Read queues 2 → 1", "hide 1 message in the queues that are dropped (on broker-a)", "more write queues", "On broker-b")
 		// What somebody else changes meanwhile stays, unless the preview has it.
 		other := r.topicConfig(r.pair.Addr, "Pay")
 		other.Perm, other.Attributes = remoting.PermRead, nil
@@ -106,8 +109,8 @@ func TestOnlyChangedSettingsAreApplied(t *testing.T) {
 		check(b, 4, 4, map[string]string{"message.type": "FIFO", "queue.type": "SimpleCQ"})
 		check(c, 6, 2, map[string]string{"message.type": "FIFO", "reserve.time": "6"})
 
-		r.get("topic-settings?name=Pay&from=broker-b").edited("topic-settings", "broker=broker-b&perm=6").confirmed(200)
-		r.get("topic-settings?name=Pay").edited("topic-settings", "broker=broker-b&attributes=reserve.time%3D5").want(200, "broker-b ends").confirmed(200)
+		r.get("topic-settings?name=Pay&from=broker-b").edited("topic-settings", "broker=broker-b&perm=read-write").confirmed(200)
+		r.get("topic-settings?name=Pay").edited("topic-settings", "broker=broker-b&retention=5h").want(200, "broker-b ends").confirmed(200)
 		check(b, 6, 4, map[string]string{"message.type": "FIFO", "queue.type": "SimpleCQ", "reserve.time": "5"})
 	})
 }
@@ -150,7 +153,7 @@ func TestDormantReserveTimeIsNotSent(t *testing.T) {
 			}
 		}
 		const both = "broker=broker-a&broker=former-java&"
-		r.get("topic-settings?name=Old").edited("topic-settings", both+"messageType=FIFO").want(200, "!reserve.time").confirmed(200)
+		r.get("topic-settings?name=Old").edited("topic-settings", both+"messageType=FIFO").want(200, "!reserve.time", "!Retention 6h", "! ends ").confirmed(200)
 		check(old.Addr(), "6", 0)
 		check(r.pair.Addr, "", 0)
 
@@ -172,11 +175,12 @@ func TestSettingsOfAnArchivedTopic(t *testing.T) {
 		must(0, r.admin.UpdateTopic(t.Context(), r.pair.Addr, config))
 		form := r.get("topic-settings?name=Orders")
 		form.edited("topic-settings", set+"archive.id%3D"+id).want(400, "only with gantry admin")
-		form.edited("topic-settings", set+"reserve.time%3D-1").want(200, "Without reserve.time")
-		form.edited("topic-settings", set+"reserve.time%3D9000").want(200, "!Without reserve.time", "!"+id).confirmed(200)
+		form.edited("topic-settings", set+"reserve.time%3D-1").want(200, "ends the topic's messages when they are 3d old", "!cannot be undone")
+		form.edited("topic-settings", set+"reserve.time%3D9000").want(200, "! ends ", "!"+id).confirmed(200)
 		if got := r.topicConfig(r.pair.Addr, "Orders"); !metadata.NamesArchive(&got, id) {
 			t.Errorf("got %+v", got)
 		}
+		r.post("delete-topic", "name=Orders").want(200, "restoreTopic", "!cannot be undone")
 	})
 }
 
@@ -185,18 +189,20 @@ func TestBadSettings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()
 		for form, text := range map[string]string{
-			"new=1&name=a+b&broker=broker-a":                 "a b",
-			"name=Orders&perm=4":                             "at least one broker",
-			"name=Orders&perm=4&broker=broker-a&broker=gone": "registered",
-			"name=Orders&broker=broker-a&perm=6":             "nothing to change",
-			"name=Orders&broker=broker-a&perm=9":             "not one of the choices",
-			"name=Orders&broker=broker-a&readQueueNums=-1":   "Read queues: ",
-			"name=Orders&broker=broker-a&attributes=a":       "not NAME=VALUE",
+			"new=1&name=a+b&broker=broker-a":                                       "a b",
+			"name=Orders&perm=4":                                                   "at least one broker",
+			"name=Orders&perm=4&broker=broker-a&broker=gone":                       "registered",
+			"name=Orders&broker=broker-a&perm=6":                                   "nothing to change",
+			"name=Orders&broker=broker-a&perm=9":                                   "give one of read-write",
+			"name=Orders&broker=broker-a&readQueueNums=-1":                         "Read queues: ",
+			"name=Orders&broker=broker-a&readQueueNums=65537":                      "from 0 to 65536",
+			"name=Orders&broker=broker-a&retention=1d&attributes=reserve.time%3D3": "given twice",
+			"name=Orders&broker=broker-a&attributes=a":                             "not NAME=VALUE",
 		} {
 			r.post("topic-settings", form).want(400, text, "Preview")
 		}
 		r.post("group-settings", "name=billing&broker=broker-a&groupRetryPolicy=%7B").want(400, "Retry delays: ")
-		r.post("topic-settings", "name=Orders&broker=broker-a&attributes=a%3Db").confirmed(400, "unsupported attribute", "!saved")
+		r.post("topic-settings", "name=Orders&broker=broker-a&attributes=a%3Db").want(400, "unsupported attribute", "!saved")
 		r.get("topic-settings?name=None").want(404)
 	})
 }
@@ -288,16 +294,83 @@ func FuzzSettings(f *testing.F) {
 	})
 }
 
-func checkRoundTrip[T any](t *testing.T, k *kind[T], form url.Values) {
-	config, err := k.entered(placed[T]{config: k.defaults("x"), exists: form.Has("exists")}, form)
+func checkRoundTrip[T admin.Config](t *testing.T, k *kind[T], form url.Values) {
+	entered := func(form url.Values) (config T, err error) {
+		c := admin.Copy[T]{Config: k.Defaults("x"), Exists: form.Has("exists")}
+		w, err := k.entered(c, form)
+		if err != nil {
+			return config, err
+		}
+		steps, err := k.Steps([]admin.Copy[T]{c}, w.Apply)
+		if err != nil {
+			return config, err
+		}
+		return steps[0].After, nil
+	}
+	config, err := entered(form)
 	if err != nil {
 		return
 	}
 	shown := url.Values{}
-	for _, value := range k.values(nil, &config) {
-		shown.Set(value.Name, value.Value)
+	for _, f := range k.formFields(&visit{r: new(http.Request)}, config) {
+		shown.Set(f.Name, f.Value)
 	}
-	if again, err := k.entered(placed[T]{config: k.defaults("x")}, shown); err != nil || k.values(&config, &again) != nil {
+	if again, err := entered(shown); err != nil || len(admin.Differences(config, again)) > 0 {
 		t.Errorf("%v became %+v, %v", shown, again, err)
 	}
+}
+
+// operator.md, row 17
+func TestPreviewHasTheWarningsOfTheCommands(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct{ page, first, change, warning string }{
+		{"topic", "type=fifo", "messageType=normal", "a topic that is no longer ordered could deliver 1 message out of order (on broker-a)"},
+		{"topic", "type=normal", "messageType=lite", "so the new type would hide 1 message"},
+		{"topic", "type=fifo", "readQueueNums=2&writeQueueNums=2", "new messages could overtake 1 message"},
+		{"topic", "retention=2h", "retention=1h", "a retention of 1h would end 1 message at once"},
+		{"topic", "type=lite", "attributes=lite.topic.expiration%3D5", "the shorter life of lite topics would end up to 1 message"},
+		{"topic", "type=normal", "perm=write-only", "would hide 1 message and all that is sent later"},
+		{"group", "keep-unread=true", "keep-unread=false", "expiry would no longer wait for the group's backlog of 1 message"},
+		{"group", "attributes=keep.unread.topics%3DOrders", "attributes=", "expiry would no longer wait"},
+		{"group", "ordered=true", "consumeMessageOrderly=false", "backlog of 1 message, and all later ones, out of order"},
+		{"group", "retries=1", "consumeEnable=false", "would not get its backlog of 1 message"},
+		{"group", "retries=1", "retryQueueNums=0", "with none a message that fails is dropped"},
+		{"group", "retries=1", "attributes=lite.bind.topic%3DOther", "would hide 1 message from the group"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, Options{}).orders()
+			action, name := tc.page+"-settings", map[string]string{"topic": "Orders", "group": "billing"}[tc.page]
+			r.send("x")
+			r.post(action, "broker=broker-a&name="+name+"&"+tc.first).confirmed(200)
+			if strings.Contains(tc.warning, "would end") {
+				time.Sleep(61 * time.Minute)
+			}
+			form := r.get(action + "?name=" + name)
+			form.edited(action, "broker=broker-a&"+tc.change).want(200, tc.warning, "!cannot be undone")
+			r.header.Set("Accept-Language", "zh")
+			form.edited(action, "broker=broker-a&"+tc.change).want(200, "条消息", "!%!", "!would").confirmed(200)
+		})
+	}
+}
+
+func TestNoHarmIsDoneThatThePreviewHasNotNamed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).orders()
+		asked := r.post("topic-settings", "name=Orders&broker=broker-a&type=lite").want(200, "!would hide")
+		r.send("x")
+		asked.confirmed(409, "the new type would hide 1 message")
+		r.get("topic?name=Orders").want(200, "Message type unspecified")
+	})
+}
+
+func TestJSONOfSettingsHasRocketMQsNamesAndValues(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).orders()
+		r.post("topic-settings", "name=Orders&broker=broker-a&type=fifo&retention=2d&send-bytes=1KiB").want(200, "Retention default → 2d", "!Attributes").confirmed(200)
+		r.get("topic?name=Orders&format=json").want(200, `"name":"messageType","value":"FIFO"`, `"name":"perm","value":"6"`,
+			`"name":"sendRate","value":""`, `"name":"sendBytes","value":"1024"`, `"name":"attributes","value":"reserve.time=48"`)
+		r.post("topic-settings", "name=Orders&broker=broker-a&attributes=").want(200, "Retention 2d → default")
+	})
 }

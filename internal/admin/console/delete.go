@@ -10,14 +10,16 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // clustersOf returns all brokers of each cluster to which one of some brokers belongs. Topics
-// and groups are deleted from whole clusters, as "gantry admin" deletes them.
-func (v *visit) clustersOf(some []admin.Broker) (clusters [][]admin.Broker, err error) {
+// and groups are deleted from whole clusters, as "gantry admin" deletes them. It fails if a broker is
+// missing that may have topic, or any broker if that is "".
+func (v *visit) clustersOf(some []admin.Broker, topic string) (clusters [][]admin.Broker, err error) {
 	all, err := v.admin.Brokers(v.ctx())
 	for i, b := range all {
 		switch {
@@ -31,13 +33,16 @@ func (v *visit) clustersOf(some []admin.Broker) (clusters [][]admin.Broker, err 
 	if err == nil && len(clusters) == 0 {
 		err = refusef(http.StatusConflict, "The brokers are no longer registered. Nothing was changed.")
 	}
-	return clusters, cmp.Or(err, requireMasters(slices.Concat(clusters...)))
+	if err == nil {
+		err = v.admin.RequireAll(v.ctx(), admin.Reach{Brokers: slices.Concat(clusters...), Topic: topic})
+	}
+	return clusters, err
 }
 
 // deletion returns the change that calls remove for the clusters of some brokers.
-func deletion(name string, brokers []admin.Broker, remove func(v *visit, cluster []admin.Broker) error) change {
+func deletion(name, topic string, brokers []admin.Broker, remove func(v *visit, cluster []admin.Broker) error) change {
 	return change{Button: phrase.Of("Delete"), Destroys: true, run: func(v *visit) (done phrase.Phrase, err error) {
-		clusters, err := v.clustersOf(brokers)
+		clusters, err := v.clustersOf(brokers, topic)
 		if err == nil {
 			err = admin.Each(clusters, func(cluster []admin.Broker) error { return remove(v, cluster) })
 		}
@@ -62,7 +67,7 @@ func (v *visit) askDeleteTopic() {
 	}
 	brokers, err := v.admin.TopicBrokers(v.ctx(), name)
 	if err == nil {
-		_, err = v.clustersOf(brokers)
+		_, err = v.clustersOf(brokers, name)
 	}
 	if err != nil {
 		v.refuse(err)
@@ -75,15 +80,24 @@ func (v *visit) askDeleteTopic() {
 	v.fail(err)
 	groups, err := v.admin.TopicProgress(v.ctx(), name)
 	v.fail(err)
+	copies, err := topicKind.readAll(v, brokers, name)
+	v.fail(err)
 	if !v.OK() {
 		v.refuse(nil)
 		return
 	}
-	c := deletion(name, brokers, func(v *visit, cluster []admin.Broker) error { return v.admin.DeleteTopic(v.ctx(), cluster, name) })
+	c := deletion(name, name, brokers, func(v *visit, cluster []admin.Broker) error { return v.admin.DeleteTopic(v.ctx(), cluster, name) })
 	c.Question, c.Back, c.cancel = phrase.Of("Delete the topic %s?", name), "topics", "topic?name="+url.QueryEscape(name)
 	v.ask("ask delete topic", "topics", c, data{
 		"Brokers": namesOf(brokers), "Messages": sizes[name].Messages, "Bytes": sizes[name].Bytes, "Groups": v.groupTable("", summariesOf(groups)),
+		"Warnings": warningsOf(v.admin.WeighTopicDeletion(v.ctx(), brokers, name)), "Archived": slices.ContainsFunc(copies, mayBeArchived),
 	})
+}
+
+// mayBeArchived reports whether a topic has an archive, or settings with which it may be getting one.
+func mayBeArchived(c admin.TopicCopy) bool {
+	p := lifetime.PolicyOf(&c.Config, lifetime.AnyBroker)
+	return c.Config.Attributes[metadata.AttrArchiveID] != "" || p.Asked > 0 || p.Compacted
 }
 
 func (v *visit) askDeleteGroup() {
@@ -108,7 +122,7 @@ func (v *visit) askDeleteGroup() {
 		return
 	}
 	retries := slices.DeleteFunc(slices.Clone(progress.Queues), func(q admin.QueueProgress) bool { return !strings.HasPrefix(q.Topic, message.RetryPrefix) })
-	c := deletion(name, brokers, func(v *visit, cluster []admin.Broker) error {
+	c := deletion(name, "", brokers, func(v *visit, cluster []admin.Broker) error {
 		if err := admin.OnMasters(cluster, func(b admin.Broker) error { return v.admin.DeleteGroupAt(v.ctx(), b.Addr, name, true) }); err != nil {
 			return err
 		}
@@ -117,7 +131,7 @@ func (v *visit) askDeleteGroup() {
 	c.Question, c.Back, c.cancel = phrase.Of("Delete the group %s?", name), "groups", groupLink(name)
 	v.ask("ask delete group", "groups", c, data{
 		"Brokers": namesOf(brokers), "Lag": progress.Lag, "LagIncomplete": v.noteGaps(progress.Gaps), "Retries": total(retries, func(q admin.QueueProgress) int64 { return q.Lag }),
-		"DeadLetters": contentsOf(dead).Messages, "Clients": len(online.Connections),
+		"DeadLetters": contentsOf(dead).Messages, "Clients": len(online.Connections), "Warnings": warningsOf(v.admin.WeighGroupDeletion(v.ctx(), brokers, name)),
 	})
 }
 
@@ -129,16 +143,12 @@ func (v *visit) brokersOfGroup(name string) (brokers []admin.Broker) {
 	all, listErr := v.admin.Brokers(v.ctx())
 	present, err := groupKind.readAll(v, admin.Leaders(all), name)
 	v.fail(cmp.Or(listErr, err))
-	for _, p := range present {
-		if p.exists {
-			brokers = append(brokers, p.broker)
-		}
-	}
+	brokers = admin.BrokersOf(admin.Existing(present))
 	if v.OK() && len(brokers) == 0 {
 		v.fail(admin.NotFoundf("no broker has %q", name))
 	}
 	if v.OK() {
-		_, err = v.clustersOf(brokers)
+		_, err = v.clustersOf(brokers, "")
 		v.fail(err)
 	}
 	return brokers

@@ -79,7 +79,7 @@ func (v *visit) buttonOf(a doctor.Action) (b button) {
 // button returns the form that names only the settings and attributes of an action, so that all
 // others stay as they are.
 func (k *kind[T]) button(v *visit, name string, a doctor.Action) button {
-	b := button{Page: k.page + "-settings", allowed: v.user.permits(k.request(k.defaults(name)))}
+	b := button{Page: k.Noun + "-settings", allowed: v.user.permits(k.request(name))}
 	b.Fields = slices.Concat([]pair{{"name", name}, {"like", a.Like}}, repeated("broker", a.Brokers), pairsOf(a.Settings))
 	var set, removed []string
 	for _, p := range pairsOf(a.Attributes) {
@@ -90,7 +90,7 @@ func (k *kind[T]) button(v *visit, name string, a doctor.Action) button {
 		}
 	}
 	if len(a.Attributes) > 0 {
-		b.Fields = append(b.Fields, pair{"attributes", strings.Join(set, ",")}, pair{shownPrefix + "attributes", strings.Join(removed, ",")})
+		b.Fields = append(b.Fields, pair{attributesField, strings.Join(set, ",")}, pair{shownPrefix + attributesField, strings.Join(removed, ",")})
 	}
 	return b
 }
@@ -103,9 +103,9 @@ func (k *kind[T]) describe(a doctor.Action) (all phrase.Phrase) {
 		}
 		all = p
 	}
-	for _, s := range k.settings {
-		if value, ok := a.Settings[s.name]; ok {
-			add(phrase.Of("“%s: %s”", s.label, s.shown(value)))
+	for _, p := range k.fields() {
+		if stored, ok := a.Settings[fieldName(p)]; ok {
+			add(phrase.Of("“%s: %s”", p.Label, p.Explain(stored)))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(a.Attributes)) {

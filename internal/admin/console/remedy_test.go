@@ -57,12 +57,12 @@ func TestRemedyIsAButtonWithAPreview(t *testing.T) {
 		examine := r.watched()
 		examine()
 		for _, path := range []string{"", "findings", "group?name=billing", "topic?name=Orders"} {
-			r.get(path).press("Permission: read and write").want(200, "write-only → read and write", "!Read queues", "Nothing has been changed yet")
+			r.get(path).press("Permission: read-write").want(200, "write-only → read-write", "!Read queues", "Nothing has been changed yet")
 		}
 		if perm := r.topicConfig(r.pair.Addr, "Orders").Perm; perm != remoting.PermWrite {
 			t.Fatalf("the preview has made the permission %d", perm)
 		}
-		r.get("findings").press("Permission: read and write").confirmed(200, "Orders is saved on broker-a")
+		r.get("findings").press("Permission: read-write").confirmed(200, "Orders is saved on broker-a")
 		r.get("findings").press("Resend all").want(200, "Send 1 dead letter of billing again?")
 		examine()
 		r.get("findings").want(200, "!cannot be read")
@@ -76,14 +76,14 @@ func TestRemediesChangeOnlyWhatTheyName(t *testing.T) {
 		r.post("topic-settings", "name=Orders&broker=broker-a&readQueueNums=3&writeQueueNums=3&messageType=FIFO&attributes=reserve.time%3D100").confirmed(200)
 		r.post("group-settings", "name=billing&broker=broker-a&consumeEnable=false&consumeMessageOrderly=true&retryMaxTimes=3&groupRetryPolicy=1s+2m&attributes=keep.unread%3Dtrue").confirmed(200)
 
-		r.act(doctor.Action{Kind: doctor.CreateTopic, Topic: "Orders", Brokers: both[1:], Like: "broker-a"}).want(200, "Create Orders?", "FIFO").confirmed(200)
+		r.act(doctor.Action{Kind: doctor.CreateTopic, Topic: "Orders", Brokers: both[1:], Like: "broker-a"}).want(200, "Create Orders?", "fifo").confirmed(200)
 		r.act(doctor.Action{Kind: doctor.CreateGroup, Group: "billing", Brokers: both[1:], Like: "broker-a"}).want(200, "Create billing?").confirmed(200)
 		r.act(doctor.Action{Kind: doctor.ChangeTopic, Topic: "Orders", Brokers: both, Settings: map[string]string{"readQueueNums": "5"}}).confirmed(200)
 		r.act(doctor.Action{Kind: doctor.ChangeTopic, Topic: "Orders", Brokers: both, Attributes: map[string]string{"reserve.time": "200"}}).confirmed(200)
 		r.act(doctor.Action{Kind: doctor.ChangeGroup, Group: "billing", Brokers: both, Settings: map[string]string{"consumeEnable": "true"}}).confirmed(200)
-		r.get("topic?name=Orders").want(200, "On broker-a, broker-b Write queues 3 Read queues 5 Permission read and write Message type FIFO Attributes reserve.time=200")
-		r.get("group?name=billing").want(200, "On broker-a, broker-b May consume yes", "Ordered delivery yes Retries before a dead letter 3", "1s 2m", "keep.unread=true")
-		r.act(doctor.Action{Kind: doctor.ChangeGroup, Group: "billing", Brokers: both, Attributes: map[string]string{"keep.unread": ""}}).want(200, "keep.unread=true → none")
+		r.get("topic?name=Orders").want(200, "On broker-a, broker-b Message type fifo Write queues 3 Read queues 5 Retention 200h Permission read-write")
+		r.get("group?name=billing").want(200, "On broker-a, broker-b Ordered delivery yes Retries before a dead letter 3", "1s 2m", "Keep unread messages yes May consume yes")
+		r.act(doctor.Action{Kind: doctor.ChangeGroup, Group: "billing", Brokers: both, Attributes: map[string]string{"keep.unread": ""}}).want(200, "Keep unread messages yes → no")
 
 		r.post("group-settings", "name=billing&broker=broker-a&consumeMessageOrderly=false").want(200, "no longer ordered")
 		r.act(doctor.Action{Kind: doctor.CreateTopic, Topic: "New", Brokers: both, Like: "broker-a"}).want(404, `broker-a does not have "New"`)
@@ -154,7 +154,7 @@ func TestButtonsObeyRightsAndReadOnly(t *testing.T) {
 		}}}).ailing()
 		r.watched()()
 		r.login("ann", "hers")
-		const open, resend = "Permission: read and write", "Resend all"
+		const open, resend = "Permission: read-write", "Resend all"
 		findings := r.get("findings").want(200, open, resend)
 
 		r.header.Set("Sec-Fetch-Site", "cross-site")

@@ -43,10 +43,12 @@ func (v *visit) askReset() {
 		v.fail(v.user.check(resetRequest(r.Group, r.Topic)))
 	}
 	var moves []moveRow
+	var stakes admin.Stakes
 	if v.OK() {
-		var err error
-		moves, err = moveRows(v.admin.PreviewReset(v.ctx(), r))
-		v.fail(err)
+		planned, err := v.admin.PreviewReset(v.ctx(), r)
+		v.fail(cmp.Or(err, v.admin.RequireAll(v.ctx(), admin.Reach{Topic: r.Topic})))
+		moves, _ = moveRows(planned, nil)
+		v.admin.WeighMoves(v.ctx(), &stakes, planned)
 	}
 	if !v.OK() {
 		v.resetForm()
@@ -59,7 +61,7 @@ func (v *visit) askReset() {
 	v.ask("ask reset", "groups", change{
 		Question: phrase.Of("Reset %s in %s to %s?", r.Group, r.Topic, target), Button: phrase.Of("Reset offsets"), Back: groupLink(r.Group),
 		run: func(v *visit) (phrase.Phrase, error) { return resetDone(moveRows(v.admin.ResetOffsets(v.ctx(), r))) },
-	}, data{"Moves": moves, "Effect": effectOf(moves), "ToEnd": r.To.IsZero() && !r.BackOnly, "form": "reset?" + form.Encode()})
+	}, data{"Moves": moves, "Effect": effectOf(moves), "ToEnd": r.To.IsZero() && !r.BackOnly, "form": "reset?" + form.Encode(), "Warnings": warningsOf(stakes)})
 }
 
 // A moveRow is a move with the messages that the group gets again or skips.

@@ -1,134 +1,60 @@
 package console
 
 import (
-	"fmt"
-	"maps"
+	"cmp"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
-
-// A setting is one field of the configuration T of a topic or a group, as text.
-type setting[T any] struct {
-	name        string // in forms and in JSON
-	label, hint phrase.Phrase
-	choices     []choice // nil: the user types the value
-	get         func(*T) string
-	set         func(*T, string) error
-	// edit, which a list has instead of set, changes the entries in which two texts differ and leaves the others.
-	edit func(t *T, before, after string) error
-	// dormant returns the entries that are stored without effect, and would get one if they were
-	// sent to another broker. It may be nil.
-	dormant func(*T) string
-	// A value that is made for programs has typed, which turns it into a text that set takes too,
-	// and explain, which turns it into words.
-	typed   func(value string) string
-	explain func(value string) phrase.Phrase
-}
 
 type choice struct {
 	Value string
 	Label phrase.Phrase
 }
 
-// shown returns a value as pages show it.
-func (s setting[T]) shown(value string) phrase.Phrase {
-	if i := slices.IndexFunc(s.choices, func(c choice) bool { return c.Value == value }); i >= 0 {
-		return s.choices[i].Label
-	}
-	if s.explain != nil {
-		return s.explain(value)
-	}
-	if value == "" {
-		return phrase.Of("none")
-	}
-	return phrase.Verbatim(value)
+// fieldName is the name of a property in forms and in JSON.
+func fieldName[T admin.Config](p *admin.Property[T]) string { return cmp.Or(p.OldName, p.Word) }
+
+// fields returns the properties that the console shows.
+func (k *kind[T]) fields() []*admin.Property[T] {
+	return slices.DeleteFunc(slices.Clone(k.Properties), func(p *admin.Property[T]) bool { return p.NoField })
 }
 
-// inForm returns the setting of a configuration as its field shows it.
-func (s setting[T]) inForm(config *T) string {
-	if s.typed != nil {
-		return s.typed(s.get(config))
-	}
-	return s.get(config)
+// attributesField has the attributes without a field of their own.
+const attributesField = "attributes"
+
+var attributesLabel = phrase.Of("Attributes")
+
+// otherAttributes returns the text of attributesField.
+func (k *kind[T]) otherAttributes(config T) string {
+	return listAttributes(k.AttributesOf(config, func(p *admin.Property[T]) bool { return !p.NoField }))
 }
 
-func (s setting[T]) withHint(hint phrase.Phrase) setting[T] {
-	s.hint = hint
-	return s
+// scriptAttributes is otherAttributes for scripts. They rely on finding every attribute there for
+// which JSON has no OldName, and on removing one by leaving it out.
+func (k *kind[T]) scriptAttributes(config T) string {
+	return listAttributes(k.AttributesOf(config, func(p *admin.Property[T]) bool { return p.OldName != "" }))
 }
 
-func numberSetting[T any, N int32 | int64](name string, label phrase.Phrase, least, most N, field func(*T) *N) setting[T] {
-	return setting[T]{
-		name: name, label: label,
-		get: func(t *T) string { return fmt.Sprint(*field(t)) },
-		set: func(t *T, text string) error {
-			n, err := strconv.ParseInt(text, 10, 64)
-			if err != nil || n < int64(least) || n > int64(most) {
-				return phrase.Errorf("%q is not a number from %d to %d", text, least, most)
-			}
-			*field(t) = N(n)
-			return nil
-		},
+func listAttributes(attributes map[string]string) string {
+	var entries []string
+	for _, p := range pairsOf(attributes) {
+		entries = append(entries, p.Name+"="+p.Value)
 	}
+	return strings.Join(entries, ", ")
 }
 
-func flagSetting[T any](name string, label phrase.Phrase, field func(*T) *bool) setting[T] {
-	return setting[T]{
-		name: name, label: label, choices: []choice{{"true", phrase.Of("yes")}, {"false", phrase.Of("no")}},
-		get: func(t *T) string { return strconv.FormatBool(*field(t)) },
-		set: func(t *T, text string) error {
-			*field(t) = text == "true"
-			return nil
-		},
-	}
-}
-
-// attributesSetting has all attributes but the one named except, which has a setting of its own.
-func attributesSetting[T any](except string, field func(*T) *map[string]string) setting[T] {
-	list := func(t *T) string {
-		var entries []string
-		for _, p := range pairsOf(*field(t)) {
-			if p.Name != except {
-				entries = append(entries, p.Name+"="+p.Value)
-			}
-		}
-		return strings.Join(entries, ", ")
-	}
-	edit := func(t *T, before, after string) error {
-		from, _ := parseAttributes(before, except) // a broker may hold what a user cannot enter
-		to, err := parseAttributes(after, except)
-		if err != nil {
-			return err
-		}
-		all := make(map[string]string)
-		maps.Copy(all, *field(t))
-		for change, value := range attributeChanges(from, to) {
-			if name, isSet := strings.CutPrefix(change, "+"); isSet {
-				all[name] = value
-			} else {
-				delete(all, change[1:])
-			}
-		}
-		*field(t) = all
-		return nil
-	}
-	return setting[T]{
-		name: "attributes", label: phrase.Of("Attributes"), hint: phrase.Of("NAME=VALUE, separated by commas"),
-		get: list, edit: edit,
-	}
-}
-
-// parseAttributes reads a list in which the name except must not occur. It returns all entries, also beside an error.
-func parseAttributes(text, except string) (all map[string]string, err error) {
+// parseAttributes returns all entries of a list, also beside an error.
+func parseAttributes(text string) (all map[string]string, err error) {
 	all = make(map[string]string)
 	for _, entry := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' }) {
 		name, value, _ := strings.Cut(entry, "=")
 		name, value = strings.TrimPrefix(strings.TrimSpace(name), "+"), strings.TrimSpace(value) // the commands spell it +name
-		if err == nil && (name == "" || value == "" || name == except || all[name] != "") {
+		if err == nil && (name == "" || value == "" || all[name] != "") {
 			err = phrase.Errorf("%q is not NAME=VALUE, or is given twice", entry)
 		}
 		all[name] = value
@@ -136,20 +62,46 @@ func parseAttributes(text, except string) (all map[string]string, err error) {
 	return all, err
 }
 
-// attributeChanges returns the attributes of a request that turns from into to.
-func attributeChanges(from, to map[string]string) map[string]string {
-	changes := make(map[string]string)
-	for name := range from {
-		if _, kept := to[name]; !kept {
-			changes["-"+name] = ""
+// wantAttributes asks for the entries in which two lists differ, and leaves the others.
+func wantAttributes[T admin.Config](w *admin.Wanted[T], before, after string) error {
+	from, _ := parseAttributes(before) // a broker may hold what a user cannot enter
+	to, err := parseAttributes(after)
+	if to[metadata.AttrArchiveID] != "" { // a broker sets it by itself, and its value is of no use to another
+		return phrase.Errorf("archive.id is changed only with gantry admin updateTopic")
+	}
+	for _, p := range pairsOf(from) {
+		if _, kept := to[p.Name]; !kept {
+			err = cmp.Or(err, w.SetAttribute(p.Name, nil))
 		}
 	}
-	for name, value := range to {
-		if from[name] != value {
-			changes["+"+name] = value
+	for _, p := range pairsOf(to) {
+		if from[p.Name] != p.Value {
+			err = cmp.Or(err, w.SetAttribute(p.Name, &p.Value))
 		}
 	}
-	return changes
+	return err
+}
+
+// values returns the settings in which to differs from from, or all if from is nil.
+func (k *kind[T]) values(from, to *T) (values []settingValue) {
+	add := func(name string, label phrase.Phrase, read func(T) (string, phrase.Phrase)) {
+		value := settingValue{Name: name, Label: label}
+		value.Value, value.Shown = read(*to)
+		if from != nil {
+			value.Previous = new(string)
+			*value.Previous, value.PreviousShown = read(*from)
+		}
+		if from == nil || *value.Previous != value.Value {
+			values = append(values, value)
+		}
+	}
+	for _, p := range k.fields() {
+		add(fieldName(p), p.Label, func(config T) (string, phrase.Phrase) { return p.Stored(config), p.Explain(p.Stored(config)) })
+	}
+	add(attributesField, attributesLabel, func(config T) (string, phrase.Phrase) {
+		return k.scriptAttributes(config), admin.Translatable(cmp.Or(k.otherAttributes(config), "none"))
+	})
+	return values
 }
 
 // A settingValue is a setting on a page. In a preview it also has the present value.
@@ -159,6 +111,12 @@ type settingValue struct {
 	Previous *string `json:"previous,omitempty"`
 
 	Label, Shown, PreviousShown phrase.Phrase `json:"-"`
+}
+
+// LooksUnchanged reports whether a preview would show the same before and after: the list of
+// attributes in JSON also has some that the page shows in their own fields.
+func (s settingValue) LooksUnchanged() bool {
+	return s.Name == attributesField && s.Previous != nil && s.Shown.String() == s.PreviousShown.String()
 }
 
 // A settingsCard has settings that are the same on some brokers.

@@ -155,6 +155,8 @@ func statusOf(err error) int {
 		return http.StatusForbidden
 	case admin.HasCode(err, remoting.CodeInvalidParameter):
 		return http.StatusBadRequest
+	case errors.Is(err, admin.ErrMissingBroker):
+		return http.StatusConflict
 	case errors.Is(err, admin.ErrNotFound):
 		return http.StatusNotFound
 	}

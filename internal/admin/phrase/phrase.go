@@ -37,6 +37,12 @@ func Count(n int64, singular, plural string) Phrase {
 	return p
 }
 
+// With returns p with a further argument, for a format whose last value is known later.
+func (p Phrase) With(arg any) Phrase {
+	p.args = append(slices.Clip(p.args), arg)
+	return p
+}
+
 // IsZero reports whether p is the zero value.
 func (p Phrase) IsZero() bool { return p.format == "" && len(p.args) == 0 }
 

@@ -19,56 +19,75 @@ import (
 const applySummary = `Create or update the topics, groups and users in a YAML file
 The file has this form:
 
-  topics: [{name: Orders, queues: 4, type: FIFO, attributes: {reserve.time: 24}}]
-  groups: [{name: Billing, ordered: true, retryMaxTimes: 3}]
+  topics: [{name: Orders, queues: 4, type: fifo, retention: 7d}]
+  groups: [{name: Billing, ordered: true, retries: 3}]
   users:
     - name: worker
       passwordFile: worker.password
       policies: [{resources: ["Topic:Orders", "Group:Billing"], actions: [Pub, Sub, Get]}]
 
-Topics and groups also take the other fields of their configurations, by RocketMQ's
-names, such as perm and groupRetryPolicy.
+Topics and groups take the flags of "gantry topic create" and "gantry group create" as
+fields, with the same values. They also take attributes, and RocketMQ's names such as perm.
 The command can be repeated, and deletes no topic, group or user. A listed user has
 exactly the listed policies afterwards.`
 
 // applyInterval is the interval between attempts while apply waits.
 const applyInterval = 500 * time.Millisecond
 
+const fileUsage = "the YAML `file`, or - for the standard input"
+
+// apply is the verb of "gantry admin". Deployments run it unattended and it has no --force, so it
+// only warns of the harms that "gantry apply" refuses.
 func apply(f flags) action {
 	where := f.target()
-	act := applier(f, where, func(context.Context, *session, manifest) (bool, error) { return true, nil })
+	act := applier(f, where, f.name("f,filename!", fileUsage), new(string), func(s *session, r *review) (bool, error) {
+		if err := r.refuseFewerQueues(); err != nil {
+			return false, err
+		}
+		for _, stake := range r.stakes {
+			s.env.Note("warning: %v", stake)
+		}
+		return true, nil
+	})
 	f.cmd.MarkFlagsMutuallyExclusive("brokerAddr", "brokers")
 	return act
 }
 
-// applier returns the action of apply. Before each attempt, review says whether to go on.
-func applier(f flags, where target, review func(context.Context, *session, manifest) (bool, error)) action {
+// applier returns the action of apply. Before each attempt changes something, approve says whether to go on.
+func applier(f flags, where target, file, only *string, approve func(*session, *review) (bool, error)) action {
 	var (
-		file        = f.name("f,filename!", "the YAML `file`")
 		expected    = f.list("brokers", "names of brokers that must have registered, for a cluster that is starting")
 		nameServers = f.toggle("name-servers", "give the users to the name servers too, for those with access control of their own")
 		wait        = f.wait()
 	)
 	return func(ctx context.Context, s *session) error {
-		m, err := readManifest(*file)
+		m, err := s.readManifest(ctx, *file)
 		if err != nil {
 			return err
 		}
 		// A manifest may remove rights and attributes, and hide or end messages.
 		announce := sync.OnceFunc(func() { s.announce(ctx, f.cmd) })
 		attempt := func() error {
-			if err := s.checkRegistered(ctx, where, *expected); err != nil {
+			masters, err := s.mastersToApply(ctx, where, *only, *expected)
+			if err == nil && *only == "" && !where.single() {
+				err = cmp.Or(checkBrokers(m.Topics, masters), checkBrokers(m.Groups, masters))
+			}
+			if err != nil {
 				return err
 			}
-			if goOn, err := review(ctx, s, m); !goOn {
+			r, err := s.review(ctx, where, masters, m)
+			if err != nil {
+				return err
+			}
+			if goOn, err := approve(s, r); !goOn {
 				return err
 			}
 			announce()
-			err := s.onMasters(ctx, where, func(b admin.Broker) error { return s.applyTo(ctx, b, m) })
+			err = admin.Each(masters, func(b admin.Broker) error { return s.applyTo(ctx, b, r, m.Users) })
 			if err != nil || !*nameServers || len(m.Users) == 0 {
 				return err
 			}
-			return admin.Each(s.NameServers(), func(addr string) error { return s.applyTo(ctx, admin.Broker{Addr: addr}, manifest{Users: m.Users}) })
+			return admin.Each(s.NameServers(), func(addr string) error { return s.applyTo(ctx, admin.Broker{Addr: addr}, new(review), m.Users) })
 		}
 		began, noted := time.Now(), ""
 		for {
@@ -94,29 +113,61 @@ func isLasting(err error) bool {
 	return isInvalid || isUsage || errors.Is(err, admin.ErrRefused) || errors.Is(err, errFewerQueues) || admin.HasCode(err, remoting.CodeInvalidParameter)
 }
 
-// checkRegistered returns an error unless the target has brokers of all these names.
-func (s *session) checkRegistered(ctx context.Context, where target, names []string) error {
+// mastersToApply returns the masters of one cluster, or the one with the name or address only. It fails
+// if one is missing. Whoever names the expected brokers does not miss others that have vanished.
+func (s *session) mastersToApply(ctx context.Context, where target, only string, expected []string) ([]admin.Broker, error) {
 	brokers, err := s.brokers(ctx, where)
-	return cmp.Or(err, admin.Each(names, func(name string) error {
+	if err != nil {
+		return nil, err
+	}
+	err = admin.Each(expected, func(name string) error {
 		if !slices.ContainsFunc(brokers, func(b admin.Broker) bool { return b.Name == name }) {
 			return admin.NotFoundf("broker %s has not registered", name)
 		}
 		return nil
-	}))
+	})
+	if err != nil {
+		return nil, err
+	}
+	if only != "" {
+		i := slices.IndexFunc(brokers, func(b admin.Broker) bool { return b.Name == only || b.Addr == only })
+		if i < 0 {
+			return nil, admin.NotFoundf("broker %q is not registered", only)
+		}
+		name := brokers[i].Name
+		brokers = slices.DeleteFunc(brokers, func(b admin.Broker) bool { return b.Name != name })
+	}
+	if len(brokers) == 0 {
+		return nil, admin.NotFoundf("no broker has registered")
+	}
+	if first, last := brokers[0].Cluster, brokers[len(brokers)-1].Cluster; first != last {
+		return nil, usagef("there are several clusters, such as %s and %s: name one with -c", first, last)
+	}
+	err = s.RequireAll(ctx, admin.Reach{Brokers: brokers, Named: where.single() || only != "" || len(expected) > 0})
+	if admin.Partial(err) {
+		err = fmt.Errorf("nothing was done; -b limits the command to one broker: %w", err)
+	}
+	return admin.Leaders(brokers), err
 }
 
 // applyTo applies a manifest to one server. Slaves copy it from their master.
-func (s *session) applyTo(ctx context.Context, b admin.Broker, m manifest) error {
-	addr := b.Addr
-	err := s.applyTopics(ctx, b, m.Topics)
+func (s *session) applyTo(ctx context.Context, b admin.Broker, r *review, users []wantedUser) error {
+	err := s.carryOutAt(ctx, b, r)
 	if err == nil {
-		err = s.applyGroups(ctx, addr, m.Groups)
+		err = admin.Each(users, func(u wantedUser) error { return about("user", u.Name, s.applyUser(ctx, b.Addr, u)) })
 	}
-	if err == nil {
-		err = admin.Each(m.Users, func(u wantedUser) error { return about("user", u.Name, s.applyUser(ctx, addr, u)) })
+	topics, groups := countFor(b, r.topics), countFor(b, r.groups)
+	return s.report(err, object{"addr": b.Addr, "topics": topics, "groups": groups, "users": len(users)},
+		"applied to %s: %s, %s, %s\n", b.Addr, base.Plural(topics, "topic"), base.Plural(groups, "group"), base.Plural(len(users), "user"))
+}
+
+func countFor[T admin.Config](b admin.Broker, all []planned[T]) (n int) {
+	for _, p := range all {
+		if p.isFor(b.Name) {
+			n++
+		}
 	}
-	return s.report(err, object{"addr": addr, "topics": len(m.Topics), "groups": len(m.Groups), "users": len(m.Users)},
-		"applied to %s: %s, %s, %s\n", addr, base.Plural(len(m.Topics), "topic"), base.Plural(len(m.Groups), "group"), base.Plural(len(m.Users), "user"))
+	return n
 }
 
 func about(kind, name string, err error) error {

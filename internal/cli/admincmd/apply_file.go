@@ -1,28 +1,27 @@
 package admincmd
 
 import (
-	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"io"
 	"regexp"
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 // A manifest is the file of apply. A field that is left out keeps the value that the broker has.
 type manifest struct {
-	Topics []wantedTopic `yaml:"topics"`
-	Groups []wantedGroup `yaml:"groups"`
-	Users  []wantedUser  `yaml:"users"`
+	Topics []entry[remoting.TopicConfig]
+	Groups []entry[remoting.GroupConfig]
+	Users  []wantedUser
 }
 
 type wantedUser struct {
@@ -50,14 +49,25 @@ var (
 // maxManifestSize has room for some 50 000 topics. Parsed YAML takes many times its size in memory.
 const maxManifestSize = 4 << 20
 
-// readManifest reads a manifest and the passwords that it names.
-func readManifest(name string) (m manifest, err error) {
-	data, err := vfs.ReadSmallFile(name, maxManifestSize)
+// readManifest reads a manifest and the passwords that it names. The name "-" is the standard input.
+func (s *session) readManifest(ctx context.Context, name string) (m manifest, err error) {
+	var data []byte
+	if name == "-" {
+		name = "standard input"
+		in := s.env.Input(ctx, "the file")
+		defer in.Close()
+		data, err = base.ReadAtMost(in, name, maxManifestSize)
+		if err == nil && len(data) == 0 { // the command before it in a pipe has probably failed
+			err = usagef("the standard input is empty")
+		}
+	} else {
+		data, err = vfs.ReadSmallFile(name, maxManifestSize)
+	}
 	if err != nil {
 		return m, err
 	}
-	if m, err = parseManifest(data); err != nil {
-		return m, usagef("%s: %v", name, err)
+	if m, err = parseManifest(name, data); err != nil {
+		return m, usagef("%v", err)
 	}
 	for i := range m.Users {
 		u := &m.Users[i]
@@ -68,36 +78,63 @@ func readManifest(name string) (m manifest, err error) {
 	return m, nil
 }
 
-func parseManifest(data []byte) (m manifest, err error) {
-	dec := yaml.NewDecoder(bytes.NewReader(base.CleanText(data)))
-	dec.KnownFields(true)
-	if err := dec.Decode(&m); err != nil && err != io.EOF {
+func parseManifest(file string, data []byte) (m manifest, err error) {
+	root, err := parseYAML(file, data)
+	if err != nil {
 		return m, err
 	}
-	if dec.Decode(new(yaml.Node)) != io.EOF {
-		return m, errors.New(`it has a second document; remove "---"`)
-	}
-	var errs []error
-	seen := make(map[[2]string]bool)
-	check := func(kind, name string, err error) {
-		if seen[[2]string{kind, name}] {
-			err = errors.New("it is listed twice")
+	err = root.eachField([]string{"topics", "groups", "users"}, func(name string, list part) (err error) {
+		switch name {
+		case "topics":
+			m.Topics, err = readEntries(admin.TopicKind, list)
+		case "groups":
+			m.Groups, err = readEntries(admin.GroupKind, list, "consumeModes")
+		case "users":
+			m.Users, err = readUsers(list)
 		}
-		seen[[2]string{kind, name}] = true
-		if err != nil {
-			errs = append(errs, fmt.Errorf("%s %q: %w", kind, name, err))
+		return err
+	})
+	return m, err
+}
+
+// named returns an item of a list with a path such as `topic "Orders"`. An item without a name keeps its path.
+func named(kind string, item part) part {
+	_ = item.eachField(nil, func(field string, value part) error { // the caller's own reading reports errors
+		if field == "name" {
+			item.path = fmt.Sprintf("%s %q: ", kind, value.Value)
+		}
+		return nil
+	})
+	return item
+}
+
+func readUsers(list part) (users []wantedUser, err error) {
+	seen := make(map[string]bool)
+	err = list.eachItem(func(item part) error {
+		var u wantedUser
+		item = named("user", item)
+		if err := item.read(&u); err != nil {
+			return err
+		}
+		if seen[u.Name] {
+			return item.errorf("it is listed twice")
+		}
+		seen[u.Name], users = true, append(users, u)
+		return item.wrap(u.check())
+	})
+	return users, err
+}
+
+// checkBrokers refuses an entry for a broker that is not among all masters of the cluster.
+func checkBrokers[T admin.Config](entries []entry[T], masters []admin.Broker) error {
+	for _, e := range entries {
+		for _, name := range e.brokers {
+			if !slices.ContainsFunc(masters, func(b admin.Broker) bool { return b.Name == name }) {
+				return e.at.wrap(admin.NotFoundf("brokers: broker %s has not registered", name))
+			}
 		}
 	}
-	for _, t := range m.Topics {
-		check("topic", t.Name, t.check())
-	}
-	for _, g := range m.Groups {
-		check("group", g.Name, g.check())
-	}
-	for _, u := range m.Users {
-		check("user", u.Name, u.check())
-	}
-	return m, errors.Join(errs...)
+	return nil
 }
 
 func (u wantedUser) check() error {

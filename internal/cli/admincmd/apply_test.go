@@ -115,7 +115,7 @@ groups:
 		same(topic("Chats").Attributes, map[string]string{"message.type": "LITE"})
 		r.write("m.yaml", "topics: [{name: Jobs, attributes: {queue.type: SimpleCQ}}]")
 		began := time.Now()
-		r.refuses("apply -c DefaultCluster -f m.yaml --wait 1m", "topic Jobs: attribute queue.type can only be set when")
+		r.refuses("apply -c DefaultCluster -f m.yaml --wait 1m", `m.yaml: line 1: topic "Jobs": attribute queue.type can only be set when`)
 		same(time.Since(began) < time.Second, true)
 	})
 }
@@ -158,5 +158,14 @@ func TestApplyUsers(t *testing.T) {
 
 		r.write("password", " \n")
 		r.refuses("apply -f m.yaml -b "+addr, "password is empty")
+	})
+}
+
+func TestApplyOfAdminWarnsOfHarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.Put(r.A, 0, "x")
+		r.write("m.yaml", "topics: [{name: T, type: lite}]")
+		r.noted("apply -c DefaultCluster -f m.yaml", "warning: topic T: lite topics have other readers")
 	})
 }

@@ -24,6 +24,7 @@ type rig struct {
 	t     testing.TB
 	dir   string
 	rows  int // of the terminal
+	stdin string
 	notes strings.Builder
 
 	connect func() (*client.Client, error)

@@ -1,6 +1,9 @@
 package admincmd
 
 import (
+	"fmt"
+	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 )
@@ -22,5 +25,45 @@ func TestClusterFlagRestrictsReading(t *testing.T) {
 			r.refuses(line+" -c Other", missing)
 			r.refuses(line+" -c Typo", "no cluster or topic")
 		}
+	})
+}
+
+func TestNoVerbSucceedsWithoutABrokerThatItMustReach(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		for _, name := range reachingVerbs {
+			if cmd, _, _ := r.root(io.Discard).Find([]string{"admin", name}); cmd.Name() != name {
+				t.Errorf("there is no verb %s", name)
+			}
+		}
+		r.write("m.yaml", "groups: [{name: H}]")
+		addr := r.A.Addr()
+		r.Must(r.B.Shutdown(t.Context()))
+		const missing = "broker broker-b is not running"
+		for _, line := range []string{
+			"updateTopic -c DefaultCluster -t T", "updateSubGroup -c DefaultCluster -g G", "resetOffsetByTime -g G -t T -s now", "purgeTopic -t T",
+			"exportMetadata -c DefaultCluster -t -f $DIR", "apply -c DefaultCluster -f m.yaml",
+		} {
+			r.refuses(line, missing)
+		}
+		for _, line := range []string{"apply -f m.yaml", "apply --export"} {
+			if out, err := r.runAtTop(line); out != "" || !strings.Contains(fmt.Sprint(err), missing) {
+				t.Errorf("%s: %q, %v", line, out, err)
+			}
+		}
+		r.refuses("getConsumerConfig -g H", "H")
+		r.prints("updateTopic -c DefaultCluster -t New", "success")
+		r.prints("updateSubGroup -g G -b "+addr, "success")
+		r.prints("apply -c DefaultCluster -f m.yaml --brokers broker-a", "applied")
+	})
+}
+
+// A broker without topics still has groups and users.
+func TestVanishedBrokerWithoutTopicsIsMissed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.Must(r.StartBroker("broker-c").Shutdown(t.Context()))
+		r.refuses("updateSubGroup -c DefaultCluster -g G", "broker broker-c is not running")
+		r.prints("updateTopic -c DefaultCluster -t T", "success")
 	})
 }

@@ -1,6 +1,8 @@
 package admincmd
 
 import (
+	"context"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -16,7 +18,8 @@ func (r *rig) runAtTop(line string) (string, error) {
 	var out strings.Builder
 	words := strings.Fields(line)
 	cmd := AtTop(words[0], Env{
-		Out: &out, Note: r.note, Now: time.Now, JSON: new(bool), ScreenRows: func() int { return 0 }, Connect: r.connect, Exit: func(err error) error { return err },
+		Input: func(context.Context, string) io.ReadCloser { return io.NopCloser(strings.NewReader(r.stdin)) },
+		Out:   &out, Note: r.note, Now: time.Now, JSON: new(bool), ScreenRows: func() int { return 0 }, Connect: r.connect, Exit: func(err error) error { return err },
 	})
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	cmd.SetArgs(words[1:])

@@ -19,6 +19,9 @@ import (
 
 // Env is what the verbs get from the command line around them.
 type Env struct {
+	// Input returns the standard input, from which what is to be read.
+	Input func(ctx context.Context, what string) io.ReadCloser
+
 	Out        io.Writer                        // results
 	Note       func(format string, args ...any) // a line on the standard error
 	Now        func() time.Time                 // its zone is that of all printed times
@@ -115,6 +118,9 @@ func (v verb) command(env Env) *cobra.Command {
 			s.announce(cmd.Context(), cmd)
 		}
 		err = act(cmd.Context(), s)
+		if err == nil && s.err == nil {
+			err = s.checkReached(cmd.Context(), cmd)
+		}
 		return env.Exit(cmp.Or(s.err, err))
 	}
 	return cmd

@@ -48,21 +48,7 @@ func (s *session) pass(g guard, stakes admin.Stakes) error {
 }
 
 // A kind is topics or groups, whose configuration T is created and changed in the same way.
-type kind[T admin.Config] struct {
-	noun     string
-	valid    func(name string) error
-	defaults func(name string) T
-	names    func(*admin.Admin, context.Context) ([]string, error)
-	copies   func(*admin.Admin, context.Context, string) ([]admin.Copy[T], error)
-	plan     func(*admin.Admin, context.Context, []admin.Copy[T], admin.Edit[T]) (admin.Plan[T], error)
-	carryOut func(*admin.Admin, context.Context, admin.Plan[T]) ([]admin.Revision[T], error)
-}
-
-// An edit is the settings that the flags name.
-type edit[T admin.Config] interface {
-	Apply(config *T, exists bool) error
-	Like(model T) admin.Edit[T]
-}
+type kind[T admin.Config] struct{ *admin.Kind[T] }
 
 // unchanged turns the failure of some brokers into that of a whole change. A change that some
 // brokers have missed would leave them different.
@@ -76,27 +62,27 @@ func unchanged(err error) error {
 // read returns the copies of a name for a change. A broker that has vanished is an error like one that does not
 // respond, unless the user has named the brokers.
 func (k kind[T]) read(ctx context.Context, s *session, name string) ([]admin.Copy[T], error) {
-	copies, err := k.copies(s.Admin, ctx, name)
+	copies, err := k.Copies(s.Admin, ctx, name)
 	if admin.Failed(err) {
 		return nil, err
 	}
-	return copies, errors.Join(err, s.checkVanished(ctx, admin.BrokersOf(admin.Existing(copies)), when(k.noun == "topic", name)))
+	return copies, errors.Join(err, s.RequireAll(ctx, s.reach(admin.BrokersOf(admin.Existing(copies)), when(k.Noun == "topic", name))))
 }
 
 // missing returns the error for a name that no broker has.
 func (k kind[T]) missing(ctx context.Context, s *session, name string) error {
-	if err := s.checkVanished(ctx, nil, when(k.noun == "topic", name)); err != nil {
-		return fmt.Errorf("no running broker has %s %q: %w", k.noun, name, err)
+	if err := s.checkVanished(ctx, nil, when(k.Noun == "topic", name)); err != nil {
+		return fmt.Errorf("no running broker has %s %q: %w", k.Noun, name, err)
 	}
 	where := ""
 	if *s.scope.broker+*s.scope.cluster != "" {
 		where = " on these brokers"
 	}
-	names, _ := k.names(s.Admin, ctx) // they are only for a hint
+	names, _ := k.Names(s.Admin, ctx) // they are only for a hint
 	if like := spelling.Closest(name, names); like != "" && like != name {
-		return admin.NotFoundf("%s %q does not exist%s; did you mean %q?", k.noun, name, where, like)
+		return admin.NotFoundf("%s %q does not exist%s; did you mean %q?", k.Noun, name, where, like)
 	}
-	return admin.NotFoundf(`%s %q does not exist%s; see "gantry %[1]s list" and "gantry %[1]s create"`, k.noun, name, where)
+	return admin.NotFoundf(`%s %q does not exist%s; see "gantry %[1]s list" and "gantry %[1]s create"`, k.Noun, name, where)
 }
 
 // existing returns the copies that a change of a name is for, and the brokers of their cluster that lack it.
@@ -123,12 +109,13 @@ func lackingIn[T admin.Config](copies []admin.Copy[T]) []string {
 }
 
 // create returns the action that gives a name to the brokers that lack it.
-func (k kind[T]) create(f flags, edited func() (edit[T], error)) action {
+func (k kind[T]) create(f flags) action {
+	edited := k.wanted(f, true)
 	g, mayExist := f.guard(), f.Bool("if-not-exists", false, "succeed if it exists already")
 	return func(ctx context.Context, s *session) error {
 		name := s.args[0]
 		e, err := edited()
-		if err = errors.Join(k.valid(name), err); err != nil {
+		if err = errors.Join(k.Valid(name), err); err != nil {
 			return usagef("%v", err)
 		}
 		copies, err := k.read(ctx, s, name)
@@ -138,26 +125,26 @@ func (k kind[T]) create(f flags, edited func() (edit[T], error)) action {
 		if err := s.oneCluster(admin.BrokersOf(copies)); err != nil {
 			return err
 		}
-		if k.noun == "topic" { // a group must be able to read what a draining broker still has
+		if k.Noun == "topic" { // a group must be able to read what a draining broker still has
 			if copies, err = withoutDraining(ctx, s, copies); err != nil {
 				return err
 			}
 		}
 		have := namesOf(admin.BrokersOf(admin.Existing(copies)))
 		if len(have) == len(copies) && *mayExist {
-			s.row(object{k.noun: name, "created": false}, "%s %s exists already and was left as it is\n", k.noun, name)
+			s.row(object{k.Noun: name, "created": false}, "%s %s exists already and was left as it is\n", k.Noun, name)
 			return nil
 		}
 		if len(have) == len(copies) {
-			return fmt.Errorf(`%s %s exists already; "gantry %[1]s update %[2]s" changes it`, k.noun, name)
+			return fmt.Errorf(`%s %s exists already; "gantry %[1]s update %[2]s" changes it`, k.Noun, name)
 		}
 		apply := admin.Edit[T](e.Apply)
 		if model, ok := k.model(ctx, s, copies, name); ok {
 			apply = e.Like(model.Config)
-			s.env.Note("%s %s exists on %s, where it stays as it is; the settings that no flag names are taken from there", k.noun, name, model.Broker.Name)
+			s.env.Note("%s %s exists on %s, where it stays as it is; the settings that no flag names are taken from there", k.Noun, name, model.Broker.Name)
 		}
-		if err := s.checkVanished(ctx, admin.BrokersOf(copies), ""); err != nil {
-			s.env.Note("a broker will lack %s %s until this command is repeated: %v", k.noun, name, err)
+		if err := s.RequireAll(ctx, s.reach(admin.BrokersOf(copies), "")); admin.Partial(err) { // the plan refuses a broker without a master
+			s.env.Note("a broker will lack %s %s until this command is repeated: %v", k.Noun, name, err)
 		}
 		return k.change(ctx, s, g, slices.DeleteFunc(copies, func(c admin.Copy[T]) bool { return c.Exists }), apply)
 	}
@@ -167,7 +154,7 @@ func (k kind[T]) create(f flags, edited func() (edit[T], error)) action {
 func (k kind[T]) model(ctx context.Context, s *session, copies []admin.Copy[T], name string) (_ admin.Copy[T], ok bool) {
 	cluster := copies[0].Broker.Cluster
 	if *s.scope.broker != "" {
-		copies, _ = k.copies(s.whole, ctx, name) // a broker that is down is no model
+		copies, _ = k.Copies(s.whole, ctx, name) // a broker that is down is no model
 	}
 	i := slices.IndexFunc(copies, func(c admin.Copy[T]) bool { return c.Exists && c.Broker.Cluster == cluster })
 	if i < 0 {
@@ -176,8 +163,9 @@ func (k kind[T]) model(ctx context.Context, s *session, copies []admin.Copy[T], 
 	return copies[i], true
 }
 
-// update returns the action that changes the settings which the flags declared so far name.
-func (k kind[T]) update(f flags, edited func() (edit[T], error)) action {
+// update returns the action that changes the settings which its flags name.
+func (k kind[T]) update(f flags) action {
+	edited := k.wanted(f, false)
 	var settings []string
 	f.VisitAll(func(flag *pflag.Flag) { settings = append(settings, flag.Name) })
 	g := f.guard()
@@ -195,14 +183,14 @@ func (k kind[T]) update(f flags, edited func() (edit[T], error)) action {
 			err = k.change(ctx, s, g, have, e.Apply)
 		}
 		if err == nil && len(lacking) > 0 {
-			s.env.Note(`%s %s does not exist on %s; "gantry %[1]s create %[2]s" adds it there`, k.noun, name, joined(lacking))
+			s.env.Note(`%s %s does not exist on %s; "gantry %[1]s create %[2]s" adds it there`, k.Noun, name, joined(lacking))
 		}
 		return err
 	}
 }
 
 func (k kind[T]) change(ctx context.Context, s *session, g guard, copies []admin.Copy[T], apply admin.Edit[T]) error {
-	plan, err := k.plan(s.Admin, ctx, copies, apply)
+	plan, err := k.Plan(ctx, s.Admin, copies, apply)
 	if _, invalid := errors.AsType[*metadata.InvalidError](err); invalid {
 		return usagef("%v", err)
 	}
@@ -218,9 +206,9 @@ func (k kind[T]) change(ctx context.Context, s *session, g guard, copies []admin
 	steps := plan.Steps
 	if !*g.dryRun {
 		if len(plan.Stakes) > 0 {
-			s.announce("change "+k.noun+" "+s.args[0], admin.BrokersOf(copies))
+			s.announce("change "+k.Noun+" "+s.args[0], admin.BrokersOf(copies))
 		}
-		steps, err = k.carryOut(s.Admin, ctx, plan)
+		steps, err = k.CarryOut(ctx, s.Admin, plan.Steps)
 	}
 	k.printSteps(s, steps, plan.Limits, *g.dryRun)
 	if err == nil {
@@ -234,7 +222,7 @@ func (k kind[T]) change(ctx context.Context, s *session, g guard, copies []admin
 func (k kind[T]) printSteps(s *session, steps []admin.Revision[T], limits []admin.ClusterLimit, dryRun bool) {
 	name := s.args[0]
 	for _, step := range steps {
-		result := object{k.noun: name, "brokerName": step.Broker.Name, "created": !step.Exists, "dryRun": dryRun, "after": settingsObject(step.After)}
+		result := object{k.Noun: name, "brokerName": step.Broker.Name, "created": !step.Exists, "dryRun": dryRun, "after": settingsObject(step.After)}
 		if step.Exists {
 			result["before"], result["changes"] = settingsObject(step.Config), admin.Differences(step.Config, step.After)
 		}
@@ -254,12 +242,12 @@ func (k kind[T]) printSteps(s *session, steps []admin.Revision[T], limits []admi
 		changes := admin.Differences(step.Config, step.After)
 		switch {
 		case !step.Exists:
-			s.text("%s %s %s on %s\n", k.noun, name, tense("created", dryRun), brokers)
+			s.text("%s %s %s on %s\n", k.Noun, name, tense("created", dryRun), brokers)
 			k.printSettings(s, step.After)
 		case len(changes) == 0:
-			s.text("%s %s has these settings already on %s\n", k.noun, name, brokers)
+			s.text("%s %s has these settings already on %s\n", k.Noun, name, brokers)
 		default:
-			s.text("%s %s %s on %s\n", k.noun, name, tense("updated", dryRun), brokers)
+			s.text("%s %s %s on %s\n", k.Noun, name, tense("updated", dryRun), brokers)
 			t := s.table("SETTING", "BEFORE", "AFTER")
 			for _, c := range changes {
 				t.row(nil, c.Name, c.Before, c.After)
@@ -280,7 +268,7 @@ func tense(participle string, dryRun bool) string {
 func (k kind[T]) printSettings(s *session, config T) {
 	t := s.table()
 	for _, setting := range admin.SettingsOf(config) {
-		if !setting.Rare || setting.Value != admin.SettingOf(k.defaults(""), setting.Name) {
+		if !setting.Rare || setting.Value != admin.SettingOf(k.Defaults(""), setting.Name) {
 			t.row(nil, "  "+setting.Name, setting.Value)
 		}
 	}
@@ -291,12 +279,12 @@ func (k kind[T]) printSettings(s *session, config T) {
 func (k kind[T]) printCopies(s *session, copies []admin.Copy[T]) {
 	sets := alike(admin.Existing(copies), func(c admin.Copy[T]) string { return fmt.Sprint(admin.SettingsOf(c.Config)) })
 	for _, same := range sets {
-		s.wrapped("%s %s on %s", k.noun, s.args[0], joined(namesOf(admin.BrokersOf(same))))
+		s.wrapped("%s %s on %s", k.Noun, s.args[0], joined(namesOf(admin.BrokersOf(same))))
 		k.printSettings(s, same[0].Config)
 	}
 	s.printLimits(admin.ClusterLimits(copies))
 	if len(sets) > 1 {
-		s.text("The brokers differ; \"gantry %s update\" makes them agree on what it names.\n", k.noun)
+		s.text("The brokers differ; \"gantry %s update\" makes them agree on what it names.\n", k.Noun)
 	}
 	if lacking := lackingIn(copies); len(lacking) > 0 {
 		s.text("It does not exist on %s.\n", joined(lacking))
@@ -352,13 +340,13 @@ func (k kind[T]) remove(f flags,
 		return admin.Each(slices.Sorted(maps.Keys(where)), func(name string) error {
 			brokers := where[name]
 			if !*g.dryRun {
-				s.announce("delete "+k.noun+" "+name, brokers)
+				s.announce("delete "+k.Noun+" "+name, brokers)
 				if err := remove(s.Admin, ctx, brokers, name); err != nil {
 					return err
 				}
 			}
-			s.row(object{k.noun: name, "clusterName": brokers[0].Cluster, "brokers": namesOf(brokers), "deleted": !*g.dryRun},
-				"%s %s %s from %s\n", k.noun, name, tense("deleted", *g.dryRun), joined(namesOf(brokers)))
+			s.row(object{k.Noun: name, "clusterName": brokers[0].Cluster, "brokers": namesOf(brokers), "deleted": !*g.dryRun},
+				"%s %s %s from %s\n", k.Noun, name, tense("deleted", *g.dryRun), joined(namesOf(brokers)))
 			return nil
 		})
 	}

@@ -1,11 +1,8 @@
 package nouncmd
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"math"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -36,52 +33,16 @@ can get become dead letters. "gantry doctor" prints this command when it is need
 		"billing --topic %RETRY%billing\nbilling --topic %RETRY%billing_Orders --to-topic --dry-run", groupResendRetries},
 }}
 
-var groups = kind[remoting.GroupConfig]{
-	"group", metadata.ValidGroup, remoting.NewGroupConfig, (*admin.Admin).GroupNames,
-	(*admin.Admin).GroupCopies, (*admin.Admin).PlanGroup, (*admin.Admin).CarryOutGroup,
-}
+var groups = kind[remoting.GroupConfig]{admin.GroupKind}
 
-func groupCreate(f flags) action { return groups.create(f, f.groupEdit(" (default 16)")) }
-func groupUpdate(f flags) action { return groups.update(f, f.groupEdit("")) }
-
-// groupEdit declares the flags for a group's settings.
-func (f flags) groupEdit(defaultRetries string) func() (edit[remoting.GroupConfig], error) {
-	var (
-		ordered = f.Bool("ordered", false, "deliver in order to POP and gRPC consumers")
-		retries = f.number("retries", "", 0, math.MaxInt32, "retries before a message is a dead letter"+defaultRetries)
-		delays  = parsed(f, "retry-delays", "", "LIST", "the delays of retries, such as 2s,15s,1m; the last one repeats", parseDelays)
-		policy  = parsed(f, "retry-policy", "", "JSON", "the delays as RocketMQ's groupRetryPolicy", func(s string) (string, error) {
-			_, err := admin.ParseRetryPolicy([]byte(s))
-			return s, err
-		})
-		keep       = f.Bool("keep-unread", false, "let no message expire before the group has consumed it")
-		broadcast  = f.Bool("broadcast", false, "let its members consume by broadcast; a new group may")
-		consume    = f.Bool("consume", false, "let it consume; with =false its members get errors")
-		rate       = f.limit("rate", metadata.AttrConsumeRate, "N", "messages a second from each broker", parseRateFrom(0))
-		attributes = f.attributes()
-	)
-	f.subscriptionFlags(attributes)
-	f.cmd.MarkFlagsMutuallyExclusive("retry-delays", "retry-policy")
-	return func() (edit[remoting.GroupConfig], error) {
-		e := admin.GroupEdit{
-			Ordered: ifGiven(f, "ordered", ordered), Consume: ifGiven(f, "consume", consume), Broadcast: ifGiven(f, "broadcast", broadcast),
-			KeepUnread: ifGiven(f, "keep-unread", keep), Retries: ifGiven(f, "retries", retries), Attributes: attributes,
-		}
-		if text := cmp.Or(*delays, *policy); text != "" {
-			e.RetryPolicy = remoting.RawJSON(text)
-		}
-		if _, twice := attributes[admin.AttrKeepUnread]; twice && e.KeepUnread != nil {
-			return nil, errors.New("--keep-unread and the attribute keep.unread are the same; give one")
-		}
-		return e, rate(attributes)
-	}
-}
+func groupCreate(f flags) action { return groups.create(f) }
+func groupUpdate(f flags) action { return groups.update(f) }
 
 func groupDelete(f flags) action {
 	return groups.remove(f, func(a *admin.Admin, ctx context.Context, brokers []admin.Broker, group string) (admin.Stakes, error) {
 		if metadata.IsBuiltInGroup(group) && group != metadata.ReceiveGroup {
 			return nil, fmt.Errorf("%s is a system group and cannot be deleted", group)
 		}
-		return a.WeighGroupDeletion(ctx, brokers, group)
+		return a.WeighGroupDeletion(ctx, brokers, group), nil
 	}, (*admin.Admin).RemoveGroup)
 }

@@ -74,12 +74,13 @@ func (s *session) oneCluster(brokers []admin.Broker) error {
 	}
 }
 
-// checkVanished is admin's CheckVanished for the clusters of some brokers, or else for the scope.
+// reach is that of a command for the clusters of some brokers, or else for the scope.
+func (s *session) reach(brokers []admin.Broker, topic string) admin.Reach {
+	return admin.Reach{Brokers: brokers, Named: *s.scope.broker != "", Topic: topic}
+}
+
 func (s *session) checkVanished(ctx context.Context, brokers []admin.Broker, topic string) error {
-	if *s.scope.broker != "" {
-		return nil
-	}
-	return s.CheckVanished(ctx, clustersOf(brokers), topic)
+	return s.CheckVanished(ctx, s.reach(brokers, topic))
 }
 
 // announce says where a command is about to delete. what is like `delete topic Orders`.

@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
-	"strconv"
 	"strings"
 	"time"
 
@@ -31,15 +29,12 @@ order, is refused without --force.`, "Orders --retention 7d\nOrders --queues 32 
 The topic, its offsets and its groups stay. A purge of unread messages is refused without --force.`, "Orders --before -2h\nOrders --dry-run", topicPurge},
 }}
 
-var topics = kind[remoting.TopicConfig]{
-	"topic", metadata.ValidTopic, admin.NewTopicConfig, (*admin.Admin).TopicNames,
-	(*admin.Admin).TopicCopies, (*admin.Admin).PlanTopic, (*admin.Admin).CarryOutTopic,
-}
+var topics = kind[remoting.TopicConfig]{admin.TopicKind}
 
-func topicCreate(f flags) action { return topics.create(f, f.topicEdit(" (default 8)")) }
+func topicCreate(f flags) action { return topics.create(f) }
 
 func topicUpdate(f flags) action {
-	update := topics.update(f, f.topicEdit(""))
+	update := topics.update(f)
 	return func(ctx context.Context, s *session) error {
 		err := update(ctx, s)
 		if _, wrong := errors.AsType[UsageError](err); wrong && strings.Contains(err.Error(), metadata.AttrCleanupPolicy) {
@@ -51,55 +46,13 @@ func topicUpdate(f flags) action {
 	}
 }
 
-// topicEdit declares the flags for a topic's settings.
-func (f flags) topicEdit(defaultQueues string) func() (edit[remoting.TopicConfig], error) {
-	var (
-		queues     = f.number("queues", "q", 1, metadata.MaxQueueNums, "queues on each broker"+defaultQueues)
-		read       = f.number("read-queues", "", 0, metadata.MaxQueueNums, "only the queues that consumers read")
-		write      = f.number("write-queues", "", 0, metadata.MaxQueueNums, "only the queues that producers write; lower these first")
-		kind       = f.choice("type", "the kind of its messages", "normal", "fifo", "delay", "transaction", "priority", "lite", "mixed", "unspecified")
-		hours      = parsed(f, "retention", "", "TIME", "how long it keeps messages: 6h, 30d, forever, or default for the broker's time", parseRetention)
-		compaction = f.Bool("compaction", false, "keep the newest message of each key; only for a new topic")
-		permission = f.choice("permission", "what clients may do", "read-write", "read-only", "write-only", "none")
-		sendRate   = f.limit("send-rate", metadata.AttrSendRate, "N", "messages a second to each broker", parseRateFrom(1))
-		sendBytes  = f.limit("send-bytes", metadata.AttrSendBytes, "SIZE", "bytes a second to each broker, such as 10MiB", parseBytesRate)
-		attributes = f.attributes()
-	)
-	return func() (edit[remoting.TopicConfig], error) {
-		all := ifGiven(f, "queues", queues)
-		e := admin.TopicEdit{
-			ReadQueues: cmp.Or(ifGiven(f, "read-queues", read), all), WriteQueues: cmp.Or(ifGiven(f, "write-queues", write), all), Attributes: maps.Clone(attributes),
-		}
-		for bits, name := range admin.Permissions {
-			if name == *permission {
-				e.Perm = &bits
-			}
-		}
-		errs := []error{sendRate(e.Attributes), sendBytes(e.Attributes)}
-		if *kind != "" {
-			errs = append(errs, want(e.Attributes, admin.AttrMessageType, new(strings.ToUpper(*kind))))
-		}
-		if f.Changed("retention") {
-			var value *string
-			if *hours > 0 {
-				value = new(strconv.FormatInt(*hours, 10))
-			}
-			errs = append(errs, want(e.Attributes, metadata.AttrReserveTime, value))
-		}
-		if f.Changed("compaction") {
-			errs = append(errs, want(e.Attributes, metadata.AttrCleanupPolicy, new(cmp.Or(when(*compaction, "COMPACTION"), "DELETE"))))
-		}
-		return e, errors.Join(errs...)
-	}
-}
-
 func topicDelete(f flags) action {
 	erase := f.Bool("erase", false, "delete its archive at once, so that it cannot be restored")
 	return topics.remove(f, func(a *admin.Admin, ctx context.Context, brokers []admin.Broker, topic string) (admin.Stakes, error) {
 		if isSystem, err := a.SystemTopics(ctx, brokers[0].Addr); err == nil && isSystem(topic) { // else the broker refuses
 			return nil, fmt.Errorf("%s is a system topic and cannot be deleted", topic)
 		}
-		return a.WeighTopicDeletion(ctx, brokers, topic)
+		return a.WeighTopicDeletion(ctx, brokers, topic), nil
 	}, func(a *admin.Admin, ctx context.Context, brokers []admin.Broker, topic string) error {
 		if *erase {
 			if err := a.EraseTopic(ctx, brokers, topic); err != nil {

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/broker"
@@ -392,5 +393,25 @@ func TestSetPointsToTheFlag(t *testing.T) {
 		r.refuses("topic create U --set partitions=3", "use --queues")
 		r.AddTopic("T", 3, 3)
 		r.prints("topic list --set namesrvAddr=x", `TYPE TOTAL QUEUES .*\nT \S+ 6 `)
+	})
+}
+
+// operator.md, row 19
+func TestTopicIsUsableWithAllItsQueuesOrRefused(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.refuses("topic create Wide --queues 65537", "from 1 to 65536")
+		wide := admin.NewTopicConfig("Wide")
+		wide.ReadQueueNums = 65537
+		if err := r.UpdateTopic(r.t.Context(), r.A.Addr(), wide); !admin.HasCode(err, remoting.CodeInvalidParameter) {
+			r.t.Errorf("mqadmin's request: %v", err)
+		}
+		r.prints("topic create Wide --queues 65536", "created on broker-a, broker-b")
+		_, err := r.SendTo(r.t.Context(), &message.Message{Topic: "Wide", Body: []byte("x")}, "broker-b", 65535)
+		r.Must(err)
+		synctest.Wait()
+		queues, err := r.QueuesAt(r.t.Context(), r.B.Addr(), "Wide")
+		if err != nil || len(queues) != 65536 || messagesIn(queues) != 1 {
+			r.t.Errorf("%d queues with %d messages, %v", len(queues), messagesIn(queues), err)
+		}
 	})
 }

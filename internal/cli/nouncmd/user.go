@@ -182,7 +182,7 @@ func (s *session) changeUsers(ctx context.Context, brokers []admin.Broker, chang
 // of them has it. A broker that does not tell stops the change before it begins.
 func (s *session) holdersOf(ctx context.Context, brokers []admin.Broker) (holders []admin.Broker, users map[admin.Broker]access.UserInfo, err error) {
 	// A broker that has vanished would return with the old password and rights.
-	if err := s.checkVanished(ctx, brokers, ""); err != nil {
+	if err := s.RequireAll(ctx, s.reach(brokers, "")); err != nil {
 		return nil, nil, unchanged(err)
 	}
 	users = make(map[admin.Broker]access.UserInfo)

@@ -1,0 +1,141 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A Config is the configuration of a topic or of a group.
+type Config interface {
+	remoting.TopicConfig | remoting.GroupConfig
+}
+
+// A Property is one thing that an administrator chooses for a topic or group. The flag of create and
+// update, the key of apply and of its export, the field of the console's form, the line of describe
+// and the row of the reference all come from it.
+//
+// A value has two forms. Its text is what users type and read, such as "7d". Its stored form is
+// what RocketMQ has in the attribute or field, such as "168"; "" stands for no attribute.
+type Property[T Config] struct {
+	Word  string // the name for users
+	Short string // the flag's letter, if it has one
+	// Attribute is the attribute that holds the value. A property without one has field, or get and put.
+	Attribute string
+	// OldName is a second name, mostly RocketMQ's, that files and the console's scripts rely on.
+	OldName     string
+	Label, Help phrase.Phrase
+	Value
+	// Risk tells the reference when harm finds something.
+	Risk            string
+	NoFlag, NoField bool // the commands, or the console's form, leave it out
+
+	listed listing
+	unit   string // what a rate counts; the rates of brokers add up
+
+	field    func(*T) any                     // returns a pointer to a number, boolean or string
+	get      func(*T) string                  // returns the stored form, instead of Attribute or field
+	put      func(d *draft[T], stored string) // sets it likewise
+	describe func(*T) string                  // replaces the text in the output of the commands
+	// harm records what a change of the property would cost. It is called for every change on every broker.
+	harm func(*weighing[T])
+}
+
+// A listing says when the commands print a property.
+type listing int
+
+const (
+	listedIfSet       listing = iota // unless it has its default; JSON always has it
+	listedAlways                     // also with its default
+	listedAsAttribute                // by its Attribute and stored form, if the attribute exists
+	listedNever                      // another property shows it
+)
+
+// A Kind is topics or groups, with the table of their properties.
+type Kind[T Config] struct {
+	Noun       string
+	Properties []*Property[T]
+	Valid      func(name string) error
+	Defaults   func(name string) T
+
+	// Names returns the names that are not the brokers' own, and Copies what each broker has of one.
+	Names  func(*Admin, context.Context) ([]string, error)
+	Copies func(a *Admin, ctx context.Context, name string) ([]Copy[T], error)
+	// TableAt returns all that the broker at addr has, and configAt one of them.
+	TableAt  func(a *Admin, ctx context.Context, addr string) (map[string]T, error)
+	configAt func(a *Admin, ctx context.Context, addr, name string) (T, bool, error)
+	write    func(*Admin, context.Context, Revision[T]) error
+
+	name       func(*T) string
+	attributes func(*T) *map[string]string
+	changes    func(w metadata.WantedAttributes, current map[string]string, exists bool) (map[string]string, error)
+	// Portable returns a configuration without what must not be sent to another broker.
+	Portable func(T) T
+
+	harm   func(*weighing[T])                            // of the attributes that have no property
+	review func(*Admin, context.Context, *Plan[T]) error // of all brokers together; it may be nil
+}
+
+func kindOf[T Config]() *Kind[T] {
+	if k, ok := any(TopicKind).(*Kind[T]); ok {
+		return k
+	}
+	return any(GroupKind).(*Kind[T])
+}
+
+// Property returns the first property with this Word or OldName, or nil.
+func (k *Kind[T]) Property(name string) *Property[T] {
+	i := slices.IndexFunc(k.Properties, func(p *Property[T]) bool { return name != "" && (p.Word == name || p.OldName == name) })
+	if i < 0 {
+		return nil
+	}
+	return k.Properties[i]
+}
+
+// AttributesOf returns a copy of the attributes, without those for whose property omit is true. It
+// also omits archive.id, which a broker sets by itself at any time.
+func (k *Kind[T]) AttributesOf(config T, omit func(*Property[T]) bool) map[string]string {
+	attributes := maps.Clone(*k.attributes(&config))
+	delete(attributes, metadata.AttrArchiveID)
+	for _, p := range k.Properties {
+		if omit(p) {
+			delete(attributes, p.Attribute)
+		}
+	}
+	return attributes
+}
+
+// Stored returns the stored form of the value that a configuration has.
+func (p *Property[T]) Stored(config T) string {
+	switch {
+	case p.get != nil:
+		return p.get(&config)
+	case p.field != nil:
+		return fmt.Sprint(reflect.ValueOf(p.field(&config)).Elem())
+	}
+	return attributesOf(config)[p.Attribute]
+}
+
+// Text returns the value that a configuration has, as a user would type it.
+func (p *Property[T]) Text(config T) string { return p.Show(p.Stored(config)) }
+
+// Default returns the text of the value that a new topic or group has.
+func (p *Property[T]) Default() string { return p.Text(kindOf[T]().Defaults("")) }
+
+// attributesOf returns the attributes of a configuration, which must not be changed.
+func attributesOf[T Config](config T) map[string]string {
+	if t, ok := any(config).(remoting.TopicConfig); ok {
+		return t.Attributes
+	}
+	return any(config).(remoting.GroupConfig).Attributes
+}
+
+// place names where the value is stored. Two properties with the same place exclude each other.
+func (p *Property[T]) place() string { return cmp.Or(p.Attribute, p.OldName, p.Word) }

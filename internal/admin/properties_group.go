@@ -1,0 +1,176 @@
+package admin
+
+import (
+	"context"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+type (
+	groupConfig   = remoting.GroupConfig
+	groupDraft    = draft[groupConfig]
+	groupWeighing = weighing[groupConfig]
+)
+
+// GroupKind describes consumer groups.
+var GroupKind = &Kind[groupConfig]{
+	Noun: "group", Properties: groupProperties, Valid: metadata.ValidGroup, Defaults: remoting.NewGroupConfig,
+	Portable: func(g groupConfig) groupConfig { return g },
+	Names:    (*Admin).GroupNames, Copies: (*Admin).GroupCopies, configAt: (*Admin).GroupConfigAt,
+	write: func(a *Admin, ctx context.Context, s Revision[groupConfig]) error {
+		return a.UpdateGroup(ctx, s.Broker.Addr, s.Request)
+	},
+	TableAt: func(a *Admin, ctx context.Context, addr string) (map[string]groupConfig, error) {
+		table, err := a.GroupConfigs(ctx, addr)
+		return table.Groups, err
+	},
+	name:       func(g *groupConfig) string { return g.GroupName },
+	attributes: func(g *groupConfig) *map[string]string { return &g.Attributes },
+	changes:    metadata.WantedAttributes.ForGroup,
+	harm:       weighLiteParent,
+}
+
+const (
+	attrKeepUnread       = "keep.unread"
+	attrKeepUnreadTopics = "keep.unread.topics"
+)
+
+// groupProperties is in the order in which properties are shown and applied.
+var groupProperties = []*Property[groupConfig]{
+	{
+		Word: "ordered", OldName: "consumeMessageOrderly", Value: Switch, listed: listedAlways,
+		Label: phrase.Of("Ordered delivery"), Help: phrase.Of("deliver in order to POP and gRPC consumers"),
+		field: func(g *groupConfig) any { return &g.ConsumeMessageOrderly },
+		harm:  weighOrdered, Risk: "to `false`; to `true` while retries of popped messages wait",
+	},
+	{
+		Word: "retries", OldName: "retryMaxTimes", Value: Number(0, math.MaxInt32), listed: listedAlways,
+		Label: phrase.Of("Retries before a dead letter"), Help: phrase.Of("retries before a message is a dead letter, unless a remoting client sets its own"),
+		field: func(g *groupConfig) any { return &g.RetryMaxTimes },
+	},
+	{
+		Word: "retry-delays", OldName: "groupRetryPolicy", Value: retryDelays("LIST"),
+		Label: phrase.Of("Retry delays"), Help: phrase.Of("delays such as 2s,15s,1m, whose last repeats; 5s x2 2h doubles 5s up to 2h"),
+		get: storedPolicy, put: putPolicy, describe: describeDelays,
+	},
+	{
+		Word: "retry-policy", OldName: "groupRetryPolicy", Value: retryDelays("JSON"), listed: listedNever, NoField: true,
+		Help: phrase.Of("the delays as RocketMQ's groupRetryPolicy"),
+		get:  storedPolicy, put: putPolicy,
+	},
+	{
+		Word: "keep-unread", Attribute: attrKeepUnread, Value: Switch, listed: listedAlways,
+		Label: phrase.Of("Keep unread messages"), Help: phrase.Of("let no message expire before the group has consumed it"),
+		get: func(g *groupConfig) string {
+			_, keeps := metadata.KeepsUnread(g)
+			return strconv.FormatBool(keeps)
+		},
+		put: putKeepUnread, describe: describeKeeping,
+		harm: weighKeeping, Risk: "to `false`, or to fewer `keep.unread.topics`, while the group has a lag",
+	},
+	{
+		Word: "consume", OldName: "consumeEnable", Value: Switch, listed: listedAlways,
+		Label: phrase.Of("May consume"), Help: phrase.Of("let it consume; otherwise its members get errors"),
+		field: func(g *groupConfig) any { return &g.ConsumeEnable },
+		harm:  weighConsume, Risk: "to `false`, while the group has a lag",
+	},
+	{
+		Word: "rate", Attribute: metadata.AttrConsumeRate, OldName: "rate", Value: limit(Number(0, metadata.MaxRate)), unit: "messages",
+		Label: phrase.Of("Messages delivered a second"), Help: phrase.Of("messages a second from each broker, or unlimited"),
+	},
+	{
+		Word: "paused", Attribute: metadata.AttrConsumePaused, OldName: "paused", Value: Switch, NoFlag: true, // it has verbs of its own
+		Label: phrase.Of("Paused"), Help: phrase.Of("members get no messages and no error"),
+		get: func(g *groupConfig) string { return strconv.FormatBool(metadata.ConsumeLimitOf(g.Attributes).Paused) },
+		put: putPaused, harm: noteStandstill,
+	},
+	{
+		Word: "broadcast", OldName: "consumeBroadcastEnable", Value: Switch,
+		Label: phrase.Of("May broadcast"), Help: phrase.Of("let its members consume by broadcast; a new group may"),
+		field: func(g *groupConfig) any { return &g.ConsumeBroadcastEnable },
+		harm:  weighBroadcast, Risk: "to `false`, while members broadcast",
+	},
+	{
+		// skip removes the attribute, because a Java broker refuses it with any value.
+		Word: "subscription-conflict", Attribute: metadata.AttrSubscriptionConflict, listed: listedAsAttribute,
+		Value: storedAs([]string{metadata.ConflictWait, metadata.ConflictSkip}, []string{metadata.ConflictWait, ""}),
+		Label: phrase.Of("Messages for other members"), Help: phrase.Of("what messages for members with another subscription do"),
+	},
+	{
+		Word: "subscription-wait", Attribute: metadata.AttrSubscriptionWait, Value: subscriptionWait, listed: listedAsAttribute,
+		Label: phrase.Of("Longest wait for another member"), Help: phrase.Of("how long such messages wait at most, or default, which is 10m"),
+		harm: noteIdleWait,
+	},
+	{
+		Word: "retryQueueNums", Value: Number(0, metadata.MaxNewQueueNums), NoFlag: true,
+		Label: phrase.Of("Retry queues"), Help: phrase.Of("the queues of its retry topic on each broker"),
+		field: func(g *groupConfig) any { return &g.RetryQueueNums },
+		harm:  weighRetryQueues, Risk: "to fewer",
+	},
+	{
+		Word: "consumeFromMinEnable", Value: Switch, NoFlag: true, NoField: true,
+		Help:  phrase.Of("RocketMQ's field of this name"),
+		field: func(g *groupConfig) any { return &g.ConsumeFromMinEnable },
+	},
+	{
+		Word: "consumeTimeoutMinute", Value: Number(0, math.MaxInt32), NoFlag: true, NoField: true,
+		Help:  phrase.Of("RocketMQ's field of this name"),
+		field: func(g *groupConfig) any { return &g.ConsumeTimeoutMinute },
+	},
+	{
+		Word: "brokerId", Value: Number(0, math.MaxInt64), NoFlag: true,
+		Label: phrase.Of("Replica to read from"), Help: phrase.Of("the replica that it reads from; 0 is the master"),
+		field: func(g *groupConfig) any { return &g.BrokerID },
+	},
+	{
+		Word: "whichBrokerWhenConsumeSlowly", Value: Number(0, math.MaxInt64), NoFlag: true,
+		Label: phrase.Of("Replica when far behind"), Help: phrase.Of("the replica that it reads from when its lag is large"),
+		field: func(g *groupConfig) any { return &g.WhichBrokerWhenConsumeSlowly },
+	},
+	{
+		Word: "notifyConsumerIdsChangedEnable", Value: Switch, NoFlag: true,
+		Label: phrase.Of("Tell members who joins and leaves"), Help: phrase.Of("let its members divide the queues at once when one joins or leaves"),
+		field: func(g *groupConfig) any { return &g.NotifyConsumerIDsChanged },
+	},
+	{
+		Word: "groupSysFlag", Value: Number(0, math.MaxInt32), NoFlag: true, NoField: true,
+		Help:  phrase.Of("RocketMQ's field of this name"),
+		field: func(g *groupConfig) any { return &g.GroupSysFlag },
+	},
+}
+
+func putKeepUnread(d *groupDraft, on string) {
+	hasList := d.config.Attributes[attrKeepUnreadTopics] != "" || d.attributes[attrKeepUnreadTopics] != nil
+	// A list alone would imply true. Without one the attribute is removed, because a Java broker
+	// refuses it with any value.
+	if on == "false" && !hasList {
+		on = ""
+	}
+	d.setAttribute(attrKeepUnread, on)
+}
+
+func describeKeeping(g *groupConfig) string {
+	only, keeps := metadata.KeepsUnread(g)
+	if len(only) > 0 {
+		return "true, in " + strings.Join(only, ", ")
+	}
+	return strconv.FormatBool(keeps)
+}
+
+// putPaused resumes a group at its rate. The rate 0 is a pause too, and is removed unless the change names a rate.
+func putPaused(d *groupDraft, on string) {
+	if on == "true" {
+		d.setAttribute(metadata.AttrConsumePaused, on)
+		return
+	}
+	d.setAttribute(metadata.AttrConsumePaused, "")
+	_, named := d.attributes[metadata.AttrConsumeRate]
+	if l := metadata.ConsumeLimitOf(d.config.Attributes); l.HasRate && l.Rate == 0 && !named {
+		d.setAttribute(metadata.AttrConsumeRate, "")
+	}
+}

@@ -1,0 +1,157 @@
+package admincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A planned is an entry of a manifest with what it would change.
+type planned[T admin.Config] struct {
+	entry[T]
+	admin.Plan[T]
+}
+
+// A review is what a manifest would change at some masters.
+type review struct {
+	masters []admin.Broker
+	topics  []planned[remoting.TopicConfig]
+	groups  []planned[remoting.GroupConfig]
+
+	stakes admin.Stakes
+	notes  []string
+	rows   []changeRow
+}
+
+type changeRow struct {
+	Kind   string `json:"kind"`
+	Name   string `json:"name"`
+	Broker string `json:"brokerName"`
+	admin.Difference
+}
+
+// review plans the topics and groups of a manifest, and changes nothing. Finding the stakes takes
+// name servers, so it leaves them out for a broker that is given by its address.
+func (s *session) review(ctx context.Context, where target, masters []admin.Broker, m manifest) (r *review, err error) {
+	r = &review{masters: masters}
+	if where.single() && len(m.Topics)+len(m.Groups) > 0 {
+		masters[0], err = s.Named(ctx, masters[0])
+	}
+	if err == nil {
+		r.topics, err = planEntries(ctx, s, r, admin.TopicKind, m.Topics, !where.single())
+	}
+	if err == nil {
+		r.groups, err = planEntries(ctx, s, r, admin.GroupKind, m.Groups, !where.single())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("nothing was changed: %w", err)
+	}
+	return r, nil
+}
+
+func planEntries[T admin.Config](ctx context.Context, s *session, r *review, k *admin.Kind[T], entries []entry[T], weigh bool) (all []planned[T], err error) {
+	if len(entries) == 0 {
+		return nil, nil
+	}
+	tables, err := admin.Gather(r.masters, func(b admin.Broker) ([]map[string]T, error) { return admin.One(k.TableAt(s.Admin, ctx, b.Addr)) })
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		var copies []admin.Copy[T]
+		for i, b := range r.masters {
+			config, exists := tables[i][e.name]
+			if !exists {
+				config = k.Defaults(e.name)
+			}
+			if e.isFor(b.Name) {
+				copies = append(copies, admin.Copy[T]{Broker: b, Config: config, Exists: exists})
+			}
+		}
+		p := planned[T]{entry: e}
+		if weigh {
+			p.Plan, err = k.Plan(ctx, s.Admin, copies, e.wanted.Apply)
+		} else {
+			p.Steps, err = k.Steps(copies, e.wanted.Apply)
+		}
+		if err != nil {
+			return nil, e.at.wrap(err)
+		}
+		all = append(all, p)
+		addPlan(r, k.Noun, p)
+	}
+	return all, nil
+}
+
+func addPlan[T admin.Config](r *review, kind string, p planned[T]) {
+	about := kind + " " + p.name + ": "
+	for _, stake := range p.Stakes {
+		stake.About = about
+		r.stakes = append(r.stakes, stake)
+	}
+	for _, note := range p.Notes {
+		r.notes = append(r.notes, about+note.String())
+	}
+	for _, step := range p.Steps {
+		changes := []admin.Difference{{Name: "exists", Before: "false", After: "true"}}
+		if step.Exists {
+			changes = admin.Differences(step.Config, step.After)
+		}
+		for _, d := range changes {
+			r.rows = append(r.rows, changeRow{kind, p.name, step.Broker.Name, d})
+		}
+	}
+}
+
+// errFewerQueues refuses a change after which nobody would read the messages in the dropped queues.
+var errFewerQueues = errors.New(`fewer queues would hide the messages in the others: lower the number with "gantry topic update", first --write-queues and later --read-queues`)
+
+func (r *review) refuseFewerQueues() error {
+	for _, p := range r.topics {
+		for _, step := range p.Steps {
+			if had := step.Config.ReadQueueNums; step.Exists && step.After.ReadQueueNums < had {
+				return fmt.Errorf("%s: topic %s has %d queues: %w", step.Broker.Addr, p.name, had, errFewerQueues)
+			}
+		}
+	}
+	return nil
+}
+
+// carryOutAt makes the changes of a review at one of its masters.
+func (s *session) carryOutAt(ctx context.Context, b admin.Broker, r *review) error {
+	err := carryOutEntries(ctx, s, b, admin.TopicKind, r.topics, func(e entry[remoting.TopicConfig], t remoting.TopicConfig) error {
+		// The name servers may have lost their list of an ordered topic's queues, so a file that names them restores it.
+		if t.Order && slices.ContainsFunc([]string{"order", "queues", "write-queues"}, e.wanted.Has) {
+			return s.AddToOrder(ctx, b, t)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return carryOutEntries(ctx, s, b, admin.GroupKind, r.groups, func(e entry[remoting.GroupConfig], _ remoting.GroupConfig) error {
+		return admin.Each(e.modes, func(m wantedMode) error {
+			return s.Do(ctx, b.Addr, remoting.ReqSetMessageRequestMode, nil,
+				wire(&remoting.RequestMode{Topic: m.Topic, ConsumerGroup: e.name, Mode: m.Mode, PopShareQueueNum: m.Share}))
+		})
+	})
+}
+
+// carryOutEntries calls then for each entry that the broker has taken.
+func carryOutEntries[T admin.Config](ctx context.Context, s *session, b admin.Broker, k *admin.Kind[T], all []planned[T], then func(entry[T], T) error) error {
+	return admin.Each(all, func(p planned[T]) error {
+		i := slices.IndexFunc(p.Steps, func(step admin.Revision[T]) bool { return step.Broker == b })
+		if i < 0 {
+			return nil
+		}
+		_, err := k.CarryOut(ctx, s.Admin, p.Steps[i:i+1])
+		if err == nil {
+			err = then(p.entry, p.Steps[i].After)
+		}
+		return about(k.Noun, p.name, err)
+	})
+}
