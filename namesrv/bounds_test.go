@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -275,4 +276,19 @@ func TestBrokerTimeout(t *testing.T) {
 			t.Errorf("%d ms: %v, want %v", tc.millis, got, tc.want)
 		}
 	}
+}
+
+// A broker keeps a topic of its files that has up to 131 072 queues.
+func TestRouteOfATopicWithTheMostQueues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const most, perm = 131072, remoting.PermRead | remoting.PermWrite
+		tc := startTest(t, Options{})
+		tc.register(brokerA().having(1, append(twoTopics(), topicConfig("Most", most, perm), topicConfig("More", most+1, perm))...))
+		route, err := askRoute(t, tc, "Most")
+		if err != nil || len(route.QueueDatas) != 1 || route.QueueDatas[0].ReadQueueNums != most || route.QueueDatas[0].WriteQueueNums != most {
+			t.Errorf("route %+v, %v", route, err)
+		}
+		_, err = askRoute(t, tc, "More")
+		wantCode(t, err, remoting.CodeTopicNotExist, "More")
+	})
 }
