@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -41,7 +42,11 @@ func (cs *Consumer) lock(ctx context.Context, queues []remoting.MessageQueue) (g
 		}
 		locked, err := cs.lockAt(ctx, mqs)
 		if err != nil {
-			cs.log.Info("queues not locked", "broker", broker, "err", err)
+			level := slog.LevelInfo
+			if hasCode(err, remoting.CodeSystemError) { // such as for too many queues, which no later attempt gets either
+				level = slog.LevelWarn
+			}
+			cs.log.Log(ctx, level, "queues not locked", "broker", broker, "err", err)
 			silent = append(silent, broker)
 			continue
 		}

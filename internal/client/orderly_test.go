@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -270,6 +271,25 @@ func TestCloseUnlocksAQueueThatWasNotStarted(t *testing.T) {
 		locks := len(cl.requests(addrA, remoting.ReqLockBatchMQ))
 		if holder := a.lockedBy("G", a.mq("T", 0)); holder != "" || locks == 0 {
 			t.Errorf("locked by %q after %d requests", holder, locks)
+		}
+	})
+}
+
+// A consumer that is refused its locks gets no messages, so its user must be told why.
+func TestRefusedLocksAreAWarning(t *testing.T) {
+	bubble(t, func(t *testing.T, cl *cluster) {
+		cl.brokers["a"].topic("T", 1)
+		cl.answer(addrA, remoting.ReqLockBatchMQ, always(remoting.CodeSystemError))
+		var log strings.Builder
+		c := cl.client("c1", func(o *Options) {
+			o.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		})
+		var got collector
+		startConsumer(t, c, ConsumerOptions{Handler: got.handle, Orderly: true})
+		time.Sleep(5 * time.Second)
+		c.Close()
+		if !strings.Contains(log.String(), "queues not locked") {
+			t.Errorf("warnings: %q", log.String())
 		}
 	})
 }
