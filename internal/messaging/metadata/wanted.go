@@ -1,26 +1,10 @@
 package metadata
 
-import (
-	"cmp"
-	"maps"
-)
+import "cmp"
 
 // WantedAttributes are the values that attributes are to have. A nil value removes its attribute,
 // and one that is not named stays.
 type WantedAttributes map[string]*string
-
-// WithType returns w with a message type, unless that is empty.
-func (w WantedAttributes) WithType(messageType string) (WantedAttributes, error) {
-	if messageType == "" {
-		return w, nil
-	}
-	if _, twice := w[attrMessageType]; twice {
-		return nil, invalid("type and the attribute ", attrMessageType, " are the same; give one")
-	}
-	all := WantedAttributes{attrMessageType: &messageType}
-	maps.Copy(all, w)
-	return all, nil
-}
 
 // ForTopic returns the changes for Topics.Update that lead from current to w, or the reason why
 // that would refuse them. Unlike changes, w can be applied any number of times.
