@@ -177,12 +177,18 @@ func (k *kind[T]) entered(c admin.Copy[T], form url.Values) (w admin.Wanted[T], 
 		}
 		return before, text, form.Has(name) && text != before
 	}
+	listed := k.withShownAttributes(c, form)
 	for _, p := range k.fields() {
+		present := p.Text(c.Config)
+		if p.Text(listed) != present { // the list implies a value, as keep.unread.topics does, so the field must be sent
+			present = ""
+		}
 		for _, name := range slices.Compact([]string{fieldName(p), p.Word}) {
-			before, text, ok := changed(name, p.Text(c.Config))
+			before, text, ok := changed(name, present)
+			isFromJSON := before == p.Text(c.Config) && text == p.Stored(c.Config) // which has the stored forms
 			text = cmp.Or(text, p.Empty)
 			stored, err := p.Parse(text)
-			if isRespelt := err == nil && p.Show(stored) == before; !ok || isRespelt {
+			if isRespelt := err == nil && p.Show(stored) == before; !ok || isRespelt || isFromJSON {
 				continue
 			}
 			if err := w.Set(p, text); err != nil {
@@ -198,6 +204,17 @@ func (k *kind[T]) entered(c admin.Copy[T], form url.Values) (w admin.Wanted[T], 
 	return w, nil
 }
 
+// withShownAttributes returns what a copy that does not exist would be with the list of attributes that the form has shown.
+func (k *kind[T]) withShownAttributes(c admin.Copy[T], form url.Values) T {
+	var w admin.Wanted[T]
+	if !c.Exists && wantAttributes(&w, "", form.Get(shownPrefix+attributesField)) == nil {
+		if steps, err := k.Steps([]admin.Copy[T]{c}, w.Apply); err == nil { // edits reports a list that is refused
+			return steps[0].After
+		}
+	}
+	return c.Config
+}
+
 // edits returns the Edit that a form has for each broker, by its name. It leaves out the brokers where
 // nothing would change. With the field "like", a new copy gets the settings of that broker.
 func (k *kind[T]) edits(v *visit, name string, copies []admin.Copy[T]) (map[string]admin.Edit[T], error) {
@@ -210,12 +227,16 @@ func (k *kind[T]) edits(v *visit, name string, copies []admin.Copy[T]) (map[stri
 		if c.Exists && v.Field("new") != "" {
 			return nil, refusef(http.StatusConflict, "%s exists on %s already.", name, c.Broker.Name)
 		}
-		w, err := k.entered(c, v.r.PostForm)
+		start, isLikeModel := c, model != nil && !c.Exists
+		if isLikeModel { // a field may ask for the default where the model has another value
+			start.Config = k.Portable(*model)
+		}
+		w, err := k.entered(start, v.r.PostForm)
 		if err != nil {
 			return nil, err
 		}
 		edit := admin.Edit[T](w.Apply)
-		if model != nil && !c.Exists {
+		if isLikeModel {
 			edit = w.Like(*model)
 		}
 		steps, err := k.Steps([]admin.Copy[T]{c}, edit)

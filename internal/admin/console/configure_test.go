@@ -77,7 +77,7 @@ func TestCreateAndChangeTopic(t *testing.T) {
 // edited posts a form of settings as a browser does: with all fields, of which the user has changed some.
 func (p page) edited(action, changes string) page {
 	form := must(url.ParseQuery(changes))
-	fields := append(p.all(`<input name="(\w+" value="[^"]*)"`), p.all(`(?s)<select name="(\w+">.*?value="[^"]*)" selected`)...)
+	fields := append(p.all(`<input name="([\w-]+" value="[^"]*)"`), p.all(`(?s)<select name="([\w-]+">.*?value="[^"]*)" selected`)...)
 	for _, field := range fields {
 		if name, _, _ := strings.Cut(field, `"`); !form.Has(name) {
 			form.Set(name, field[strings.LastIndex(field, `value="`)+len(`value="`):])
@@ -372,5 +372,35 @@ func TestJSONOfSettingsHasRocketMQsNamesAndValues(t *testing.T) {
 		r.get("topic?name=Orders&format=json").want(200, `"name":"messageType","value":"FIFO"`, `"name":"perm","value":"6"`,
 			`"name":"sendRate","value":""`, `"name":"sendBytes","value":"1024"`, `"name":"attributes","value":"reserve.time=48"`)
 		r.post("topic-settings", "name=Orders&broker=broker-a&attributes=").want(200, "Retention 2d → default")
+	})
+}
+
+func TestValuesOfTheJSONCanBePostedBack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).orders()
+		r.post("topic-settings", "name=Orders&broker=broker-a&retention=2d").confirmed(200)
+		r.post("topic-settings", "name=Orders&broker=broker-a&retention=48&attributes=reserve.time%3D48&sendRate=5").want(200, "→ 5", "!Retention")
+		r.post("topic-settings", "name=Orders&broker=broker-a&retention=49").want(400, "with a unit")
+		r.post("group-settings", "name=g&broker=broker-a&subscription-conflict=&subscription-wait=&retryMaxTimes=5").confirmed(200)
+	})
+}
+
+func TestBrokerThatLacksANameGetsTheDefaultsThatAreAskedFor(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{})
+		b := r.addBroker("broker-b")
+		r.post("topic-settings", "name=Pay&broker=broker-a&readQueueNums=2&writeQueueNums=2").confirmed(200)
+		r.post("topic-settings", "name=Pay&broker=broker-b&like=broker-a&readQueueNums=8").confirmed(200)
+		if got := r.topicConfig(b, "Pay"); got.ReadQueueNums != 8 || got.WriteQueueNums != 2 {
+			t.Errorf("broker-b has %+v", got)
+		}
+		r.post("group-settings", "name=g&broker=broker-a&attributes=keep.unread.topics%3DPay,keep.unread%3Dfalse").confirmed(200)
+		r.get("group-settings?name=g").edited("group-settings", "broker=broker-b").confirmed(200)
+		g, _, _ := r.admin.GroupConfigAt(t.Context(), b, "g")
+		if !maps.Equal(g.Attributes, map[string]string{"keep.unread.topics": "Pay", "keep.unread": "false"}) {
+			t.Errorf("broker-b has %+v", g)
+		}
 	})
 }
