@@ -18,7 +18,6 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
-	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -289,11 +288,6 @@ func addSealedAt(topics map[string]bool, broker string, table remoting.TopicConf
 		}
 		return nil
 	})
-}
-
-// isOfGroup reports whether a topic has retries or dead letters, of which each broker has its own.
-func isOfGroup(topic string) bool {
-	return strings.HasPrefix(topic, message.RetryPrefix) || strings.HasPrefix(topic, message.DLQPrefix)
 }
 
 // readersAmong returns the groups that read each topic at some brokers.

@@ -37,6 +37,8 @@ func (a *Admin) ExportAt(ctx context.Context, b Broker) (Export, error) {
 	}
 	for name, t := range h.topics {
 		switch policy := lifetime.PolicyOf(&t, reserved); {
+		case isOfGroup(name) && len(portableTopic(t).Attributes) > 0: // such as the retention of dead letters
+			e.LeftOut = append(e.LeftOut, fmt.Sprintf("the attributes of topic %s, which a broker creates for its group", name))
 		case !h.isUsers(name):
 		case IsUnopened(t): // its permission is not the one that it is to have
 			return e, fmt.Errorf(`a spread has yet to open topic %s on %s; wait for "gantry cluster spread", or repeat it`, name, b.Name)
@@ -51,6 +53,11 @@ func (a *Admin) ExportAt(ctx context.Context, b Broker) (Export, error) {
 	}
 	for name, g := range h.groups {
 		GroupKind.export(&e, e.Groups, name, g)
+		for topic, forbidden := range h.forbidden[name] {
+			if forbidden != 0 {
+				e.LeftOut = append(e.LeftOut, fmt.Sprintf("that group %s is forbidden to read topic %s", name, topic))
+			}
+		}
 	}
 	for _, topic := range slices.Sorted(maps.Keys(h.modes)) {
 		for group, mode := range h.modes[topic] {

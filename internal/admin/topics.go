@@ -30,7 +30,12 @@ type Topic struct {
 
 // IsUsers reports whether a topic is neither a broker's own nor one that it keeps for a group.
 func (t Topic) IsUsers() bool {
-	return !t.System && !metadata.IsSystemTopic(t.Name) && !strings.HasPrefix(t.Name, message.RetryPrefix) && !strings.HasPrefix(t.Name, message.DLQPrefix)
+	return !t.System && !metadata.IsSystemTopic(t.Name) && !isOfGroup(t.Name)
+}
+
+// isOfGroup reports whether a topic has retries or dead letters, of which each broker has its own.
+func isOfGroup(topic string) bool {
+	return strings.HasPrefix(topic, message.RetryPrefix) || strings.HasPrefix(topic, message.DLQPrefix)
 }
 
 // Topics returns all topics, ordered by name. It takes two requests per broker.

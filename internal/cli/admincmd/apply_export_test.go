@@ -87,3 +87,22 @@ groups:
 		}
 	})
 }
+
+func TestExportNamesWhatItLeavesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.applyInput(`{topics: [{name: "%DLQ%G", retention: 30d}, {name: "%RETRY%G"}], groups: [{name: G}]}`, "")
+		forbid := remoting.NewRequest(remoting.ReqUpdateAndGetGroupForbidden, nil)
+		forbid.Ext = remoting.Fields{{Name: "group", Value: "G"}, {Name: "topic", Value: "T"}, {Name: "readable", Value: "false"}}
+		_, err := r.Invoke(t.Context(), r.A.Addr(), forbid)
+		r.Must(err)
+		r.notes.Reset()
+		_, err = r.runAtTop("apply --export")
+		r.Must(err)
+		const want = "left out: that group G is forbidden to read topic T\n" +
+			"left out: the attributes of topic %DLQ%G, which a broker creates for its group\n"
+		if got := r.notes.String(); got != want {
+			t.Errorf("notes %q, want %q", got, want)
+		}
+	})
+}
