@@ -136,36 +136,60 @@ func (k *Kind[T]) Steps(copies []Copy[T], edit Edit[T]) (steps []Revision[T], er
 	return steps, nil
 }
 
-// CarryOut makes the steps of a plan, whatever its stakes. See carryOut for the result.
+// CarryOut writes each step of a plan, whatever its stakes, and reads it back. It returns the steps
+// that were written, with what the brokers have now.
 func (k *Kind[T]) CarryOut(ctx context.Context, a *Admin, steps []Revision[T]) ([]Revision[T], error) {
-	return carryOut(steps, func(s Revision[T]) error { return k.write(a, ctx, s) },
+	return carryOut(steps, func(s Revision[T]) error { return k.Write(a, ctx, s) },
 		func(addr string) (T, bool, error) { return k.configAt(a, ctx, addr, k.name(&steps[0].Config)) })
 }
 
-// carryOut writes each step and reads it back. It returns the steps that were written, with
-// what the brokers have now.
 func carryOut[T Config](steps []Revision[T], write func(Revision[T]) error, read func(addr string) (T, bool, error)) (done []Revision[T], err error) {
 	err = Each(steps, func(s Revision[T]) error {
 		if err := write(s); err != nil {
 			return fmt.Errorf("broker %s: %w", s.Broker.Name, err)
 		}
-		wanted := s.After
 		kept, ok, err := read(s.Broker.Addr)
-		if ok {
+		if err != nil {
+			err = notReadBack(s.Broker, err)
+		} else if ok {
+			err = s.checkKept(kept)
 			s.After = kept
 		}
 		done = append(done, s)
-		// A broker of an earlier RocketMQ accepts the settings of a later one, and drops them.
-		if dropped := Differences(wanted, s.After); len(dropped) > 0 {
-			d := dropped[0]
-			return phrase.Errorf("broker %s has %s %s instead of %s; its version may lack the setting", s.Broker.Name, d.Name, d.After, d.Before)
-		}
-		if err != nil {
-			return fmt.Errorf("broker %s has taken the change, but reading it back has failed: %w", s.Broker.Name, err)
+		return err
+	})
+	return done, err
+}
+
+// ReadBack checks the steps for many names that one broker has taken. It reads the broker's table
+// once, because asking for a single group reads the whole table too.
+func (k *Kind[T]) ReadBack(ctx context.Context, a *Admin, b Broker, steps []Revision[T]) error {
+	table, err := k.TableAt(a, ctx, b.Addr)
+	if err != nil {
+		return notReadBack(b, err)
+	}
+	return Each(steps, func(s Revision[T]) error {
+		name := k.name(&s.After)
+		if kept, ok := table[name]; ok {
+			if err := s.checkKept(kept); err != nil {
+				return fmt.Errorf("%s %s: %w", k.Noun, name, err)
+			}
 		}
 		return nil
 	})
-	return done, err
+}
+
+// checkKept finds the settings of a later RocketMQ, which a broker of an earlier one accepts and drops.
+func (s Revision[T]) checkKept(kept T) error {
+	if dropped := Differences(s.After, kept); len(dropped) > 0 {
+		d := dropped[0]
+		return phrase.Errorf("broker %s has %s %s instead of %s; its version may lack the setting", s.Broker.Name, d.Name, d.After, d.Before)
+	}
+	return nil
+}
+
+func notReadBack(b Broker, err error) error {
+	return fmt.Errorf("broker %s has taken the change, but reading it back has failed: %w", b.Name, err)
 }
 
 // leadersFor returns one broker of each name. For a user whom the name server does not tell all

@@ -22,7 +22,7 @@ var GroupKind = &Kind[groupConfig]{
 	Noun: "group", Properties: groupProperties, Valid: metadata.ValidGroup, Defaults: remoting.NewGroupConfig,
 	Portable: func(g groupConfig) groupConfig { return g },
 	Names:    (*Admin).GroupNames, Copies: (*Admin).GroupCopies, configAt: (*Admin).GroupConfigAt,
-	write: func(a *Admin, ctx context.Context, s Revision[groupConfig]) error {
+	Write: func(a *Admin, ctx context.Context, s Revision[groupConfig]) error {
 		return a.UpdateGroup(ctx, s.Broker.Addr, s.Request)
 	},
 	TableAt: func(a *Admin, ctx context.Context, addr string) (map[string]groupConfig, error) {

@@ -23,7 +23,7 @@ type (
 // TopicKind describes topics.
 var TopicKind = &Kind[topicConfig]{
 	Noun: "topic", Properties: topicProperties, Valid: metadata.ValidTopic, Defaults: NewTopicConfig, Portable: portableTopic,
-	Names: (*Admin).TopicNames, Copies: (*Admin).TopicCopies, configAt: (*Admin).TopicConfigAt, write: (*Admin).writeTopic,
+	Names: (*Admin).TopicNames, Copies: (*Admin).TopicCopies, configAt: (*Admin).TopicConfigAt, Write: (*Admin).writeTopic,
 	TableAt: func(a *Admin, ctx context.Context, addr string) (map[string]topicConfig, error) {
 		table, err := a.TopicConfigs(ctx, addr)
 		return table.Topics, err

@@ -143,15 +143,21 @@ func (s *session) carryOutAt(ctx context.Context, b admin.Broker, r *review) err
 
 // carryOutEntries calls then for each entry that the broker has taken.
 func carryOutEntries[T admin.Config](ctx context.Context, s *session, b admin.Broker, k *admin.Kind[T], all []planned[T], then func(entry[T], T) error) error {
-	return admin.Each(all, func(p planned[T]) error {
+	var written []admin.Revision[T]
+	err := admin.Each(all, func(p planned[T]) error {
 		i := slices.IndexFunc(p.Steps, func(step admin.Revision[T]) bool { return step.Broker == b })
 		if i < 0 {
 			return nil
 		}
-		_, err := k.CarryOut(ctx, s.Admin, p.Steps[i:i+1])
+		err := k.Write(s.Admin, ctx, p.Steps[i])
 		if err == nil {
+			written = append(written, p.Steps[i])
 			err = then(p.entry, p.Steps[i].After)
 		}
 		return about(k.Noun, p.name, err)
 	})
+	if len(written) == 0 {
+		return err
+	}
+	return errors.Join(err, k.ReadBack(ctx, s.Admin, b, written))
 }

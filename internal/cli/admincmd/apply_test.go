@@ -169,3 +169,22 @@ func TestApplyOfAdminWarnsOfHarm(t *testing.T) {
 		r.noted("apply -c DefaultCluster -f m.yaml", "warning: topic T: lite topics have other readers")
 	})
 }
+
+// Apply reads its changes back from the broker's tables, so it needs no right to get single topics.
+func TestApplyNeedsOnlyTheRightsToListAndCreate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		addr := r.StartBroker("closed", "authenticationEnabled=true", "authorizationEnabled=true", `initAuthenticationUser={"username":"root","password":"secret"}`).Addr()
+		user := "root"
+		r.connect = func() (*client.Client, error) {
+			return client.New(client.Options{Network: r.Network, NameServers: r.NameServers(), Credentials: client.Credentials{AccessKey: user, SecretKey: "secret"}})
+		}
+		r.write("password", "secret")
+		r.write("m.yaml", `users: [{name: deploy, passwordFile: password, policies: [
+  {resources: ["Cluster:*"], actions: [Get]}, {resources: ["Topic:*", "Group:*"], actions: [Create]}]}]`)
+		r.prints("apply -f m.yaml -b "+addr, "1 user")
+		user = "deploy"
+		r.write("m.yaml", "{topics: [{name: A}], groups: [{name: G}]}")
+		r.prints("apply -f m.yaml -b "+addr, "1 topic, 1 group")
+	})
+}
