@@ -7,7 +7,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -41,7 +41,7 @@ func TestSlaveForwardsWhatIsForTheMaster(t *testing.T) {
 
 		direct := remoting.NewRequest(remoting.ReqSendMessageV2, SendHeader("T", 0))
 		direct.Body = []byte("from a proxy")
-		direct.Ext.Set(handler.FieldDirect, "true")
+		direct.Ext.Set(ownfield.Direct, "true")
 		if resp, err := client.Invoke(t.Context(), direct); err != nil || resp.Code != remoting.CodeServiceNotAvailable {
 			t.Errorf("a request that must not be forwarded: %v, %v", resp, err)
 		}

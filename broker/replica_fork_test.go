@@ -7,7 +7,7 @@ import (
 	"time"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -340,7 +340,7 @@ func TestToolThatReadsAsGroupDoesNotMoveIt(t *testing.T) {
 			h := PullHeader("T", 0, offset)
 			h.ConsumerGroup = group
 			req := remoting.NewRequest(remoting.ReqPullMessage, h)
-			req.Ext.Set(handler.FieldOnlyLook, "true")
+			req.Ext.Set(ownfield.OnlyLook, "true")
 			if resp, err := m.Invoke(t.Context(), req); err != nil || resp.Code != remoting.CodeSuccess {
 				t.Fatalf("the look as %s: %v, %v", group, resp, err)
 			}

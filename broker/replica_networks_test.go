@@ -10,7 +10,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
-	"github.com/gantrymq/gantry/internal/rpc/memberaddr"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -22,7 +22,7 @@ func (g *replicaGroup) withJavaNameServer() {
 	client, mux, names := newClient(g.t, g.host), remoting.NewMux(), g.names
 	mux.Handle(func(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 		req := remoting.NewRequest(cmd.Code, nil)
-		req.Ext = slices.DeleteFunc(slices.Clone(cmd.Ext), func(f remoting.Field) bool { return f.Name == memberaddr.Field })
+		req.Ext = slices.DeleteFunc(slices.Clone(cmd.Ext), func(f remoting.Field) bool { return f.Name == ownfield.Members })
 		req.Body = cmd.Body
 		theirs, err := client.Invoke(ctx, names, req)
 		if err != nil {

@@ -7,24 +7,23 @@ import (
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/memberaddr"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
-	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // getBrokerClusterInfo answers 106 GET_BROKER_CLUSTER_INFO.
 func (s *Server) getBrokerClusterInfo(_ context.Context, c *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 	resp := handler.BodyResponse(s.routes.clusterInfo())
-	if name := req.Ext.Value(memberaddr.Field); name != "" {
-		resp.Ext.Set(memberaddr.Field, memberaddr.Encode(s.routes.membersOf(name)...))
+	if name := req.Ext.Value(ownfield.Members); name != "" {
+		resp.Ext.Set(ownfield.Members, memberaddr.Encode(s.routes.membersOf(name)...))
 	}
-	if req.Ext.Value(remark.WantsOwn) != "" {
-		resp.Ext.Set(remark.Malformed, s.describeMalformed())
-		resp.Ext.Set(refused.Field, s.describeRefused(c, req))
+	if req.Ext.Value(ownfield.WantsOwn) != "" {
+		resp.Ext.Set(ownfield.Malformed, s.describeMalformed())
+		resp.Ext.Set(ownfield.Refused, s.describeRefused(c, req))
 	}
-	if req.Ext.Value(rosterwire.Field) != "" {
-		resp.Ext.Set(rosterwire.Field, s.describeRoster())
+	if req.Ext.Value(ownfield.Roster) != "" {
+		resp.Ext.Set(ownfield.Roster, s.describeRoster())
 	}
 	return resp, nil
 }

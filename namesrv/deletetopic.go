@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -14,7 +15,7 @@ func (s *Server) deleteTopic(_ context.Context, _ *remoting.Conn, req *remoting.
 	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
 		return nil, err
 	}
-	s.routes.deleteTopic(h.Topic, h.ClusterName, req.Ext.Value(handler.FieldOnlyBroker))
+	s.routes.deleteTopic(h.Topic, h.ClusterName, req.Ext.Value(ownfield.OnlyBroker))
 	s.refused.Forget(h.Topic)
 	s.log.Info("topic deleted", "topic", clipped(h.Topic), "cluster", clipped(h.ClusterName))
 	return handler.Success(), nil

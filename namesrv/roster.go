@@ -112,7 +112,7 @@ func (s *Server) saveRoster() error {
 	return nil
 }
 
-// describeRoster returns the value of rosterwire.Field.
+// describeRoster returns the value of ownfield.Roster.
 func (s *Server) describeRoster() string {
 	r := rosterwire.Roster{Now: s.routes.now().UnixMilli(), Brokers: []rosterwire.Broker{}, Began: s.roster.began, Problem: s.roster.unread}
 	if problem := s.roster.unsaved.Load(); problem != nil {

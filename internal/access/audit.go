@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -40,7 +40,7 @@ var changes = map[int32]change{
 	remoting.ReqTriggerLiteDispatch:              {},
 	remoting.ReqSetMessageRequestMode:            {names: namesIn(requestMode)},
 	remoting.ReqInvokeBrokerToResetOffset:        {},
-	remoting.ReqUpdateConsumerOffset:             {onlyIf: isTrue(handler.FieldReset)},
+	remoting.ReqUpdateConsumerOffset:             {onlyIf: isTrue(ownfield.Reset)},
 	remoting.ReqCloneGroupOffset:                 {},
 	remoting.ReqConsumeMessageDirectly:           {},
 	remoting.ReqResumeCheckHalfMessage:           {},

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -61,7 +62,7 @@ func TestChangesAreLoggedWithUserAndAddress(t *testing.T) {
 			{ReqDeleteUser, "username", "root", "", by + "AUTH_DELETE_USER username=root result=SUCCESS"},
 			{ReqCreateACL, "subject", "User:nobody", `{"policies":[{"entries":[{"resource":"*","actions":["Pub","Sub"],"decision":"Allow"}]}]}`,
 				by + `AUTH_CREATE_ACL subject=User:nobody of="Allow Pub+Sub on *" result=NO_PERMISSION`},
-			{remoting.ReqUpdateConsumerOffset, handler.FieldReset, "true", "", by + "UPDATE_CONSUMER_OFFSET result=SUCCESS"},
+			{remoting.ReqUpdateConsumerOffset, ownfield.Reset, "true", "", by + "UPDATE_CONSUMER_OFFSET result=SUCCESS"},
 			{remoting.ReqUpdateConsumerOffset, "topic", "Orders", "", ""},
 			{remoting.ReqElectMaster, "designateElect", "false", "", ""},
 			{remoting.ReqGetBrokerConfig, "", "", "", ""},

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -56,7 +57,7 @@ func (c *Control) changeUsers(r request) (*remoting.Command, error) {
 	change := func(atMaster bool) error { return c.applyChange(r, atMaster) }
 	resp := handler.Success()
 	if !c.cfg.Authorization && (r.cmd.Code == ReqCreateACL || r.cmd.Code == ReqUpdateACL) {
-		resp.Ext.Set(handler.FieldWarning, noAuthorization)
+		resp.Ext.Set(ownfield.Warning, noAuthorization)
 	}
 	if g := c.group.Load(); g != nil {
 		return resp, (*g).ChangeUsers(context.Background(), r.from, r.cmd, change)

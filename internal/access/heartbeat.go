@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -68,7 +69,7 @@ func (r request) checkConsumer(c *remoting.ConsumerData) (topic string, err erro
 func (r request) replaceBody(body []byte, leftOut string) {
 	cmd := r.cmd
 	cmd.Body, cmd.Ext = body, slices.Clone(cmd.Ext) // a copy of a request shares its fields with the original
-	cmd.Ext.Set(refused.Field, leftOut)
+	cmd.Ext.Set(ownfield.Refused, leftOut)
 	if r.proven {
 		own := Credentials{AccessKey: r.who.name, SecretKey: r.who.secret, SecurityToken: cmd.Ext.Value(fieldSecurityToken), BindCode: true}
 		cmd.Ext = own.Sign(cmd).Ext

@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 
 	"github.com/gantrymq/gantry/internal/access"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -42,7 +42,7 @@ type AccessChange struct {
 // ChangeAccess sends a change to one server, and returns the server's warning if it has one.
 func (a *Admin) ChangeAccess(ctx context.Context, addr string, c AccessChange) (warning string, err error) {
 	ext, err := a.CallAccess(ctx, addr, c.Code, c.Fields, c.Body, nil)
-	return ext.Value(handler.FieldWarning), err
+	return ext.Value(ownfield.Warning), err
 }
 
 // AskAccess returns the body of a response, or the zero T if it has none.

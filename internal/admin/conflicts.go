@@ -8,7 +8,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -46,7 +46,7 @@ func (a *Admin) conflictsAt(ctx context.Context, b Broker, group string) (c Conf
 	if err != nil {
 		return c, err
 	}
-	for key, sum := range map[string]*int64{remark.SubscriptionWaits: &c.WaitingQueues, remark.SubscriptionSkips: &c.Skipped} {
+	for key, sum := range map[string]*int64{ownfield.SubscriptionWaits: &c.WaitingQueues, ownfield.SubscriptionSkips: &c.Skipped} {
 		var all []base.Incident
 		if text := body.Table[key]; text != "" {
 			if err := json.Unmarshal([]byte(text), &all); err != nil {

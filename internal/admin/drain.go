@@ -17,12 +17,12 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // Draining reports whether the broker is being taken out of its cluster.
-func (r Runtime) Draining() bool { return r[remark.DrainingSince] != "" }
+func (r Runtime) Draining() bool { return r[ownfield.DrainingSince] != "" }
 
 // A Drain is how far a broker is from being switched off.
 type Drain struct {

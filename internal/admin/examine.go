@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -20,13 +20,13 @@ func (a *Admin) Only(brokers []Broker) *Admin {
 func (a *Admin) UsesTLS() bool { return a.c.Options().TLS != nil }
 
 // AskWithAdditions is Ask for a request to whose response Gantry adds facts on demand; see
-// remark.WantsOwn. It also returns the fields of the response.
+// ownfield.WantsOwn. It also returns the fields of the response.
 func AskWithAdditions[T any, P interface {
 	*T
 	remoting.Body
 }](ctx context.Context, a *Admin, addr string, code int32, h remoting.Header) (body T, ext remoting.Fields, err error) {
 	req := remoting.NewRequest(code, h)
-	req.Ext.Set(remark.WantsOwn, "true")
+	req.Ext.Set(ownfield.WantsOwn, "true")
 	resp, err := a.Invoke(ctx, addr, req)
 	if err != nil {
 		return body, nil, err

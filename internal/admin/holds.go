@@ -8,7 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -58,9 +58,9 @@ func (a *Admin) Holds(ctx context.Context, addr string) ([]Hold, error) {
 // Holds returns the holds in statistics that were asked for with Gantry's additions, the oldest first.
 func (r Runtime) Holds() ([]Hold, error) {
 	var told []lifetime.Hold
-	if text := r[remark.Holds]; text != "" {
+	if text := r[ownfield.Holds]; text != "" {
 		if err := json.Unmarshal([]byte(text), &told); err != nil {
-			return nil, fmt.Errorf("%s in the broker's statistics: %w", remark.Holds, err)
+			return nil, fmt.Errorf("%s in the broker's statistics: %w", ownfield.Holds, err)
 		}
 	}
 	holds := make([]Hold, len(told))

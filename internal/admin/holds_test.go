@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 )
 
 func TestEveryHoldHasANameAndAWayOut(t *testing.T) {
@@ -19,7 +19,7 @@ func TestEveryHoldHasANameAndAWayOut(t *testing.T) {
 		`{"kind":"archive","who":"T/1","lift":"Own it."}`: "the archive (T/1): Own it.",
 		`{"kind":"later"}`: "later: See the manual",
 	} {
-		holds, err := Runtime{remark.Holds: "[" + told + "]"}.Holds()
+		holds, err := Runtime{ownfield.Holds: "[" + told + "]"}.Holds()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -27,7 +27,7 @@ func TestEveryHoldHasANameAndAWayOut(t *testing.T) {
 			t.Errorf("%s gives %q, want %q", told, got, want)
 		}
 	}
-	if holds, err := (Runtime{remark.Holds: "[{"}).Holds(); err == nil {
+	if holds, err := (Runtime{ownfield.Holds: "[{"}).Holds(); err == nil {
 		t.Errorf("a damaged list gives %v", holds)
 	}
 }

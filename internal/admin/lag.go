@@ -10,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/summarywire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -206,7 +207,7 @@ func (a *Admin) measureTopic(ctx context.Context, group string, queues []QueuePr
 	if err != nil {
 		return err
 	}
-	if told := ext.Value(summarywire.FieldLags); told != "" {
+	if told := ext.Value(ownfield.Lags); told != "" {
 		return badAnswer(addr, remoting.ReqQueryConsumeTimeSpan, takeLags(queues, told))
 	}
 	ends, err := Ask[remoting.TopicStats](ctx, a, addr, remoting.ReqGetTopicStatsInfo, &remoting.TopicRequest{Topic: topic})

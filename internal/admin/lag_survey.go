@@ -13,7 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/call"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -214,7 +214,7 @@ func (a *Admin) askAllGroups(ctx context.Context, sh *share) error {
 // groupShareAt is GroupOffsetsAt with Gantry's additions. hasGroup is "" unless the broker tells.
 func (a *Admin) groupShareAt(ctx context.Context, addr, group, topic string) (p Progress, hasGroup string, err error) {
 	stats, ext, err := AskWithAdditions[remoting.ConsumeStats](ctx, a, addr, remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: group, Topic: topic})
-	return progressOf(group, addr, stats), ext.Value(remark.HasGroup), err
+	return progressOf(group, addr, stats), ext.Value(ownfield.HasGroup), err
 }
 
 // surveyGroup returns the progress of one group. It asks for the topic named, or else for all of the

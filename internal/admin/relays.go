@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -28,8 +28,8 @@ func (a *Admin) Relays(ctx context.Context, addr string) ([]Relay, error) {
 
 func relaysIn(r Runtime) (all []Relay) {
 	for _, key := range slices.Sorted(maps.Keys(r)) {
-		if addr, ok := strings.CutPrefix(key, remark.Relayed); ok {
-			all = append(all, Relay{addr, int(r.Number(key)), int(r.Number(remark.RelayedUnnamed + addr))})
+		if addr, ok := strings.CutPrefix(key, ownfield.Relayed); ok {
+			all = append(all, Relay{addr, int(r.Number(key)), int(r.Number(ownfield.RelayedUnnamed + addr))})
 		}
 	}
 	return all

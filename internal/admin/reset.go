@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -196,7 +196,7 @@ func (a *Admin) commitMoves(ctx context.Context, group string, moves []Move) ([]
 func (a *Admin) Commit(ctx context.Context, group string, q QueueRef, offset int64) error {
 	req := remoting.NewRequest(remoting.ReqUpdateConsumerOffset,
 		&remoting.UpdateOffsetRequest{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, CommitOffset: offset})
-	req.Ext.Set(handler.FieldReset, "true")
+	req.Ext.Set(ownfield.Reset, "true")
 	_, err := a.Invoke(ctx, q.Addr, req)
 	return err
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -21,21 +21,21 @@ type Listing struct {
 	Addr    string
 	Brokers []Broker           // those that are registered, ordered as Admin.Brokers
 	Roster  *rosterwire.Roster // nil: the name server is Java's, or an earlier Gantry
-	// Additions are the fields that remark.WantsOwn asks for. Only Listings asks for them.
+	// Additions are the fields that ownfield.WantsOwn asks for. Only Listings asks for them.
 	Additions remoting.Fields
 }
 
 func (a *Admin) listingAt(ctx context.Context, addr string, additions bool) (Listing, error) {
 	req := rosterwire.Request()
 	if additions {
-		req.Ext.Set(remark.WantsOwn, "true")
+		req.Ext.Set(ownfield.WantsOwn, "true")
 	}
 	resp, err := a.Invoke(ctx, addr, req)
 	if err != nil {
 		return Listing{}, err
 	}
 	var info remoting.ClusterInfo
-	roster, err := rosterwire.Decode(resp.Ext.Value(rosterwire.Field))
+	roster, err := rosterwire.Decode(resp.Ext.Value(ownfield.Roster))
 	if err = cmp.Or(err, remoting.DecodeBody(resp.Body, &info)); err != nil {
 		return Listing{}, badAnswer(addr, req.Code, err)
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -162,13 +162,13 @@ func (a *Admin) beginGroups(ctx context.Context, addr string, t topicSpread) err
 	topic := t.config.TopicName
 	for _, b := range t.begin {
 		req := remoting.NewRequest(remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: b.group, Topic: topic, QueueID: b.queues[0]})
-		req.Ext.Set(handler.FieldBegin, "true")
-		req.Ext.Set(handler.FieldReset, "true")
+		req.Ext.Set(ownfield.Begin, "true")
+		req.Ext.Set(ownfield.Reset, "true")
 		if len(b.versions) > 0 {
 			req.Body, _ = json.Marshal(b.versions) // numbers and text cannot fail
 		}
 		resp, err := a.Invoke(ctx, addr, req)
-		if err == nil && resp.Ext.Value(handler.FieldBegin) == "" {
+		if err == nil && resp.Ext.Value(ownfield.Begin) == "" {
 			err = Each(b.queues[1:], func(id int32) error {
 				return a.Commit(ctx, b.group, QueueRef{Topic: topic, QueueID: id, Addr: addr}, 0)
 			})

@@ -20,7 +20,7 @@ import (
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -329,8 +329,8 @@ func TestSpreadCanStopAfterAnyRequest(t *testing.T) {
 				c.reader(remoting.NewGroupConfig(name), name)
 				left, s := most, admin.Spread{Broker: "broker-b", Topics: []string{name}}
 				_, err := trySpread(t.Context(), c.watched(func(req *remoting.Command) error {
-					if plainCommits && req.Ext.Value(handler.FieldBegin) != "" {
-						req.Ext.Set(handler.FieldBegin, "")
+					if plainCommits && req.Ext.Value(ownfield.Begin) != "" {
+						req.Ext.Set(ownfield.Begin, "")
 					}
 					if slices.Contains(spreadChanges, req.Code) {
 						left--

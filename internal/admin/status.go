@@ -14,7 +14,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -283,7 +283,7 @@ func judgeReplicas(group []Server, listings []Listing) []Server {
 				s.Detail = strings.TrimPrefix(s.Detail+", "+humanize.IBytes(uint64(behind))+" behind", ", ")
 			}
 		}
-		stopped := len(group) == 1 && master.runtime[remark.ReplicationStopped] == "true" && !master.worksWithoutRetired(listings)
+		stopped := len(group) == 1 && master.runtime[ownfield.ReplicationStopped] == "true" && !master.worksWithoutRetired(listings)
 		if MissesSlave(master.config, len(group)-1, stopped) {
 			missing.Role, missing.Detail = "slave", "its master lacks a replica"
 		}
@@ -295,7 +295,7 @@ func judgeReplicas(group []Server, listings []Listing) []Server {
 }
 
 // MissesSlave reports whether a master has fewer slaves than it had or is configured for. stopped says
-// that it has lost one, as Gantry tells by remark.ReplicationStopped.
+// that it has lost one, as Gantry tells by ownfield.ReplicationStopped.
 func MissesSlave(config map[string]string, slaves int, stopped bool) bool {
 	total, _ := strconv.Atoi(config["totalReplicas"])
 	return stopped || slaves+1 < total

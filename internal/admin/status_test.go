@@ -3,7 +3,7 @@ package admin
 import (
 	"testing"
 
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 )
 
 func TestStatusOfAMasterWithoutSlaves(t *testing.T) {
@@ -21,7 +21,7 @@ func TestStatusOfAMasterWithoutSlaves(t *testing.T) {
 		"Java's SYNC_MASTER": {config{"brokerRole": "SYNC_MASTER"}, "", false}, // it works without a slave
 		"Java's DLedger":     {config{"brokerRole": "SYNC_MASTER", "enableDLegerCommitLog": "true"}, "", false},
 	} {
-		master := Server{Role: "master", State: Up, config: c.config, runtime: Runtime{remark.ReplicationStopped: c.stopped}}
+		master := Server{Role: "master", State: Up, config: c.config, runtime: Runtime{ownfield.ReplicationStopped: c.stopped}}
 		if rows := judgeReplicas([]Server{master}, nil); (len(rows) == 2) != c.misses {
 			t.Errorf("%s: %+v", name, rows)
 		}

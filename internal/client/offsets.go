@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -73,7 +73,7 @@ func (c *Client) SaveOffsets(ctx context.Context, group string, q remoting.Messa
 		return err
 	}
 	req := requestTo(q.BrokerName, remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID})
-	req.Ext.Set(handler.FieldSaveOffsets, "true")
+	req.Ext.Set(ownfield.SaveOffsets, "true")
 	_, err = c.call(ctx, addr, req, c.opts.Timeout)
 	return err
 }

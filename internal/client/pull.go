@@ -7,7 +7,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -89,7 +89,7 @@ func (c *Client) Pull(ctx context.Context, req PullRequest) (PullResult, error) 
 		h.SysFlag |= remoting.PullSuspend
 		timeout = req.Hold + pullSlack
 	}
-	res, _, err := c.pull(ctx, addr, req.Queue.BrokerName, h, &sub, timeout, remoting.Field{Name: handler.FieldOnlyLook, Value: "true"})
+	res, _, err := c.pull(ctx, addr, req.Queue.BrokerName, h, &sub, timeout, remoting.Field{Name: ownfield.OnlyLook, Value: "true"})
 	return res, err
 }
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -18,9 +18,9 @@ func AnnounceGRPC(t testing.TB, c *client.Client, addr, group, topic string) {
 			GroupName: group, Type: remoting.ConsumeActively, Model: remoting.Clustering, Subscriptions: []remoting.Subscription{{Topic: topic, SubString: "*"}},
 		}},
 	})
-	req.Ext.Set(handler.FieldProtocol, "grpc")
-	req.Ext.Set(handler.FieldClientKind, remoting.KindSimpleConsumer)
-	req.Ext.Set(handler.FieldClientVersion, "5.2.0")
+	req.Ext.Set(ownfield.Protocol, "grpc")
+	req.Ext.Set(ownfield.ClientKind, remoting.KindSimpleConsumer)
+	req.Ext.Set(ownfield.ClientVersion, "5.2.0")
 	resp, err := c.Invoke(t.Context(), addr, req)
 	must(t, err)
 	must(t, resp.Err())

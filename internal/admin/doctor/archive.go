@@ -9,7 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 )
 
 const (
@@ -30,9 +30,9 @@ const (
 
 func archiveFails(e *exam) {
 	for _, s := range e.described() {
-		for _, n := range e.incidents(s, remark.ArchiveFailures, archiveQuiet) {
-			hasOwnFinding := n.Error == s.runtime[1][remark.ArchiveDispute] ||
-				slices.ContainsFunc(e.incidents(s, remark.ArchiveHoles, archiveQuiet), func(hole base.Incident) bool { return hole.Topic == n.Topic })
+		for _, n := range e.incidents(s, ownfield.ArchiveFailures, archiveQuiet) {
+			hasOwnFinding := n.Error == s.runtime[1][ownfield.ArchiveDispute] ||
+				slices.ContainsFunc(e.incidents(s, ownfield.ArchiveHoles, archiveQuiet), func(hole base.Incident) bool { return hole.Topic == n.Topic })
 			if hasOwnFinding {
 				continue
 			}
@@ -60,7 +60,7 @@ func archiveFails(e *exam) {
 
 func archiveLacks(e *exam) {
 	for _, s := range e.described() {
-		for _, n := range e.incidents(s, remark.ArchiveHoles, archiveQuiet) {
+		for _, n := range e.incidents(s, ownfield.ArchiveHoles, archiveQuiet) {
 			e.add(Finding{
 				Severity: Critical, Broker: s.Name, Topic: n.Topic,
 				Summary:  textf("The archive of %s lacks messages for the broker at %s.", n.Topic, s.Addr),
@@ -70,7 +70,7 @@ func archiveLacks(e *exam) {
 				Commands: []string{s.archiveCommand("verify") + " --topic " + admin.ShellWord(n.Topic), e.command("giveUpArchive", "-t", n.Topic)},
 			})
 		}
-		for _, n := range e.incidents(s, remark.LeftOut, archiveQuiet) {
+		for _, n := range e.incidents(s, ownfield.LeftOut, archiveQuiet) {
 			e.add(e.leftOut(s, n))
 		}
 	}
@@ -100,7 +100,7 @@ func (e *exam) leftOut(s *server, n base.Incident) Finding {
 
 func archiveDisputed(e *exam) {
 	for _, s := range e.described() {
-		if why := s.runtime[1][remark.ArchiveDispute]; why != "" {
+		if why := s.runtime[1][ownfield.ArchiveDispute]; why != "" {
 			e.add(Finding{
 				Severity: Critical, Broker: s.Name,
 				Summary:  textf("Another broker uses the archive of the broker at %s.", s.Addr),

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 )
 
 const (
@@ -23,8 +23,8 @@ func backupCommand(verb string, config map[string]string) string {
 
 func backupBehind(e *exam) {
 	for _, s := range e.described() {
-		age, failure := after(s.runtime[1].Number(remark.BackupAge)/1000), s.runtime[1][remark.BackupError]
-		fails := failure != "" && s.runtime[0][remark.BackupError] != ""
+		age, failure := after(s.runtime[1].Number(ownfield.BackupAge)/1000), s.runtime[1][ownfield.BackupError]
+		fails := failure != "" && s.runtime[0][ownfield.BackupError] != ""
 		if !fails && age <= after(s.number("backupIntervalMillis", 0)/1000)+2*e.Patience {
 			continue
 		}
@@ -46,14 +46,14 @@ func backupBehind(e *exam) {
 
 func backupDamaged(e *exam) {
 	for _, s := range e.described() {
-		count := s.runtime[1].Number(remark.BackupDamaged)
+		count := s.runtime[1].Number(ownfield.BackupDamaged)
 		if count == 0 {
 			continue
 		}
 		e.add(Finding{
 			Severity: Warning, Broker: s.Name,
 			Summary:  textf("The back-up of broker %s is damaged.", s.Name),
-			Evidence: []Text{textf("Objects that are missing or damaged, and not repaired: %s. One is in %s", fmt.Sprint(int64(count)), s.runtime[1][remark.BackupDamage])},
+			Evidence: []Text{textf("Objects that are missing or damaged, and not repaired: %s. One is in %s", fmt.Sprint(int64(count)), s.runtime[1][ownfield.BackupDamage])},
 			Harm:     textf("A restore of the copies that need them has holes, which it names."),
 			Remedy:   textf("Find out what deletes or changes objects there, such as a lifecycle rule. The command lists the damage. Put the objects back, or prune those copies; the finding ends with them."),
 			Commands: []string{backupCommand("check", s.config)},
@@ -63,7 +63,7 @@ func backupDamaged(e *exam) {
 
 func backupHeld(e *exam) {
 	for _, s := range e.described() {
-		if s.runtime[1][remark.BackupHeld] != "true" {
+		if s.runtime[1][ownfield.BackupHeld] != "true" {
 			continue
 		}
 		e.add(Finding{

@@ -8,7 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base/certs"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 )
 
 // CertificateExpires is a certificate that has expired or soon will.
@@ -26,7 +26,7 @@ func certificateExpires(e *exam) {
 			e.judgeHandshake(s.Name, s.Addr)
 		}
 		for _, key := range slices.Sorted(maps.Keys(r)) {
-			if file, ok := strings.CutPrefix(key, remark.CertificateExpiry); ok {
+			if file, ok := strings.CutPrefix(key, ownfield.CertificateExpiry); ok {
 				e.judgeExpiry(s.Name, s.Addr, file, time.UnixMilli(int64(r.Number(key))))
 			}
 		}

@@ -3,7 +3,7 @@ package doctor
 import (
 	"slices"
 
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 )
 
 // WrongClock is a broker whose clock is wrong, or whose store times a wrong clock has left ahead.
@@ -14,7 +14,7 @@ const clockTolerance = 60
 
 func wrongClock(e *exam) {
 	for _, s := range e.described() {
-		switch ahead := s.runtime[1].Number(remark.StoreTimesAhead) / 1000; {
+		switch ahead := s.runtime[1].Number(ownfield.StoreTimesAhead) / 1000; {
 		case s.hasWrongClock():
 			e.add(clockDiffers(s))
 		case ahead > 0:

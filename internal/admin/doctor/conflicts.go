@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 )
 
 // SubscriptionSkips are messages that a group with subscription.conflict=wait has skipped although
@@ -15,7 +15,7 @@ const SubscriptionSkips Cause = "subscription-skips"
 
 func subscriptionSkips(e *exam) {
 	for _, s := range e.described() {
-		for _, n := range e.incidents(s, remark.SubscriptionSkips, recent) {
+		for _, n := range e.incidents(s, ownfield.SubscriptionSkips, recent) {
 			e.add(Finding{
 				Severity: Critical, Broker: s.Name, Topic: n.Topic, Group: n.Group,
 				Summary:  textf("Group %s has skipped messages of %s that one of its subscriptions wanted.", n.Group, n.Topic),
@@ -54,7 +54,7 @@ func (e *exam) subscriptionWait(g *group) (wait time.Duration, lacking []string)
 // member with another subscription, and those topics.
 func (e *exam) describeWaits(g *group) (lines []Text, topics []string) {
 	for _, s := range e.leaders {
-		for _, n := range e.incidents(s, remark.SubscriptionWaits, math.MaxInt64) {
+		for _, n := range e.incidents(s, ownfield.SubscriptionWaits, math.MaxInt64) {
 			if n.Group == g.name {
 				lines = append(lines, textf("Queues of %s on %s that wait for a member with another subscription: %d, the first for %s.", n.Topic, s.Name, n.Count, span(e.since(n.At))))
 				topics = append(topics, n.Topic)

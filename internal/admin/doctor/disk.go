@@ -8,7 +8,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 )
 
 // DiskFills is a disk that reaches its limit before retention frees enough of it.
@@ -123,7 +123,7 @@ func (e *exam) growths(s *server, logBytes float64) (all []growth) {
 // diskBytes returns the size of which commitLogDiskRatio is the used share, or 0. Java's brokers
 // write "Total : 98.3 GiB, Free : 20.1 GiB.", where Free includes what is reserved for root.
 func diskBytes(r admin.Runtime) float64 {
-	if n := r.Number(remark.DiskBytes); n > 0 {
+	if n := r.Number(ownfield.DiskBytes); n > 0 {
 		return n
 	}
 	text, _, _ := strings.Cut(strings.TrimPrefix(r["commitLogDirCapacity"], "Total : "), ", ")

@@ -16,8 +16,8 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -81,7 +81,7 @@ func (s *server) retentionOf(topic string) time.Duration {
 }
 
 // isGantry reports whether the broker has added Gantry's own entries to its statistics.
-func (s *server) isGantry() bool { return s.runtime[1][remark.ReplicationStopped] != "" }
+func (s *server) isGantry() bool { return s.runtime[1][ownfield.ReplicationStopped] != "" }
 
 // isBefore reports whether the broker is a Java one of an earlier version than major.minor.
 func (s *server) isBefore(major, minor int) bool {
@@ -165,7 +165,7 @@ func (e *exam) readRuntime(s *server, look int) {
 	body, _, err := admin.AskWithAdditions[remoting.KVTable](e.ctx, e.admin, s.Addr, remoting.ReqGetBrokerRuntimeInfo, nil)
 	if !e.failed(err, s.Name, brokerCauses...) {
 		s.runtime[look], s.at[look] = body.Table, e.now()
-		if clock := s.runtime[look].Number(remark.Clock); clock > 0 {
+		if clock := s.runtime[look].Number(ownfield.Clock); clock > 0 {
 			s.clockLead[look] = time.Until(time.UnixMilli(int64(clock))).Seconds()
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -209,8 +209,8 @@ func (e *exam) callRolls(groups []*group) {
 			if err == nil && len(body.Connections) > 0 {
 				g.mu.Lock()
 				defer g.mu.Unlock()
-				g.enter(s, body, ext.Value(remark.SubscriptionsDiffer))
-				g.popped = slices.Compact(slices.Sorted(slices.Values(append(g.popped, strings.Fields(ext.Value(remark.PoppedTopics))...))))
+				g.enter(s, body, ext.Value(ownfield.SubscriptionsDiffer))
+				g.popped = slices.Compact(slices.Sorted(slices.Values(append(g.popped, strings.Fields(ext.Value(ownfield.PoppedTopics))...))))
 			}
 			return err
 		})

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -28,13 +29,13 @@ func (e *exam) lookAtRefusals() {
 		}
 	}
 	for _, l := range e.listings {
-		take(l.Additions.Value(refused.Field), "")
+		take(l.Additions.Value(ownfield.Refused), "")
 		if l.Roster == nil {
 			e.cannotTell("", textf("The name server at %s does not tell who gets no route.", l.Addr), NoRoute)
 		}
 	}
 	for _, s := range e.described() {
-		take(s.runtime[1][refused.Field], s.Name)
+		take(s.runtime[1][ownfield.Refused], s.Name)
 		if !s.isGantry() {
 			e.cannotTell(s.Name, textf("The broker does not tell which sends it refuses."), SendsRefused)
 		}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 )
 
 const (
@@ -18,7 +18,7 @@ const (
 
 func lostUnarchived(e *exam) {
 	for _, s := range e.described() {
-		for _, n := range e.incidents(s, remark.LostUnarchived, recent) {
+		for _, n := range e.incidents(s, ownfield.LostUnarchived, recent) {
 			e.add(Finding{
 				Severity: Critical, Broker: s.Name,
 				Summary:  textf("Messages have left the log of broker %s before they were archived.", s.Name),
@@ -33,7 +33,7 @@ func lostUnarchived(e *exam) {
 
 func archiveErased(e *exam) {
 	for _, s := range e.described() {
-		for _, n := range e.incidents(s, remark.ArchiveErased, recent) {
+		for _, n := range e.incidents(s, ownfield.ArchiveErased, recent) {
 			e.add(Finding{
 				Severity: Critical, Broker: s.Name, Topic: n.Topic,
 				Summary:  textf("Another broker has erased archived messages of %s on broker %s.", n.Topic, s.Name),
@@ -48,7 +48,7 @@ func archiveErased(e *exam) {
 
 func expiredUnread(e *exam) {
 	for _, s := range e.described() {
-		for _, n := range e.incidents(s, remark.ExpiredUnread, recent) {
+		for _, n := range e.incidents(s, ownfield.ExpiredUnread, recent) {
 			e.add(Finding{
 				Severity: Critical, Broker: s.Name, Topic: n.Topic, Group: n.Group,
 				Summary:  textf("Messages of %s have expired before group %s read them.", n.Topic, n.Group),
@@ -60,7 +60,7 @@ func expiredUnread(e *exam) {
 			})
 		}
 		// No metric has these losses, so the note stays for long.
-		for _, n := range e.incidents(s, remark.UnreadOfMissing, 7*24*time.Hour) {
+		for _, n := range e.incidents(s, ownfield.UnreadOfMissing, 7*24*time.Hour) {
 			e.add(Finding{
 				Severity: Note, Broker: s.Name, Topic: n.Topic, Group: n.Group,
 				Summary:  textf("Messages of %s have expired unread for group %s, which was missing.", n.Topic, n.Group),

@@ -12,7 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
@@ -51,12 +51,12 @@ func failToArchive(r *rig) func() {
 	r.present.Store(true)
 	r.ahead = 0
 	r.reserve("720")
-	r.await(func() bool { return r.tells(remark.ArchiveFailures) })
+	r.await(func() bool { return r.tells(ownfield.ArchiveFailures) })
 	return nil
 }
 
 func failToBackUp(r *rig) func() {
-	r.await(func() bool { return r.tells(remark.BackupError) })
+	r.await(func() bool { return r.tells(ownfield.BackupError) })
 	return nil
 }
 
@@ -132,14 +132,14 @@ func TestBackupThatHasCaughtUp(t *testing.T) {
 		r := newRig(t, blockedBackup...)
 		failToBackUp(r)
 		r.check(r.fs.Remove("/store/lock"))
-		r.await(func() bool { return !r.tells(remark.BackupError) })
+		r.await(func() bool { return !r.tells(ownfield.BackupError) })
 		r.expectHealthy(r.examine(nil))
 	})
 }
 
 func TestAgeOfABackupAllowsForItsInterval(t *testing.T) {
 	examine := func(interval string) Report {
-		s := &server{config: map[string]string{"backupIntervalMillis": interval}, runtime: [2]admin.Runtime{1: {remark.BackupAge: "300000"}}}
+		s := &server{config: map[string]string{"backupIntervalMillis": interval}, runtime: [2]admin.Runtime{1: {ownfield.BackupAge: "300000"}}}
 		e := &exam{Options: Options{Patience: time.Minute}, servers: []*server{s}, cause: BackupBehind}
 		backupBehind(e)
 		return e.report
@@ -166,7 +166,7 @@ func claimAsACopy(r *rig) func() {
 	owners := r.archiveFolder() + "=owner/"
 	group := must(r.fs.List(owners))(r)[0].Name
 	r.check(vfs.WriteFileAtomic(r.fs, owners+group+"/0123456789abcdef.json", []byte(`{"id":"0123456789abcdef","address":"10.0.0.9:10911","dir":"/copy"}`)))
-	r.await(func() bool { return r.tells(remark.ArchiveDispute) })
+	r.await(func() bool { return r.tells(ownfield.ArchiveDispute) })
 	return nil
 }
 
@@ -193,7 +193,7 @@ func loseSegment(r *rig) func() {
 		}
 	}
 	must(r.RestoreTopic(r.Context(), r.a.Addr(), remoting.ArchiveRequest{Topic: "T"}))(r)
-	r.await(func() bool { return r.tells(remark.ArchiveHoles) })
+	r.await(func() bool { return r.tells(ownfield.ArchiveHoles) })
 	return nil
 }
 

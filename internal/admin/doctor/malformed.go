@@ -8,7 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base/malformed"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 )
 
 // MalformedRequests are requests that a server has recently refused for their form.
@@ -17,7 +17,7 @@ const MalformedRequests Cause = "malformed-requests"
 func malformedRequests(e *exam) {
 	var ofProxies []malformed.Series
 	for _, s := range e.described() {
-		all, err := malformed.Decode(s.runtime[1][remark.Malformed])
+		all, err := malformed.Decode(s.runtime[1][ownfield.Malformed])
 		if e.failed(err, s.Name, MalformedRequests) {
 			continue
 		}
@@ -26,7 +26,7 @@ func malformedRequests(e *exam) {
 		e.addMalformed(s.Name, textf("Broker %s at %s refuses malformed requests.", s.Name, s.Addr), own)
 	}
 	for _, l := range e.listings {
-		all, err := malformed.Decode(l.Additions.Value(remark.Malformed))
+		all, err := malformed.Decode(l.Additions.Value(ownfield.Malformed))
 		if !e.failed(err, "", MalformedRequests) {
 			e.addMalformed("", textf("The name server at %s refuses malformed requests.", l.Addr), all)
 		}

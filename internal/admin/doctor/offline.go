@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 )
 
 // GroupOffline is a group without members for which messages wait.
@@ -49,7 +49,7 @@ func groupOffline(e *exam) {
 // the brokers of some queues tell that at all.
 func (e *exam) hasDropped(g *group, queues []*queue) (dropped, told bool) {
 	for _, q := range queues {
-		groups, tells := e.leader(q.BrokerName).runtime[1][remark.DroppedGroups]
+		groups, tells := e.leader(q.BrokerName).runtime[1][ownfield.DroppedGroups]
 		dropped, told = dropped || slices.Contains(strings.Fields(groups), g.name), told || tells
 	}
 	return dropped, told

@@ -5,7 +5,7 @@ import (
 	"net"
 	"strings"
 
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 )
 
 // OpenPorts is a broker that listens beyond loopback and asks nobody who they are.
@@ -13,7 +13,7 @@ const OpenPorts Cause = "open-ports"
 
 func openPorts(e *exam) {
 	for _, s := range e.described() {
-		ports := s.runtime[1][remark.OpenPorts]
+		ports := s.runtime[1][ownfield.OpenPorts]
 		evidence := textf("It listens on %s, with neither authenticationEnabled nor aclEnable, and requires no client certificate.", strings.ReplaceAll(ports, " ", ", "))
 		if host := cmp.Or(s.config["bindAddress"], "0.0.0.0"); !s.isGantry() && !isLoopback(host) && !s.enabled("aclEnable") && !s.enabled("authenticationEnabled") {
 			ports = net.JoinHostPort(host, s.config["listenPort"])

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -59,7 +59,7 @@ func (e *exam) judgeMembers(master *server, slaves int, f Finding) bool {
 	works := float64(slaves+1) >= needed && !(slaves == 0 && master.waitsForSlave())
 	// Without controllers, a master of an earlier release misses a retired slave until its next start.
 	accepted := works && (len(gone) > 0 || e.hasRetiredReplica(master) && float64(slaves+1) >= master.number("totalReplicas", 1))
-	stopped := master.runtime[0][remark.ReplicationStopped] == "true" && master.runtime[1][remark.ReplicationStopped] == "true"
+	stopped := master.runtime[0][ownfield.ReplicationStopped] == "true" && master.runtime[1][ownfield.ReplicationStopped] == "true"
 	// Java's broker does not tell that it has lost a slave, but a SYNC_MASTER is meant to have one.
 	stopped = stopped || slaves == 0 && !master.isGantry() && admin.IsSyncMaster(master.config)
 	switch {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -48,7 +48,7 @@ func (b remote) forward(ctx context.Context, client *remoting.Client, req *remot
 		ctx, cancel = context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 	}
-	req.Ext.Set(handler.FieldDirect, "true")
+	req.Ext.Set(ownfield.Direct, "true")
 	connecting, cancel := context.WithTimeout(ctx, connectPatience)
 	conn, err := client.Conn(connecting, b.addr)
 	cancel()

@@ -8,6 +8,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -24,7 +25,7 @@ func (b remote) PopLite(ctx context.Context, req ops.LitePopRequest) (popwire.Re
 	cmd.Ext.Set("expType", req.ExpressionType)
 	cmd.Ext.Set("exp", req.Expression)
 	if req.CanResubscribe {
-		cmd.Ext.Set(handler.FieldCanResubscribe, "true")
+		cmd.Ext.Set(ownfield.CanResubscribe, "true")
 	}
 	return b.pop(ctx, cmd, req.Group, req.Wait, func(resp *remoting.Command) (popwire.Result, error) {
 		return client.DecodeLitePop(resp, b.name, req.Topic)

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -47,7 +47,7 @@ func (l *lostPops) name(req *remoting.Command, at groupAt) namedPop {
 	if known := l.of[at]; known != nil && time.Since(known.lastTold) >= retellInterval {
 		lost, p.told = known.ids, known.ids[len(known.ids)-1]
 	}
-	req.Ext.Set(handler.FieldPopIDs, popwire.JoinPopIDs(p.id, lost))
+	req.Ext.Set(ownfield.PopIDs, popwire.JoinPopIDs(p.id, lost))
 	return p
 }
 

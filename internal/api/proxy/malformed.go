@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/malformed"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -46,7 +47,7 @@ func (c *Cluster) leaveWithAMaster(ctx context.Context, report, turnedAway strin
 		}
 		req := remoting.NewRequest(remoting.ReqReportMalformed, nil)
 		req.Body = []byte(report)
-		req.Ext.Set(refused.Field, turnedAway)
+		req.Ext.Set(ownfield.Refused, turnedAway)
 		resp, err := c.remoteAt(name, masters[name]).request(ctx, req, lookUpTimeout)
 		if err == nil {
 			return true

@@ -8,7 +8,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -29,7 +29,7 @@ func (b remote) Pop(ctx context.Context, req ops.PopRequest) (popwire.Result, er
 		h.InitMode = 1
 	}
 	cmd := remoting.NewRequest(remoting.ReqPopMessage, &h)
-	cmd.Ext.Set(handler.FieldClientID, req.Holder.ClientID)
+	cmd.Ext.Set(ownfield.ClientID, req.Holder.ClientID)
 	return b.pop(ctx, cmd, req.Group, req.Wait, func(resp *remoting.Command) (popwire.Result, error) {
 		return client.DecodePop(resp, b.name, req.Group)
 	})

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -64,7 +64,7 @@ func TestLostPopIsNamedForAWhile(t *testing.T) {
 		_, _ = b.Pop(impatient, ops.PopRequest{})
 		named := make(chan struct{}, 1000)
 		m.respondToPops(func(req *remoting.Command) *remoting.Command {
-			if _, lost := popwire.SplitPopIDs(req.Ext.Value(handler.FieldPopIDs)); len(lost) == 1 {
+			if _, lost := popwire.SplitPopIDs(req.Ext.Value(ownfield.PopIDs)); len(lost) == 1 {
 				named <- struct{}{}
 			}
 			return remoting.NewResponse(remoting.CodePollingTimeout, "")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -124,7 +125,7 @@ func (r *Relay) fetchExpected(ctx context.Context, _ string) (names []string, er
 	if err != nil {
 		return nil, err
 	}
-	roster, err := rosterwire.Decode(resp.Ext.Value(rosterwire.Field))
+	roster, err := rosterwire.Decode(resp.Ext.Value(ownfield.Roster))
 	if roster == nil {
 		return nil, cmp.Or(err, resp.Err())
 	}

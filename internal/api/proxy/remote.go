@@ -18,7 +18,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/throttle"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/internal/storage/timer"
@@ -103,11 +103,11 @@ func (b remote) topicConfig(ctx context.Context, topic string) (config remoting.
 func (b remote) heartbeat(ctx context.Context, of *grpcapi.Client, hb *remoting.Heartbeat) error {
 	req := remoting.NewRequest(remoting.ReqHeartBeat, nil)
 	req.Language, req.Body = of.Language(), remoting.EncodeBody(hb)
-	req.Ext.Set(handler.FieldProtocol, "grpc")
-	req.Ext.Set(handler.FieldClientKind, of.Kind())
-	req.Ext.Set(handler.FieldClientVersion, of.Version())
+	req.Ext.Set(ownfield.Protocol, "grpc")
+	req.Ext.Set(ownfield.ClientKind, of.Kind())
+	req.Ext.Set(ownfield.ClientVersion, of.Version())
 	if len(hb.Consumers) > 0 && of.OrderOf(hb.Consumers[0].GroupName) == grpcapi.Ordered { // a client has one group
-		req.Ext.Set(handler.FieldOrdered, "true")
+		req.Ext.Set(ownfield.Ordered, "true")
 	}
 	_, err := b.request(ctx, req, requestTimeout)
 	return err
@@ -125,7 +125,7 @@ func (b remote) Send(ctx context.Context, m *message.Message) (grpcapi.Sent, err
 	req := remoting.NewRequest(remoting.ReqSendMessage, &h)
 	req.Body = m.Body
 	if grpcapi.Follows(ctx) {
-		req.Ext.Set(handler.FieldFollows, "true")
+		req.Ext.Set(ownfield.Follows, "true")
 	}
 	if len(m.Body) > base.LargeRequest {
 		end, err := b.cluster.large.begin(len(m.Body))
@@ -315,7 +315,7 @@ func (b remote) deadLetterByHandle(ctx context.Context, r grpcapi.Receipt) error
 
 // withTries adds the tries of r to a request for a dead letter. A Java broker ignores them.
 func withTries(req *remoting.Command, r grpcapi.Receipt) *remoting.Command {
-	req.Ext.Set(handler.FieldTries, strconv.Itoa(int(r.Tries)))
+	req.Ext.Set(ownfield.Tries, strconv.Itoa(int(r.Tries)))
 	return req
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/stats"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
-	"github.com/gantrymq/gantry/internal/rpc/summarywire"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -31,15 +31,15 @@ func (a *API) consumerConnections(_ context.Context, c *remoting.Conn, cmd *remo
 	body.AdaptTo(cmd)
 	resp := handler.BodyResponse(body)
 	if wantsOwn(cmd) {
-		resp.Ext.Set(remark.SubscriptionsDiffer, strconv.FormatBool(a.Clients.Members.SubscribeDifferently(h.ConsumerGroup)))
+		resp.Ext.Set(ownfield.SubscriptionsDiffer, strconv.FormatBool(a.Clients.Members.SubscribeDifferently(h.ConsumerGroup)))
 		if topics := a.Access.VisibleTopics(c, cmd, a.Ops.Retries().PoppedTopics(h.ConsumerGroup)); len(topics) > 0 {
-			resp.Ext.Set(remark.PoppedTopics, strings.Join(topics, " "))
+			resp.Ext.Set(ownfield.PoppedTopics, strings.Join(topics, " "))
 		}
 	}
 	return resp, nil
 }
 
-func wantsOwn(cmd *remoting.Command) bool { return cmd.Ext.Value(remark.WantsOwn) != "" }
+func wantsOwn(cmd *remoting.Command) bool { return cmd.Ext.Value(ownfield.WantsOwn) != "" }
 
 // producerConnections answers 204 GET_PRODUCER_CONNECTION_LIST.
 func (a *API) producerConnections(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
@@ -130,7 +130,7 @@ func (a *API) consumeStats(ctx context.Context, c *remoting.Conn, cmd *remoting.
 	resp := handler.BodyResponse(&body)
 	if wantsOwn(cmd) {
 		_, has := a.Groups.Get(h.ConsumerGroup)
-		resp.Ext.Set(remark.HasGroup, strconv.FormatBool(has))
+		resp.Ext.Set(ownfield.HasGroup, strconv.FormatBool(has))
 	}
 	return resp, nil
 }
@@ -242,7 +242,7 @@ func (a *API) consumeTimeSpan(ctx context.Context, _ *remoting.Conn, cmd *remoti
 	})
 	resp := handler.BodyResponse(&body)
 	if lags != "" {
-		resp.Ext.Set(summarywire.FieldLags, lags)
+		resp.Ext.Set(ownfield.Lags, lags)
 	}
 	return resp, nil
 }

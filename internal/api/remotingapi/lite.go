@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/lite"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/sharding"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -28,7 +29,7 @@ func (a *API) popLite(_ context.Context, c *remoting.Conn, cmd *remoting.Command
 	if left < -abandonedAfter {
 		return litePopResponse(&h, &popwire.Result{}, nil), nil
 	}
-	req := ops.LitePopRequest{ClientID: h.ClientID, CanResubscribe: cmd.Ext.Value(handler.FieldCanResubscribe) == "true", PopRequest: ops.PopRequest{
+	req := ops.LitePopRequest{ClientID: h.ClientID, CanResubscribe: cmd.Ext.Value(ownfield.CanResubscribe) == "true", PopRequest: ops.PopRequest{
 		Group: h.ConsumerGroup, Topic: h.Topic, MaxMessages: int(h.MaxMsgNum), Invisible: fromMillis(h.InvisibleTime), AttemptID: h.AttemptID,
 		ExpressionType: cmd.Ext.Value("expType"), Expression: cmd.Ext.Value("exp"), // only Gantry's proxy sends them
 		Borrower: c.Borrower(), Holder: a.beginPop(c, cmd, h.ConsumerGroup),

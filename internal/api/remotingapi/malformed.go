@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/remoting"
@@ -74,9 +75,9 @@ func (a *API) reportMalformed(_ context.Context, _ *remoting.Conn, cmd *remoting
 	if err != nil {
 		return nil, malformed.In("body", err)
 	}
-	turnedAway, err := refused.Decode(cmd.Ext.Value(refused.Field))
+	turnedAway, err := refused.Decode(cmd.Ext.Value(ownfield.Refused))
 	if err != nil {
-		return nil, malformed.In(refused.Field, err)
+		return nil, malformed.In(ownfield.Refused, err)
 	}
 	a.Malformed.Adopt(reported)
 	a.Counters.Refused.Adopt(turnedAway)

@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -59,7 +60,7 @@ func (a *API) applyHeartbeat(c *remoting.Conn, cmd *remoting.Command, pending *o
 			asksAgain = true
 			continue
 		}
-		if cmd.Ext.Value(handler.FieldOrdered) == "true" {
+		if cmd.Ext.Value(ownfield.Ordered) == "true" {
 			a.Ops.AdoptOrderedGroup(cd.GroupName)
 		}
 		err := a.Ops.PrepareGroup(cd.GroupName, cd.UnitMode, pending)
@@ -88,9 +89,9 @@ func (a *API) applyHeartbeat(c *remoting.Conn, cmd *remoting.Command, pending *o
 	if failure != nil && len(hb.Consumers)+len(hb.Producers) == 0 {
 		return nil, failure
 	}
-	client := membership.Client{Language: cmd.Language, Version: cmd.Version, GRPC: cmd.Ext.Value(handler.FieldProtocol) == "grpc"}
+	client := membership.Client{Language: cmd.Language, Version: cmd.Version, GRPC: cmd.Ext.Value(ownfield.Protocol) == "grpc"}
 	if client.GRPC {
-		client.Describe(cmd.Ext.Value(handler.FieldClientKind), cmd.Ext.Value(handler.FieldClientVersion))
+		client.Describe(cmd.Ext.Value(ownfield.ClientKind), cmd.Ext.Value(ownfield.ClientVersion))
 	}
 	to, err := a.Clients.HeartbeatOf(c, client, &hb)
 	if err != nil {

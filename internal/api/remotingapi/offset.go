@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -21,9 +22,9 @@ func (a *API) queryConsumerOffset(_ context.Context, h *remoting.QueryOffsetRequ
 	return offsetResponse(off), err
 }
 
-func asksToSave(cmd *remoting.Command) bool { return cmd.Ext.Value(handler.FieldSaveOffsets) == "true" }
+func asksToSave(cmd *remoting.Command) bool { return cmd.Ext.Value(ownfield.SaveOffsets) == "true" }
 
-func asksToBegin(cmd *remoting.Command) bool { return cmd.Ext.Value(handler.FieldBegin) == "true" }
+func asksToBegin(cmd *remoting.Command) bool { return cmd.Ext.Value(ownfield.Begin) == "true" }
 
 // savingFirst saves the consumer offsets before it calls h, if the request asks for that.
 func (a *API) savingFirst(h remoting.Handler) remoting.Handler {
@@ -71,11 +72,11 @@ func (a *API) updateConsumerOffset(ctx context.Context, c *remoting.Conn, cmd *r
 			return nil, malformed.In("body", remoting.Errorf(remoting.CodeInvalidParameter, "the body is not a list of subscriptions"))
 		}
 		resp := handler.Success()
-		resp.Ext.Set(handler.FieldBegin, "true")
+		resp.Ext.Set(ownfield.Begin, "true")
 		return resp, a.Ops.BeginOffsets(ctx, h.ConsumerGroup, h.Topic, elsewhere)
 	}
 	moved := func(int64) {}
-	if cmd.Ext.Value(handler.FieldReset) == "true" {
+	if cmd.Ext.Value(ownfield.Reset) == "true" {
 		moved = a.Ops.BeginReset(h.ConsumerGroup, h.Topic, h.QueueID)
 	} else {
 		h.CommitOffset = a.Ops.OffsetToCommit(addrOf(c), h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)

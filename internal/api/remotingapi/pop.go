@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
@@ -111,11 +112,11 @@ func (a *API) popMessage(_ context.Context, c *remoting.Conn, cmd *remoting.Comm
 // beginPop frees the lost pops that a pop names, and returns its client. The client's id is kept with each
 // checkpoint, so a long one is cut.
 func (a *API) beginPop(c *remoting.Conn, cmd *remoting.Command, group string) pop.Holder {
-	popID, lost := popwire.SplitPopIDs(cmd.Ext.Value(handler.FieldPopIDs))
+	popID, lost := popwire.SplitPopIDs(cmd.Ext.Value(ownfield.PopIDs))
 	if len(lost) > 0 {
 		a.Ops.FreeLostPops(group, lost)
 	}
-	id := cmd.Ext.Value(handler.FieldClientID)
+	id := cmd.Ext.Value(ownfield.ClientID)
 	return pop.Holder{Addr: c.RemoteAddr(), ClientID: strings.Clone(id[:min(len(id), 255)]), PopID: popID}
 }
 

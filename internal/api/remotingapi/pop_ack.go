@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -56,10 +57,10 @@ func (a *API) deadLetterPopped(ctx context.Context, _ *remoting.Conn, cmd *remot
 	return handler.Success(), a.Ops.DeadLetterAfter(ctx, triesOf(cmd), req.ConsumerGroup, topic, h)
 }
 
-// triesOf returns handler.FieldTries, or 0. A count that cannot be read must not keep a message from
+// triesOf returns ownfield.Tries, or 0. A count that cannot be read must not keep a message from
 // the dead letters, since it would block its ordered queue.
 func triesOf(cmd *remoting.Command) int32 {
-	tries, err := strconv.ParseInt(cmd.Ext.Value(handler.FieldTries), 10, 32)
+	tries, err := strconv.ParseInt(cmd.Ext.Value(ownfield.Tries), 10, 32)
 	if err != nil {
 		return 0
 	}

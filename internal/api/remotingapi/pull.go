@@ -9,7 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -59,7 +59,7 @@ func (a *API) pullRequest(c *remoting.Conn, cmd *remoting.Command, h *remoting.P
 	return req
 }
 
-func onlyLooks(cmd *remoting.Command) bool { return cmd.Ext.Value(handler.FieldOnlyLook) == "true" }
+func onlyLooks(cmd *remoting.Command) bool { return cmd.Ext.Value(ownfield.OnlyLook) == "true" }
 
 // pullPhysical reads the queue that h names. logical is nil unless cmd was translated.
 func (a *API) pullPhysical(c *remoting.Conn, cmd *remoting.Command, h *remoting.PullMessageRequest, logical *statictopic.Pull) *remoting.Command {

@@ -6,6 +6,7 @@ import (
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -58,7 +59,7 @@ func (a *API) noteUnknownGroup(c *remoting.Conn, clientID string, cd *remoting.C
 // noteLeftOut records the consumers that access control has taken out of a heartbeat, here or at a
 // relay. It reports whether there are any.
 func (a *API) noteLeftOut(c *remoting.Conn, cmd *remoting.Command, clientID string) bool {
-	leftOut, _ := refused.Decode(cmd.Ext.Value(refused.Field)) // only a client's own field can be malformed
+	leftOut, _ := refused.Decode(cmd.Ext.Value(ownfield.Refused)) // only a client's own field can be malformed
 	for _, s := range leftOut[:min(len(leftOut), maxNoted)] {
 		a.Counters.Refused.Note(refused.Refusal{Kind: refused.LeftOut, Topic: s.Topic, Group: s.Group, Client: clientID, Remote: c.RemoteAddr(), Reason: s.Reason})
 	}

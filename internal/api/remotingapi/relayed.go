@@ -8,7 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -54,6 +54,6 @@ func (a *API) addRelayed(table map[string]string) {
 		}
 	}
 	for relay, n := range all {
-		table[remark.Relayed+relay], table[remark.RelayedUnnamed+relay] = strconv.Itoa(n), strconv.Itoa(hidden[relay])
+		table[ownfield.Relayed+relay], table[ownfield.RelayedUnnamed+relay] = strconv.Itoa(n), strconv.Itoa(hidden[relay])
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/throttle"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -31,7 +31,7 @@ type limitedSend struct {
 
 // sendLimited is sendMessage for a topic with a limit.
 func (a *API) sendLimited(ctx context.Context, c *remoting.Conn, cmd *remoting.Command, req *ops.SendRequest, limit *throttle.Topic) *remoting.Command {
-	req.Follows = cmd.Ext.Value(handler.FieldFollows) == "true"
+	req.Follows = cmd.Ext.Value(ownfield.Follows) == "true"
 	s := &limitedSend{a, limit, req, req.Cost()}
 	_, relayed := a.relayed.Load(c)
 	s.cost.Indirect = relayed || c.Forwarded()

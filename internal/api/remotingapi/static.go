@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -84,7 +85,7 @@ func (a *API) pullLogical(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 	}
 	req := statictopic.MarkPhysical(remoting.NewRequest(remoting.ReqPullMessage, h))
 	if onlyLooks(cmd) {
-		req.Ext.Set(handler.FieldOnlyLook, "true")
+		req.Ext.Set(ownfield.OnlyLook, "true")
 	}
 	resp, err := a.askMaster(ctx, p.Broker, req)
 	if err != nil {

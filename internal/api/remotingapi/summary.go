@@ -126,7 +126,7 @@ func (a *API) limitOfGroup(group string) summarywire.Limit {
 	return ""
 }
 
-// describeLags returns the value of summarywire.FieldLags.
+// describeLags returns the value of ownfield.Lags.
 func (a *API) describeLags(r *ops.Report, group, topic string) string {
 	meter := a.lagMeter(r)
 	lags, limit := []summarywire.Queue{}, a.limitOfGroup(group)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -116,11 +116,11 @@ func TestAPairForgetsARetiredMemberWithoutARestart(t *testing.T) {
 		missesSlave := func() bool {
 			var info remoting.KVTable
 			req := remoting.NewRequest(remoting.ReqGetBrokerRuntimeInfo, nil)
-			req.Ext.Set(remark.WantsOwn, "true")
+			req.Ext.Set(ownfield.WantsOwn, "true")
 			resp, err := r.Invoke(r.t.Context(), master.Addr(), req)
 			r.Must(err)
 			r.Must(remoting.DecodeBody(resp.Body, &info))
-			return info.Table[remark.ReplicationStopped] == "true"
+			return info.Table[ownfield.ReplicationStopped] == "true"
 		}
 		if !missesSlave() {
 			t.Fatal("the master does not miss its slave")

@@ -32,6 +32,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -132,15 +133,11 @@ func (f *Forwarder) Wrap(kind Kind, own remoting.Handler, inline func(*remoting.
 }
 
 // AsksDirectly reports whether the sender of a request looks for the master by itself.
-func AsksDirectly(cmd *remoting.Command) bool { return cmd.Ext.Value(handler.FieldDirect) == "true" }
-
-// fieldNotMaster marks the refusal of a request that came through a tunnel. It tells the member
-// that nothing was done and that there is another master.
-const fieldNotMaster = "gantryNotMaster"
+func AsksDirectly(cmd *remoting.Command) bool { return cmd.Ext.Value(ownfield.Direct) == "true" }
 
 func notMaster() *remoting.Command {
 	resp := remoting.NewResponse(remoting.CodeServiceNotAvailable, replica.ErrNotMaster.Error())
-	resp.Ext.Set(fieldNotMaster, "true")
+	resp.Ext.Set(ownfield.NotMaster, "true")
 	return resp
 }
 
@@ -170,6 +167,6 @@ func (f *Forwarder) Begin(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 		}
 	}
 	c.SetForwarded(client)
-	f.noteTunnel(c, cmd.Ext.Value(handler.FieldClientID))
+	f.noteTunnel(c, cmd.Ext.Value(ownfield.ClientID))
 	return handler.Success(), nil
 }

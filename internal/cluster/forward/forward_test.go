@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -33,7 +33,7 @@ func TestMasterSeesTheClientsAddressAndSignature(t *testing.T) {
 
 func TestRequestsThatAreNotForwarded(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *group) {
-		took := g.want(g.begin(reqStore, "direct", handler.FieldDirect, "true"), "b as a slave")
+		took := g.want(g.begin(reqStore, "direct", ownfield.Direct, "true"), "b as a slave")
 		g.b.follow("", 1)
 		took += g.want(g.begin(reqStore, "no master"), "b as a slave")
 		if took > 0 || len(g.a.requests()) > 0 {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -96,7 +96,7 @@ func TestPanicFailsOnlyItsRequest(t *testing.T) {
 		mux.Handle(g.b.Wrap(Store, func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) { panic("bug") }, isInline), reqStore)
 		_, addr := g.serve(g.newHost(), mux)
 		g.conn = must(g.client.Conn(t.Context(), addr))
-		g.want(g.begin(reqStore, "m", handler.FieldDirect, "true"), "internal error: bug")
+		g.want(g.begin(reqStore, "m", ownfield.Direct, "true"), "internal error: bug")
 		g.want(g.begin(reqStore, "m"), "a")
 	})
 }

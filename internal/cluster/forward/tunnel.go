@@ -13,7 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/rpc/call"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -172,7 +172,7 @@ func (f *Forwarder) open(ctx context.Context, dialer *remoting.Client, to replic
 	addr, _ := client.MarshalText() // never fails
 	begin := remoting.NewRequest(remoting.ReqBeginForwarding, &remoting.BeginForwardingRequest{Epoch: to.Epoch, ClientAddr: string(addr)})
 	if clientID != "" {
-		begin.Ext.Set(handler.FieldClientID, clientID)
+		begin.Ext.Set(ownfield.ClientID, clientID)
 	}
 	_, err = invoke.Call(ctx, to.Master, begin, nil)
 	if call.Code(err) == remoting.CodeRequestCodeNotSupported {

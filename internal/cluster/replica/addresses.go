@@ -9,15 +9,13 @@ import (
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/rpc/memberaddr"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // This file fills Env.Addresses. Gantry's name server tells the addresses of all members. Java's
 // tells only a slave those of its master, in the response to the slave's registration. So a slave
 // also introduces itself to its master, which needs no name server at all.
-
-// fieldMemberID has the broker id in an introduction.
-const fieldMemberID = "gantryMemberId"
 
 // NoteAddresses records the replication address of the member with the address addr.
 func (n *Node) NoteAddresses(addr, haAddr string) {
@@ -32,7 +30,7 @@ func (e *Env) askNameServer(ctx context.Context, addr string, req *remoting.Comm
 	if err != nil {
 		return nil, err
 	}
-	for _, m := range memberaddr.Parse(resp.Ext.Value(memberaddr.Field)) {
+	for _, m := range memberaddr.Parse(resp.Ext.Value(ownfield.Members)) {
 		if !e.isOwn(m.Addr) {
 			e.Addresses.Add(m)
 		}
@@ -44,15 +42,15 @@ func (e *Env) askNameServer(ctx context.Context, addr string, req *remoting.Comm
 func (n *Node) introduction() remoting.Fields {
 	own := n.env.own()
 	return remoting.Fields{
-		{Name: memberaddr.Field, Value: memberaddr.Encode(memberaddr.Member{Addr: own.Addr, HAAddr: own.HAAddr})},
-		{Name: fieldMemberID, Value: strconv.FormatInt(n.Role().ID, 10)},
+		{Name: ownfield.Members, Value: memberaddr.Encode(memberaddr.Member{Addr: own.Addr, HAAddr: own.HAAddr})},
+		{Name: ownfield.MemberID, Value: strconv.FormatInt(n.Role().ID, 10)},
 	}
 }
 
 // Introduce records the slave that the header of a request from that source introduces, if any.
 func (n *Node) Introduce(header remoting.Fields, from netip.Addr) {
-	members := memberaddr.Parse(header.Value(memberaddr.Field))
-	id, _ := strconv.ParseInt(header.Value(fieldMemberID), 10, 64)
+	members := memberaddr.Parse(header.Value(ownfield.Members))
+	id, _ := strconv.ParseInt(header.Value(ownfield.MemberID), 10, 64)
 	if len(members) != 1 || n.env.isOwn(members[0].Addr) {
 		return
 	}

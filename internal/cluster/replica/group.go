@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/memberaddr"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -101,7 +102,7 @@ func (g *group) lookup(ctx context.Context) view {
 	}
 	servers := nameservers.New(g.env.Resolver.Expand(settings.NameServerAddrs.Of(cfg.Settings)), g.env.askNameServer)
 	req := nameservers.ClusterRequest()
-	req.Ext.Set(memberaddr.Field, settings.BrokerName.Of(cfg.Settings))
+	req.Ext.Set(ownfield.Members, settings.BrokerName.Of(cfg.Settings))
 	for info := range nameservers.All[remoting.ClusterInfo](ctx, servers, probeTimeout, req, nil) {
 		if next.add(*info, cfg, g.env.isOwn) {
 			break

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/memberaddr"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
@@ -126,7 +127,7 @@ func TestMemberIsAdmittedFromEachOfItsAddresses(t *testing.T) {
 				ClusterAddrTable: map[string][]string{"C": {"a"}},
 				BrokerAddrTable:  map[string]remoting.BrokerData{"a": {BrokerAddrs: map[int64]string{1: "192.0.2.2:1", 2: "192.0.2.3:1"}}},
 			})
-			resp.Ext.Set(memberaddr.Field, `[{"addr":"192.0.2.2:1","haAddr":"198.51.100.2:2","registeredFrom":"203.0.113.2"}]`)
+			resp.Ext.Set(ownfield.Members, `[{"addr":"192.0.2.2:1","haAddr":"198.51.100.2:2","registeredFrom":"203.0.113.2"}]`)
 			return resp, nil
 		})
 		signedFrom := netip.MustParseAddr("203.0.113.4")
@@ -138,7 +139,7 @@ func TestMemberIsAdmittedFromEachOfItsAddresses(t *testing.T) {
 		}
 		n := fencedNode(env)
 		n.Introduce(remoting.Fields{
-			{Name: memberaddr.Field, Value: `[{"addr":"192.0.2.4:1","haAddr":"198.51.100.4:2","from":"203.0.113.5"}]`}, {Name: fieldMemberID, Value: "3"},
+			{Name: ownfield.Members, Value: `[{"addr":"192.0.2.4:1","haAddr":"198.51.100.4:2","from":"203.0.113.5"}]`}, {Name: ownfield.MemberID, Value: "3"},
 		}, signedFrom)
 		for ip, want := range map[string]struct{ member, signed bool }{
 			"198.51.100.2": {true, false}, "203.0.113.2": {true, false}, "198.51.100.3": {true, false},

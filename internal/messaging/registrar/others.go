@@ -10,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -68,7 +69,7 @@ func (r *Registrar) OthersAbsent(ctx context.Context) (absent []rosterwire.Broke
 		if err != nil {
 			return nil, err
 		}
-		return rosterwire.Decode(resp.Ext.Value(rosterwire.Field))
+		return rosterwire.Decode(resp.Ext.Value(ownfield.Roster))
 	}) {
 		if responded = true; roster == nil {
 			continue

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -58,7 +58,7 @@ func (r *Registrar) withdrawTopic(s *nameServer, topic string) error {
 	ctx, cancel := context.WithTimeout(r.ctx, settings.RegisterTimeout.Of(r.env.Settings()))
 	defer cancel()
 	req := remoting.NewRequest(remoting.ReqDeleteTopicInNamesrv, &remoting.DeleteTopicRequest{Topic: topic, ClusterName: r.env.ClusterName})
-	req.Ext.Set(handler.FieldOnlyBroker, r.env.BrokerName)
+	req.Ext.Set(ownfield.OnlyBroker, r.env.BrokerName)
 	resp, err := r.invoke(ctx, s.addr, req)
 	if err != nil {
 		return fmt.Errorf("withdraw topic %s from %s: %w", topic, s.addr, err)

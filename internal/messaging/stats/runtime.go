@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -118,7 +118,7 @@ func (r *Reporter) RuntimeInfo() map[string]string {
 	}
 	r.addTimerInfo(table)
 	if d := r.Topics.Drain(); d != nil {
-		table[remark.DrainingSince] = decimal(d.Since)
+		table[ownfield.DrainingSince] = decimal(d.Since)
 	}
 	table["commitLogDiskRatio_"+filepath.Join(r.Dir, "commitlog")] = ratio
 	levels, _ := r.Store.Delays()

@@ -7,51 +7,51 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/malformed"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
 )
 
 // AddOwnInfo adds to the result of RuntimeInfo the entries that RocketMQ's table lacks and "gantry admin doctor" needs.
 func (r *Reporter) AddOwnInfo(table map[string]string) {
-	table[remark.OpenPorts] = strings.Join(r.OpenPorts(), " ")
-	table[remark.ReplicationStopped] = strconv.FormatBool(r.Replica.Status().Stopped)
-	table[remark.Clock], table[remark.StoreTimesAhead] = decimal(r.Now()), decimal(r.Store.Stats().TimesAhead.Milliseconds())
+	table[ownfield.OpenPorts] = strings.Join(r.OpenPorts(), " ")
+	table[ownfield.ReplicationStopped] = strconv.FormatBool(r.Replica.Status().Stopped)
+	table[ownfield.Clock], table[ownfield.StoreTimesAhead] = decimal(r.Now()), decimal(r.Store.Stats().TimesAhead.Milliseconds())
 	if u, err := r.FS.DiskUsage(r.Dir); err == nil {
-		table[remark.DiskBytes] = decimal(u.Used + u.Free)
+		table[ownfield.DiskBytes] = decimal(u.Used + u.Free)
 	}
 	if r.Backup != nil {
 		backup := r.Backup()
-		table[remark.BackupAge], table[remark.BackupError] = decimal(backup.Age.Milliseconds()), backup.Error
-		table[remark.BackupDamaged], table[remark.BackupDamage] = decimal(backup.Damaged), backup.Damage
-		table[remark.BackupHeld] = strconv.FormatBool(backup.PruningHeld)
+		table[ownfield.BackupAge], table[ownfield.BackupError] = decimal(backup.Age.Milliseconds()), backup.Error
+		table[ownfield.BackupDamaged], table[ownfield.BackupDamage] = decimal(backup.Damaged), backup.Damage
+		table[ownfield.BackupHeld] = strconv.FormatBool(backup.PruningHeld)
 	}
 	archive := r.Ops.ArchiveStatus()
-	addIncidents(table, remark.ArchiveFailures, archive.Failures)
-	addIncidents(table, remark.ArchiveHoles, archive.Holes)
-	addIncidents(table, remark.LeftOut, r.Ops.Lifetime().MissingTopics())
+	addIncidents(table, ownfield.ArchiveFailures, archive.Failures)
+	addIncidents(table, ownfield.ArchiveHoles, archive.Holes)
+	addIncidents(table, ownfield.LeftOut, r.Ops.Lifetime().MissingTopics())
 	if archive.Dispute != "" {
-		table[remark.ArchiveDispute] = archive.Dispute
+		table[ownfield.ArchiveDispute] = archive.Dispute
 	}
-	addIncidents(table, remark.LostUnarchived, archive.Losses)
-	addIncidents(table, remark.ArchiveErased, archive.Erased)
-	addIncidents(table, remark.ExpiredUnread, r.Ops.UnreadIncidents())
-	addIncidents(table, remark.UnreadOfMissing, r.Ops.UnreadOfMissingGroups())
-	addIncidents(table, remark.SubscriptionSkips, r.Ops.Conflicts().Skips())
-	addIncidents(table, remark.SubscriptionWaits, r.Ops.Conflicts().Waits())
+	addIncidents(table, ownfield.LostUnarchived, archive.Losses)
+	addIncidents(table, ownfield.ArchiveErased, archive.Erased)
+	addIncidents(table, ownfield.ExpiredUnread, r.Ops.UnreadIncidents())
+	addIncidents(table, ownfield.UnreadOfMissing, r.Ops.UnreadOfMissingGroups())
+	addIncidents(table, ownfield.SubscriptionSkips, r.Ops.Conflicts().Skips())
+	addIncidents(table, ownfield.SubscriptionWaits, r.Ops.Conflicts().Waits())
 	if recent := r.Malformed.Recent(); len(recent) > 0 {
-		table[remark.Malformed] = malformed.Encode(recent)
+		table[ownfield.Malformed] = malformed.Encode(recent)
 	}
 	if recent := r.Counters.Refused.Recent(); len(recent) > 0 {
-		table[refused.Field] = refused.Encode(recent)
+		table[ownfield.Refused] = refused.Encode(recent)
 	}
-	table[remark.DroppedGroups] = strings.Join(r.Clients.Dropped(), " ")
+	table[ownfield.DroppedGroups] = strings.Join(r.Clients.Dropped(), " ")
 	if holds := r.Ops.Lifetime().Holds(); len(holds) > 0 {
 		text, _ := json.Marshal(holds) // strings and integers cannot fail
-		table[remark.Holds] = string(text)
+		table[ownfield.Holds] = string(text)
 	}
 	if r.Certs != nil {
 		for file, valid := range r.Certs.Validities() {
-			table[remark.CertificateExpiry+file] = decimal(valid.Until.UnixMilli())
+			table[ownfield.CertificateExpiry+file] = decimal(valid.Until.UnixMilli())
 		}
 	}
 }

@@ -18,12 +18,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// Field is the header field that carries members as a JSON list. Java ignores it.
-//
-// In GET_BROKER_CLUSTER_INFO it has a broker name instead, and the response has the members of
-// that group. In EXCHANGE_BROKER_HA_INFO it has the slave that sends the request.
-const Field = "gantryMembers"
-
 // MaxMembers bounds a list of members, and a Book.
 const MaxMembers = 64
 
@@ -39,13 +33,13 @@ type Member struct {
 	RegisteredFrom netip.Addr `json:"registeredFrom,omitzero"`
 }
 
-// Encode returns the value of Field.
+// Encode returns the value of ownfield.Members.
 func Encode(members ...Member) string {
 	data, _ := json.Marshal(members) // texts cannot fail
 	return string(data)
 }
 
-// Parse returns the valid members in a value of Field.
+// Parse returns the valid members in a value of ownfield.Members.
 func Parse(text string) (members []Member) {
 	if json.Unmarshal([]byte(text), &members) != nil || len(members) > MaxMembers {
 		return nil

@@ -19,6 +19,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/malformed"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -37,11 +38,6 @@ const (
 	LeftOut     Kind = "left-out"    // access control has taken a consumer out of its process's heartbeat
 	Namespaced  Kind = "namespaced"  // the client is served, but without the namespace that it asks for
 )
-
-// Field has a server's series, as Encode writes them. It is an entry in the table of 28
-// GET_BROKER_RUNTIME_INFO, and a field of the response to 106, of a proxy's report, and of a
-// heartbeat from which access control has taken consumers.
-const Field = "gantryRefused"
 
 const (
 	// Memory is how long a series is kept after its last refusal.
@@ -107,7 +103,7 @@ func (n *Refusal) clean() {
 	n.Remote = netip.AddrPortFrom(n.Remote.Addr().WithZone("").Unmap(), n.Remote.Port())
 }
 
-// ConsumerLeftOut returns an element for the Field of a heartbeat. topic is "" if the group is refused.
+// ConsumerLeftOut returns an element for the ownfield.Refused of a heartbeat. topic is "" if the group is refused.
 func ConsumerLeftOut(group, topic, reason string) Series {
 	n := Refusal{Kind: LeftOut, Group: group, Topic: topic, Reason: reason}
 	n.clean()
@@ -266,47 +262,40 @@ func Decode(text string) (all []Series, err error) {
 	return all, nil
 }
 
-// Fields that Gantry adds to a request for a route, which by itself does not tell who asks.
-const (
-	fieldPurpose = "gantryPurpose"
-	fieldGroup   = "gantryProducerGroup"
-	fieldClient  = "gantryClientId"
-	fieldFor     = "gantryFor" // the address of the client for which a proxy asks
-
-	purposeLook, purposeSend = "look", "send"
-)
+// The values of ownfield.Purpose.
+const purposeLook, purposeSend = "look", "send"
 
 // MarkLookUp says that a request for a route is not that of a producer in need, so it is not recorded.
 func MarkLookUp(req *remoting.Command) *remoting.Command {
-	req.Ext.Set(fieldPurpose, purposeLook)
+	req.Ext.Set(ownfield.Purpose, purposeLook)
 	return req
 }
 
 // MarkSend says that a producer asks for a route because it has no queue to send to.
 func MarkSend(req *remoting.Command, group, clientID string) *remoting.Command {
-	req.Ext.Set(fieldPurpose, purposeSend)
-	req.Ext.Set(fieldGroup, group)
-	req.Ext.Set(fieldClient, clientID)
+	req.Ext.Set(ownfield.Purpose, purposeSend)
+	req.Ext.Set(ownfield.ProducerGroup, group)
+	req.Ext.Set(ownfield.ClientID, clientID)
 	return req
 }
 
 // MarkRelayed gives req the marks of the client's request that it passes on, and that client's address.
 func MarkRelayed(req, original *remoting.Command, client netip.AddrPort) *remoting.Command {
-	for _, name := range []string{fieldPurpose, fieldGroup, fieldClient} {
+	for _, name := range []string{ownfield.Purpose, ownfield.ProducerGroup, ownfield.ClientID} {
 		req.Ext.Set(name, original.Ext.Value(name))
 	}
-	req.Ext.Set(fieldFor, client.String())
+	req.Ext.Set(ownfield.For, client.String())
 	return req
 }
 
 // Asker describes the sender of a request for a route. ok is false if it is not to be recorded.
 func Asker(req *remoting.Command, remote netip.AddrPort) (n Refusal, ok bool) {
-	purpose := req.Ext.Value(fieldPurpose)
+	purpose := req.Ext.Value(ownfield.Purpose)
 	if purpose == purposeLook {
 		return n, false
 	}
-	if client, err := netip.ParseAddrPort(req.Ext.Value(fieldFor)); err == nil {
+	if client, err := netip.ParseAddrPort(req.Ext.Value(ownfield.For)); err == nil {
 		remote = client
 	}
-	return Refusal{Group: req.Ext.Value(fieldGroup), Client: req.Ext.Value(fieldClient), Remote: remote, Producer: purpose == purposeSend}, true
+	return Refusal{Group: req.Ext.Value(ownfield.ProducerGroup), Client: req.Ext.Value(ownfield.ClientID), Remote: remote, Producer: purpose == purposeSend}, true
 }

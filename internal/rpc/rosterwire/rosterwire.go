@@ -2,7 +2,7 @@
 // with it and were not retired. Routes drop a broker that dies, so only the roster tells that one
 // is missing.
 //
-// A request 106 GET_BROKER_CLUSTER_INFO with the field [Field] gets a [Roster] as JSON in the same
+// A request 106 GET_BROKER_CLUSTER_INFO with the field [ownfield.Roster] gets a [Roster] as JSON in the same
 // field of its response. Other name servers ignore the field. Times are ms since 1970, by the name
 // server's clock.
 package rosterwire
@@ -16,11 +16,9 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
-
-// Field asks for the roster, and has it in the response.
-const Field = "gantryRoster"
 
 // A Departure says how a member has left.
 type Departure string
@@ -80,7 +78,7 @@ type Roster struct {
 // Age returns how long ago a time of the roster was.
 func (r *Roster) Age(ms int64) time.Duration { return time.Duration(r.Now-ms) * time.Millisecond }
 
-// Encode returns the value of Field.
+// Encode returns the value of ownfield.Roster.
 func (r *Roster) Encode() string {
 	text, _ := json.Marshal(r) // strings and integers cannot fail
 	return string(text)
@@ -89,11 +87,11 @@ func (r *Roster) Encode() string {
 // Request returns a request for the registered brokers and the roster.
 func Request() *remoting.Command {
 	req := nameservers.ClusterRequest()
-	req.Ext.Set(Field, "true")
+	req.Ext.Set(ownfield.Roster, "true")
 	return req
 }
 
-// Decode reads the value of Field. It returns nil for "", which is a name server without a roster.
+// Decode reads the value of ownfield.Roster. It returns nil for "", which is a name server without a roster.
 func Decode(text string) (*Roster, error) {
 	if text == "" {
 		return nil, nil

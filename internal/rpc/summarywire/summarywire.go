@@ -42,14 +42,10 @@ const (
 	RateLimited Limit = "rate-limited"
 )
 
-// FieldLags is in the response to a 303 QUERY_CONSUME_TIME_SPAN that asks for Gantry's additions. It
-// is a JSON array of the queues in which messages wait, and is empty if there are more than MaxQueues.
-const (
-	FieldLags = "gantryLags"
-	MaxQueues = 20_000 // which fit into a header
-)
+// MaxQueues bounds the entries of ownfield.Lags, so that they fit into a header.
+const MaxQueues = 20_000
 
-// A Queue is an entry of FieldLags.
+// A Queue is an entry of ownfield.Lags.
 type Queue struct {
 	ID    int32 `json:"queueId"`
 	Lag   int64 `json:"lag"`

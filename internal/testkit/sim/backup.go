@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/tools/backup"
@@ -77,7 +77,7 @@ func (g *group) awaitWholeCopy() {
 		if err != nil {
 			return err
 		}
-		age, err := strconv.ParseInt(info[remark.BackupAge], 10, 64)
+		age, err := strconv.ParseInt(info[ownfield.BackupAge], 10, 64)
 		if err == nil && age > waited.Milliseconds() {
 			err = fmt.Errorf("the newest whole copy is %d ms old", age)
 		}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/rpc/call"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -83,7 +83,7 @@ func (c *client) ask(addr string, code int32, h remoting.Header, body string, re
 // askDirectly is ask of a broker that must not forward the request.
 func (c *client) askDirectly(addr string, code int32, h remoting.Header, result any) error {
 	req := remoting.NewRequest(code, h)
-	req.Ext.Set(handler.FieldDirect, "true")
+	req.Ext.Set(ownfield.Direct, "true")
 	return c.exchange(addr, req, result)
 }
 
@@ -276,7 +276,7 @@ func pullRequest(r reader, offset int64, atMaster bool) *remoting.Command {
 	}
 	req := remoting.NewRequest(remoting.ReqPullMessage, &h)
 	if r.Group == inspector {
-		req.Ext.Set(handler.FieldDirect, "true")
+		req.Ext.Set(ownfield.Direct, "true")
 	}
 	return req
 }

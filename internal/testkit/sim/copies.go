@@ -11,7 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
@@ -141,7 +141,7 @@ func (g *group) readArchivedQueues(h *host, topic string) [][]message.Ext {
 func (g *group) checkErased(h *host, lost int, newestLost message.PhysicalOffset) error {
 	info, err := g.ownRuntimeInfo(h)
 	var reports []base.Incident
-	if err = cmp.Or(err, json.Unmarshal([]byte(cmp.Or(info[remark.ArchiveErased], "[]")), &reports)); err != nil {
+	if err = cmp.Or(err, json.Unmarshal([]byte(cmp.Or(info[ownfield.ArchiveErased], "[]")), &reports)); err != nil {
 		return err
 	}
 	if start, _ := strconv.ParseInt(info["commitLogMinOffset"], 10, 64); lost > 0 && !g.hasRestoredTopic && int64(newestLost) >= start {

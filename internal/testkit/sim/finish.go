@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -110,7 +110,7 @@ func (n *nemesis) checkShrinking() {
 // holdsOf returns what keeps a member's log. It returns nothing if the member does not tell.
 func (n *nemesis) holdsOf(b *host) (holds []lifetime.Hold) {
 	info, err := n.ownRuntimeInfo(b)
-	if err != nil || json.Unmarshal([]byte(info[remark.Holds]), &holds) != nil {
+	if err != nil || json.Unmarshal([]byte(info[ownfield.Holds]), &holds) != nil {
 		return nil
 	}
 	return holds
@@ -120,7 +120,7 @@ func (n *nemesis) holdsOf(b *host) (holds []lifetime.Hold) {
 func (g *group) ownRuntimeInfo(b *host) (map[string]string, error) {
 	var info remoting.KVTable
 	req := remoting.NewRequest(remoting.ReqGetBrokerRuntimeInfo, nil)
-	req.Ext.Set(remark.WantsOwn, "true")
+	req.Ext.Set(ownfield.WantsOwn, "true")
 	err := g.operator.exchange(b.Addr, req, &info)
 	return info.Table, err
 }

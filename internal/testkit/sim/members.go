@@ -13,7 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
-	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -144,7 +144,7 @@ func (g *group) giveUpLeftOut() error {
 	}
 	for _, b := range g.brokers { // only a master names any
 		var missing []base.Incident
-		if info, err := g.ownRuntimeInfo(b); err != nil || json.Unmarshal([]byte(info[remark.LeftOut]), &missing) != nil {
+		if info, err := g.ownRuntimeInfo(b); err != nil || json.Unmarshal([]byte(info[ownfield.LeftOut]), &missing) != nil {
 			continue
 		}
 		for _, n := range missing {

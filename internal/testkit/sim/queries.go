@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	gantry "github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -90,7 +90,7 @@ func (c *client) readOne(addr string, m *model.Message) (stored message.Ext, ok 
 
 // records returns the messages in the response of a broker that must not forward the request.
 func (c *client) records(addr string, req *remoting.Command) (found []message.Ext, err error) {
-	req.Ext.Set(handler.FieldDirect, "true")
+	req.Ext.Set(ownfield.Direct, "true")
 	resp, err := c.invokeWithin(requestTimeout, addr, req)
 	if err != nil || resp.Code == remoting.CodeQueryNotFound {
 		return nil, err

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -96,7 +96,7 @@ func (p *Peer) Bodies(topic string, queue int32, offset int64) (texts []string) 
 	p.T.Helper()
 	for {
 		req := remoting.NewRequest(remoting.ReqPullMessage, PullHeader(topic, queue, offset))
-		req.Ext.Set(handler.FieldDirect, "true")
+		req.Ext.Set(ownfield.Direct, "true")
 		resp := p.respond(req)
 		if resp.Code != remoting.CodeSuccess {
 			return texts

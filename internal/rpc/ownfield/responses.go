@@ -1,4 +1,4 @@
-package remark
+package ownfield
 
 // WantsOwn is a field by which a request asks for the additions below. Without it the response is
 // RocketMQ's, so that its tools print what they always have. Java's brokers ignore the field.
@@ -60,3 +60,16 @@ const (
 // writes them. It is an entry in the table of 28, and a field of the response to 106
 // GET_BROKER_CLUSTER_INFO.
 const Malformed = "gantryMalformed"
+
+// Refused has a server's series of refused clients, as refused.Encode writes them. It is an entry in
+// the table of 28, and a field of the response to 106, of a proxy's report, and of a heartbeat from
+// which access control has taken consumers.
+const Refused = "gantryRefused"
+
+// Lags is in the response to a 303 QUERY_CONSUME_TIME_SPAN with WantsOwn. It is a JSON array with a
+// summarywire.Queue for each queue in which messages wait, and is empty if there are too many.
+const Lags = "gantryLags"
+
+// NotMaster marks the refusal of a request that came through a tunnel. It tells the member
+// that nothing was done and that there is another master.
+const NotMaster = "gantryNotMaster"

@@ -1,0 +1,79 @@
+// Package ownfield names what Gantry adds to RocketMQ's requests and responses: header fields, and
+// entries of the broker's runtime information. Java ignores them, and so does a release that does not
+// know one. The members that Gantry adds to the JSON of a connection are with remoting.Library.
+package ownfield
+
+// SaveOffsets is Gantry's addition to QUERY_CONSUMER_OFFSET. With the value "true"
+// the broker saves its consumer offsets before it answers. Java brokers ignore it.
+const SaveOffsets = "gantrySaveOffsets"
+
+// Direct is Gantry's addition to the requests of a caller that finds the master by itself.
+// With the value "true" another member refuses the request instead of forwarding it.
+const Direct = "gantryDirect"
+
+// OnlyLook is Gantry's addition to PULL_MESSAGE. With the value "true" a tool reads under a group's
+// name, and the broker does not take the pull for one of that group's consumers.
+const OnlyLook = "gantryOnlyLook"
+
+// Follows is Gantry's addition to a send that a proxy makes. With the value "true" the message
+// comes after another of the same gRPC request, and does not wait for the limit of its topic.
+const Follows = "gantryFollows"
+
+// Reset is Gantry's addition to UPDATE_CONSUMER_OFFSET. The value "true" says that an
+// administrator moves the offset, which the broker logs, and not that a consumer commits it.
+const Reset = "gantryReset"
+
+// Warning is Gantry's addition to a successful response: a sentence for the
+// administrator, which "gantry admin" prints.
+const Warning = "gantryWarning"
+
+// CanResubscribe is Gantry's addition to POP_LITE_MESSAGE. With the value "true", a broker that
+// lacks the client's set of lite topics responds with SUBSCRIPTION_NOT_EXIST, and the proxy sends it.
+const CanResubscribe = "gantryCanResubscribe"
+
+// Protocol is Gantry's addition to HEART_BEAT. The value "grpc" says that a gRPC server sends it
+// for one of its clients.
+const Protocol = "gantryProtocol"
+
+// ClientID is Gantry's addition to POP_MESSAGE: the id of the gRPC client for which a server pops.
+// In GANTRY_BEGIN_FORWARDING it is the id of the consumer whose requests follow.
+const ClientID = "gantryClientId"
+
+// Begin is Gantry's addition to UPDATE_CONSUMER_OFFSET. With the value "true" the group begins at
+// the start of each queue of the topic in which it has no offset, and the slaves have that before the
+// response leaves. The response repeats the field. The request's body may be a JSON list of the group's
+// metadata.Version at other brokers. Other brokers take the request for a plain commit.
+const Begin = "gantryBegin"
+
+// Tries is Gantry's addition to CONSUMER_SEND_MSG_BACK and GANTRY_DEAD_LETTER_POPPED: how often a
+// gRPC consumer has tried the message.
+const Tries = "gantryTries"
+
+// Ordered is Gantry's addition to the HEART_BEAT that a gRPC server sends for a consumer. With the
+// value "true" its group is ordered, and a broker that lacks the group creates it so.
+const Ordered = "gantryOrdered"
+
+// PopIDs is Gantry's addition to POP_MESSAGE and POP_LITE_MESSAGE: an id for the pop, and the ids of the
+// group's earlier pops whose responses were lost, which the broker frees. See popwire.JoinPopIDs.
+const PopIDs = "gantryPopIds"
+
+// ClientKind and ClientVersion go with Protocol. They have the fields of a remoting.Library.
+const ClientKind, ClientVersion = "gantryClientKind", "gantryClientVersion"
+
+// OnlyBroker makes a name server delete a topic only from the broker of that name.
+const OnlyBroker = "gantryOnlyBroker"
+
+// Members carries members as a JSON list of memberaddr.Member. In GET_BROKER_CLUSTER_INFO it has a
+// broker name instead, and the response has the members of that group. In EXCHANGE_BROKER_HA_INFO it
+// has the slave that sends the request, and MemberID has the broker id of that slave.
+const Members, MemberID = "gantryMembers", "gantryMemberId"
+
+// Roster asks a name server for its roster in GET_BROKER_CLUSTER_INFO, and has it in the response.
+const Roster = "gantryRoster"
+
+// These and ClientID are added to a request for a route, which by itself does not tell who asks.
+const (
+	Purpose       = "gantryPurpose"
+	ProducerGroup = "gantryProducerGroup"
+	For           = "gantryFor" // the address of the client for which a proxy asks
+)
