@@ -186,7 +186,7 @@ var stateRequests = []stateRequest{
 	}},
 	{"group summary", reported, func(s *scene) (got, want string) {
 		var all []summarywire.Group
-		s.check(json.Unmarshal(s.AskFields(remoting.ReqSummarizeGroups, "", summarywire.FieldAges, "true").Body, &all))
+		s.check(json.Unmarshal(s.AskFields(remoting.ReqSummarizeGroups, "", "ages", "true").Body, &all))
 		for _, g := range all {
 			if g.Name == "At1" {
 				got = fmt.Sprintln(g.Lag, s.whoseAge(g.Age, 0))

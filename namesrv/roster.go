@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
@@ -138,14 +138,10 @@ func (s *Server) describeRoster() string {
 }
 
 // retireBroker answers 60600 GANTRY_RETIRE_BROKER.
-func (s *Server) retireBroker(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	r, err := rosterwire.RetirementOf(req.Ext)
-	if err == nil {
-		err = s.routes.retire(r)
-	}
-	if err != nil {
-		return nil, err
+func (s *Server) retireBroker(_ context.Context, _ *remoting.Conn, r rosterwire.Retirement) (ownreq.None, error) {
+	if err := s.routes.retire(r); err != nil {
+		return ownreq.None{}, err
 	}
 	base.Signal(s.routes.rosterChanged) // a save that fails is repeated
-	return handler.Success(), s.saveRoster()
+	return ownreq.None{}, s.saveRoster()
 }

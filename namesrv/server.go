@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vnet"
@@ -166,7 +167,7 @@ func (s *Server) mux() *remoting.Mux {
 	m.Handle(s.getUnitTopics, remoting.ReqGetUnitTopicList, remoting.ReqGetHasUnitSubTopicList, remoting.ReqGetHasUnitSubUnunitTopicList)
 	m.Handle(s.deleteTopic, remoting.ReqDeleteTopicInNamesrv)
 	m.Handle(s.registerTopic, remoting.ReqRegisterTopicInNamesrv)
-	m.Handle(s.retireBroker, remoting.ReqRetireBroker)
+	m.Handle(ownreq.RetireBroker.Serve(s.retireBroker))
 	m.Handle(s.updateConfig, remoting.ReqUpdateNamesrvConfig)
 	m.Handle(s.getConfig, remoting.ReqGetNamesrvConfig)
 	return m

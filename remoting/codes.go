@@ -253,9 +253,11 @@ type CodeInfo struct {
 	Retriable bool
 }
 
-// requestCodes is ordered by code. It also names codes that Gantry does not handle,
-// for logs and tools.
-var requestCodes = []CodeInfo{
+// requestCodes is ordered by code.
+var requestCodes = slices.SortedFunc(slices.Values(slices.Concat(upstreamRequestCodes, ownRequestCodes)), func(a, b CodeInfo) int { return int(a.Code - b.Code) })
+
+// upstreamRequestCodes also names codes that Gantry does not handle, for logs and tools.
+var upstreamRequestCodes = []CodeInfo{
 	{ReqSendMessage, "SEND_MESSAGE", false},
 	{ReqPullMessage, "PULL_MESSAGE", false},
 	{ReqQueryMessage, "QUERY_MESSAGE", false},
@@ -374,7 +376,6 @@ var requestCodes = []CodeInfo{
 	{ReqCleanBrokerData, "CLEAN_BROKER_DATA", false},
 	{ReqGetNextBrokerID, "CONTROLLER_GET_NEXT_BROKER_ID", false},
 	{ReqApplyBrokerID, "CONTROLLER_APPLY_BROKER_ID", false},
-	{ReqControllerRaft, "GANTRY_CONTROLLER_RAFT", false},
 	{ReqUpdateColdDataConfig, "UPDATE_COLD_DATA_FLOW_CTR_CONFIG", false},
 	{ReqRemoveColdDataConfig, "REMOVE_COLD_DATA_FLOW_CTR_CONFIG", false},
 	{ReqGetColdDataInfo, "GET_COLD_DATA_FLOW_CTR_INFO", false},
@@ -392,35 +393,6 @@ var requestCodes = []CodeInfo{
 	{ReqSwitchTimerEngine, "SWITCH_TIMER_ENGINE", false},
 	{ReqDeleteTopicInBrokerList, "DELETE_TOPIC_IN_BROKER_LIST", false},
 	{ReqDeleteSubscriptionGroupList, "DELETE_SUBSCRIPTION_GROUP_LIST", false},
-	{ReqGetQueueEnds, "GANTRY_GET_QUEUE_ENDS", false},
-	{ReqGetTablesVersion, "GANTRY_GET_TABLES_VERSION", false},
-	{ReqGetTableChanges, "GANTRY_GET_TABLE_CHANGES", false},
-	{ReqBeginForwarding, "GANTRY_BEGIN_FORWARDING", false},
-	{ReqPauseMaster, "GANTRY_PAUSE_MASTER", false},
-	{ReqBeginRelaying, "GANTRY_BEGIN_RELAYING", false},
-	{ReqRenewPop, "GANTRY_RENEW_POP", false},
-	{ReqEndPops, "GANTRY_END_POPS", false},
-	{ReqCreateOnFirstUse, "GANTRY_CREATE_ON_FIRST_USE", false},
-	{ReqDeadLetterPopped, "GANTRY_DEAD_LETTER_POPPED", false},
-	{ReqReportMalformed, "GANTRY_REPORT_MALFORMED", false},
-	{ReqCreateOrderedGroup, "GANTRY_CREATE_ORDERED_GROUP", false},
-	{ReqPurgeTopic, "GANTRY_PURGE_TOPIC", false},
-	{ReqRestoreTopic, "GANTRY_RESTORE_TOPIC", false},
-	{ReqGiveUpArchive, "GANTRY_GIVE_UP_ARCHIVE", false},
-	{ReqOwnArchive, "GANTRY_OWN_ARCHIVE", false},
-	{ReqEraseTopic, "GANTRY_ERASE_TOPIC", false},
-	{ReqCorrectStoreTimes, "GANTRY_CORRECT_STORE_TIMES", false},
-	{ReqListDelayed, "GANTRY_LIST_DELAYED", false},
-	{ReqListTransactions, "GANTRY_LIST_TRANSACTIONS", false},
-	{ReqListInFlight, "GANTRY_LIST_IN_FLIGHT", false},
-	{ReqGetReads, "GANTRY_GET_READS", false},
-	{ReqGetTransactionState, "GANTRY_GET_TRANSACTION_STATE", false},
-	{ReqSummarizeTopics, "GANTRY_GET_TOPIC_SUMMARIES", false},
-	{ReqSummarizeGroups, "GANTRY_GET_GROUP_SUMMARIES", false},
-	{ReqTopicsWithKey, "GANTRY_LIST_TOPICS_WITH_KEY", false},
-	{ReqRetireBroker, "GANTRY_RETIRE_BROKER", false},
-	{ReqSetDrain, "GANTRY_SET_DRAIN", false},
-	{ReqGetDrain, "GANTRY_GET_DRAIN", false},
 	{ReqPopMessage, "POP_MESSAGE", false},
 	{ReqAckMessage, "ACK_MESSAGE", false},
 	{ReqPeekMessage, "PEEK_MESSAGE", false},

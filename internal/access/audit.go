@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -21,15 +22,10 @@ type change struct {
 func isNoDryRun(ext remoting.Fields) bool { return !isTrue("dryRun")(ext) }
 
 // changes has the requests that LogChanges logs.
-var changes = map[int32]change{
+var changes = withOwnChanges(map[int32]change{
 	remoting.ReqUpdateAndCreateTopic:             {},
 	remoting.ReqUpdateAndCreateTopicList:         {names: namesIn(topicConfigs)},
 	remoting.ReqUpdateAndCreateStaticTopic:       {},
-	remoting.ReqPurgeTopic:                       {onlyIf: isNoDryRun},
-	remoting.ReqRestoreTopic:                     {onlyIf: isNoDryRun},
-	remoting.ReqGiveUpArchive:                    {onlyIf: isNoDryRun},
-	remoting.ReqOwnArchive:                       {},
-	remoting.ReqEraseTopic:                       {},
 	remoting.ReqDeleteTopicInBroker:              {},
 	remoting.ReqUpdateAndCreateSubscriptionGroup: {names: namesIn(groupConfig)},
 	remoting.ReqUpdateSubscriptionGroupList:      {names: namesIn(groupConfigs)},
@@ -49,8 +45,6 @@ var changes = map[int32]change{
 	remoting.ReqUpdateBrokerConfig:       {names: propertyNames},
 	remoting.ReqCleanExpiredConsumeQueue: {},
 	remoting.ReqCleanUnusedTopic:         {},
-	remoting.ReqCorrectStoreTimes:        {},
-	remoting.ReqSetDrain:                 {},
 	remoting.ReqDeleteExpiredCommitLog:   {},
 	remoting.ReqUpdateColdDataConfig:     {names: propertyNames},
 	remoting.ReqRemoveColdDataConfig:     {},
@@ -66,7 +60,6 @@ var changes = map[int32]change{
 	remoting.ReqDeleteKVConfig:        {},
 	remoting.ReqWipeWritePermOfBroker: {},
 	remoting.ReqAddWritePermOfBroker:  {},
-	remoting.ReqRetireBroker:          {},
 	remoting.ReqDeleteTopicInNamesrv:  {},
 	remoting.ReqUpdateNamesrvConfig:   {names: propertyNames},
 
@@ -79,6 +72,17 @@ var changes = map[int32]change{
 	ReqCreateACL:       {names: policyEntries},
 	ReqUpdateACL:       {names: policyEntries},
 	ReqDeleteACL:       {},
+})
+
+func withOwnChanges(all map[int32]change) map[int32]change {
+	for _, row := range ownreq.Rows {
+		if row.Has(ownreq.Audited) {
+			all[row.Code] = change{}
+		} else if row.Has(ownreq.AuditedUnlessDryRun) {
+			all[row.Code] = change{onlyIf: isNoDryRun}
+		}
+	}
+	return all
 }
 
 func has(field string) func(remoting.Fields) bool {

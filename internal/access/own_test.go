@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -79,6 +80,14 @@ func TestOwnRequestsKeepNamesRightsAndAudit(t *testing.T) {
 		}
 		if got += "\n"; got != want {
 			t.Errorf("\ngot  %swant %s", got, want)
+		}
+	}
+}
+
+func TestEveryOwnRightHasARule(t *testing.T) {
+	for right := ownreq.Trait(0); right.IsRight(); right++ {
+		if ownRules[right] == nil {
+			t.Errorf("right %d of package ownreq is not in ownRules", right)
 		}
 	}
 }

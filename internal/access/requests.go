@@ -1,12 +1,14 @@
 package access
 
 import (
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // requests has the rules for each request code of broker, name server and controller.
 // A request must pass all of its rules. A code without a row is for administrators.
-var requests = map[int32][]rule{
+// Gantry's own requests have their rows in package ownreq.
+var requests = withOwnRules(map[int32][]rule{
 	// Producers
 	remoting.ReqSendMessage:        {topic(Pub), lightQueues("properties")},
 	remoting.ReqSendMessageV2:      {named(Topic, "b", Pub), lightQueues("i")},
@@ -38,9 +40,6 @@ var requests = map[int32][]rule{
 	remoting.ReqAckMessage:                 {poppedTopic, group("consumerGroup", Sub)},
 	remoting.ReqBatchAckMessage:            {body(acknowledgements)},
 	remoting.ReqChangeMessageInvisibleTime: {poppedTopic, group("consumerGroup", Sub)},
-	remoting.ReqEndPops:                    {group("consumerGroup", Sub)},
-	remoting.ReqDeadLetterPopped:           {poppedTopic, group("consumerGroup", Sub)},
-	remoting.ReqRenewPop:                   {poppedTopic, group("consumerGroup", Sub)},
 	remoting.ReqPollingInfo:                {topic(Get), group("consumerGroup", Get)},
 	remoting.ReqGetAllMessageRequestMode:   {cluster(Get)},
 	remoting.ReqPopRollback:                {administrator},
@@ -60,23 +59,11 @@ var requests = map[int32][]rule{
 	remoting.ReqViewMessageByID:        {optional(Topic, "topic", Get), storedAt("offset", Get)},
 	remoting.ReqConsumeMessageDirectly: {group("consumerGroup", Sub), storedAs(Sub)},
 	remoting.ReqResumeCheckHalfMessage: {storedAs(Update)},
-	remoting.ReqGetReads:               {readTopic, group("consumerGroup", Get)},
-	remoting.ReqGetTransactionState:    {storedAt("offset", Get)},
-	remoting.ReqListDelayed:            {topic(Get), optional(Group, "group", Get)},
-	remoting.ReqListTransactions:       {topic(Get)},
-	remoting.ReqListInFlight:           {topic(Get), optional(Group, "group", Get)},
 
 	// Topics
-	remoting.ReqCreateOnFirstUse:           {topic(Pub)},
 	remoting.ReqUpdateAndCreateTopic:       {topic(Create)},
 	remoting.ReqUpdateAndCreateTopicList:   {body(topicConfigs)},
 	remoting.ReqUpdateAndCreateStaticTopic: {topic(Create | Update)},
-	remoting.ReqPurgeTopic:                 {topic(Delete)},
-	remoting.ReqRestoreTopic:               {topic(Delete), topic(Create)},
-	remoting.ReqGiveUpArchive:              {topic(Delete)},
-	remoting.ReqReportMalformed:            {cluster(Update)},
-	remoting.ReqOwnArchive:                 {cluster(Update)},
-	remoting.ReqEraseTopic:                 {topic(Delete)},
 	remoting.ReqDeleteTopicInBroker:        {topic(Delete)},
 	remoting.ReqDeleteTopicInBrokerList:    {body(deletedTopics)},
 	remoting.ReqSearchOffsetByTimestamp:    {topic(Get)},
@@ -89,7 +76,6 @@ var requests = map[int32][]rule{
 	remoting.ReqQueryConsumeQueue:          {topic(Get), optional(Group, "consumerGroup", Get)},
 
 	// Groups
-	remoting.ReqCreateOrderedGroup:               {group("group", Sub)},
 	remoting.ReqUpdateAndCreateSubscriptionGroup: {body(groupConfig)},
 	remoting.ReqUpdateSubscriptionGroupList:      {body(groupConfigs)},
 	remoting.ReqUpdateAndGetGroupForbidden:       {group("group", Create|Update)},
@@ -118,11 +104,6 @@ var requests = map[int32][]rule{
 	remoting.ReqGetSystemTopicListFromBroker:  {cluster(Get)},
 	remoting.ReqViewBrokerStatsData:           {cluster(Get)},
 	remoting.ReqGetBrokerConsumeStats:         {cluster(Get)},
-	remoting.ReqSummarizeTopics:               {cluster(Get)},
-	remoting.ReqSummarizeGroups:               {cluster(Get)},
-	remoting.ReqGetDrain:                      {cluster(Get)},
-	remoting.ReqSetDrain:                      {cluster(Update)},
-	remoting.ReqTopicsWithKey:                 {administrator}, // the keys of all topics
 	remoting.ReqGetAllProducerInfo:            {cluster(Get)},
 	remoting.ReqGetTimerCheckPoint:            {cluster(Get)},
 	remoting.ReqGetTimerMetrics:               {cluster(Get)},
@@ -131,7 +112,6 @@ var requests = map[int32][]rule{
 	remoting.ReqUpdateBrokerConfig:            {cluster(Update)},
 	remoting.ReqCleanExpiredConsumeQueue:      {cluster(Update)},
 	remoting.ReqCleanUnusedTopic:              {cluster(Update)},
-	remoting.ReqCorrectStoreTimes:             {cluster(Update)},
 	remoting.ReqDeleteExpiredCommitLog:        {cluster(Update)},
 	remoting.ReqUpdateColdDataConfig:          {cluster(Update)},
 	remoting.ReqRemoveColdDataConfig:          {cluster(Update)},
@@ -145,7 +125,6 @@ var requests = map[int32][]rule{
 	remoting.ReqGetControllerMetadata:   {cluster(Get)},
 	remoting.ReqGetSyncStateData:        {cluster(Get)},
 	remoting.ReqGetBrokerEpochCache:     {cluster(Get)},
-	remoting.ReqGetQueueEnds:            {cluster(Get)},
 	remoting.ReqGetControllerConfig:     {cluster(Get)},
 	905:                                 {cluster(Update)}, // NOTIFY_MIN_BROKER_ID_CHANGE
 	remoting.ReqExchangeBrokerHAInfo:    {cluster(Update)},
@@ -154,11 +133,6 @@ var requests = map[int32][]rule{
 	remoting.ReqNotifyBrokerRoleChanged: {cluster(Update)},
 	remoting.ReqUpdateControllerConfig:  {cluster(Update)},
 	remoting.ReqCleanBrokerData:         {cluster(Update)},
-	remoting.ReqGetTablesVersion:        {cluster(Update)},
-	remoting.ReqGetTableChanges:         {cluster(Get)}, // users are in the response only for a super user
-	remoting.ReqBeginForwarding:         {administrator},
-	remoting.ReqBeginRelaying:           {},
-	remoting.ReqControllerRaft:          {administrator},
 	remoting.ReqAlterSyncStateSet:       {administrator},
 	remoting.ReqRegisterReplica:         {administrator},
 	remoting.ReqGetNextBrokerID:         {administrator},
@@ -185,7 +159,6 @@ var requests = map[int32][]rule{
 	remoting.ReqDeleteKVConfig:                {cluster(Update)},
 	remoting.ReqWipeWritePermOfBroker:         {cluster(Update)},
 	remoting.ReqAddWritePermOfBroker:          {cluster(Update)},
-	remoting.ReqRetireBroker:                  {cluster(Update)},
 	remoting.ReqDeleteTopicInNamesrv:          {deletedRoute},
 	remoting.ReqUpdateNamesrvConfig:           {cluster(Update)},
 
@@ -205,4 +178,34 @@ var requests = map[int32][]rule{
 	ReqCreateACL:          {cluster(Update)},
 	ReqUpdateACL:          {cluster(Update)},
 	ReqDeleteACL:          {cluster(Update)},
+})
+
+// ownRules has the rule for each right of package ownreq.
+var ownRules = map[ownreq.Trait]rule{
+	ownreq.Administrator:    administrator,
+	ownreq.NoRight:          func(request) error { return nil },
+	ownreq.GetCluster:       cluster(Get),
+	ownreq.UpdateCluster:    cluster(Update),
+	ownreq.GetTopic:         topic(Get),
+	ownreq.PubTopic:         topic(Pub),
+	ownreq.CreateTopic:      topic(Create),
+	ownreq.DeleteTopic:      topic(Delete),
+	ownreq.GetPoppedTopic:   readTopic,
+	ownreq.SubPoppedTopic:   poppedTopic,
+	ownreq.GetConsumerGroup: group("consumerGroup", Get),
+	ownreq.SubConsumerGroup: group("consumerGroup", Sub),
+	ownreq.GetGroupIfNamed:  optional(Group, "group", Get),
+	ownreq.SubGroup:         group("group", Sub),
+	ownreq.GetMessage:       storedAt("offset", Get),
+}
+
+func withOwnRules(all map[int32][]rule) map[int32][]rule {
+	for _, row := range ownreq.Rows {
+		for _, t := range row.Traits {
+			if t.IsRight() {
+				all[row.Code] = append(all[row.Code], ownRules[t])
+			}
+		}
+	}
+	return all
 }

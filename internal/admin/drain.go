@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -18,6 +17,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -86,19 +86,20 @@ func cannotDrain(name string) error {
 	return fmt.Errorf(`broker %s is RocketMQ or an earlier Gantry, which cannot drain; "gantry admin wipeWritePerm -b %s" keeps producers away until it restarts`, name, ShellWord(name))
 }
 
-func (a *Admin) askOfDrain(ctx context.Context, master Broker, req *remoting.Command) (*remoting.Command, error) {
-	resp, err := a.Invoke(ctx, master.Addr, req)
-	if HasCode(err, remoting.CodeRequestCodeNotSupported) {
-		return nil, cannotDrain(master.Name)
+// ofDrain returns the error of a request about a master's drain.
+func ofDrain(master Broker, err error) error {
+	if ownreq.IsUnknown(err) {
+		return cannotDrain(master.Name)
 	}
-	return resp, err
+	return err
 }
 
 // setDrain returns when the slaves that a send would wait for have the mode too.
 func (a *Admin) setDrain(ctx context.Context, name string, mode drainwire.Mode) error {
 	master, _, err := a.everywhere().masterToDrain(ctx, name)
 	if err == nil {
-		_, err = a.askOfDrain(ctx, master, mode.Request())
+		_, err = ownreq.SetDrain.Call(ctx, a.Invoke, master.Addr, mode)
+		err = ofDrain(master, err)
 	}
 	return err
 }
@@ -126,15 +127,9 @@ func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain
 	for _, gap := range vanishedGaps(Absences(l), "") {
 		d.Unknown = append(d.Unknown, fmt.Sprintf(`broker %s is not running, and may know further groups; start it, or run "gantry cluster retire %s"`, gap.Broker, ShellWord(gap.Broker)))
 	}
-	req := remoting.NewRequest(remoting.ReqGetDrain, nil)
-	req.Body, _ = json.Marshal(readers) // strings cannot fail
-	resp, err := a.askOfDrain(ctx, master, req)
+	own, err := ownreq.GetDrain.Call(ctx, a.Invoke, master.Addr, readers)
 	if err != nil {
-		return Drain{}, err
-	}
-	var own drainwire.Inventory
-	if err := badAnswer(master.Addr, req.Code, json.Unmarshal(resp.Body, &own)); err != nil {
-		return Drain{}, err
+		return Drain{}, ofDrain(master, err)
 	}
 	d.Draining, d.Since = own.Mode == drainwire.On || own.Mode == drainwire.Forced, own.Since
 	d.Done = d.Draining && len(d.Unknown) == 0

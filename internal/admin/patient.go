@@ -11,10 +11,11 @@ import (
 // maxPatience bounds a request for which a broker that still responds gets more than the timeout.
 const maxPatience = time.Hour
 
-// doPatiently is Do for a request whose work grows with what a topic holds, such as the files of
+// invokePatiently is Invoke for a request whose work grows with what a topic holds, such as the files of
 // its lite topics. It waits beyond the timeout for as long as the broker responds to a question
 // about that topic within the timeout.
-func (a *Admin) doPatiently(ctx context.Context, addr string, code int32, h *remoting.TopicRequest) error {
+func (a *Admin) invokePatiently(ctx context.Context, addr string, req *remoting.Command) (*remoting.Command, error) {
+	topic := req.Ext.Value("topic")
 	watch, stop := context.WithCancel(ctx)
 	work, giveUp := context.WithTimeout(ctx, maxPatience)
 	silence := make(chan error, 1)
@@ -22,7 +23,7 @@ func (a *Admin) doPatiently(ctx context.Context, addr string, code int32, h *rem
 		defer close(silence)
 		for base.Sleep(watch, a.c.Options().Timeout/2) {
 			// A refusal is a response too.
-			question := remoting.NewRequest(remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: h.Topic})
+			question := remoting.NewRequest(remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: topic})
 			if _, err := a.c.Invoke(watch, addr, question); err != nil && watch.Err() == nil {
 				silence <- err
 				giveUp()
@@ -30,11 +31,11 @@ func (a *Admin) doPatiently(ctx context.Context, addr string, code int32, h *rem
 			}
 		}
 	}()
-	err := a.Do(work, addr, code, h, nil)
+	resp, err := a.Invoke(work, addr, req)
 	stop()
 	giveUp()
 	if cause := <-silence; cause != nil && err != nil {
-		return cause
+		return nil, cause
 	}
-	return err
+	return resp, err
 }

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -168,7 +168,7 @@ func (a *Admin) Retire(ctx context.Context, what string) (name string, err error
 		unreached = fmt.Errorf("repeat the command when all name servers respond: %w", unreached)
 	}
 	return name, errors.Join(unreached, Each(remembering, func(addr string) error {
-		_, err := a.Invoke(ctx, addr, r.Request())
+		_, err := ownreq.RetireBroker.Call(ctx, a.Invoke, addr, r)
 		return ignoreNotFound(err)
 	}))
 }
@@ -237,10 +237,10 @@ func (a *Admin) forgetAtMembers(ctx context.Context, registered []Broker, r rost
 		if !IsGantry(config) {
 			continue
 		}
-		switch _, err := a.Invoke(ctx, b.Addr, r.Request()); {
+		switch _, err := ownreq.RetireBroker.Call(ctx, a.Invoke, b.Addr, r); {
 		case err == nil:
 			known = true
-		case ignoreNotFound(err) != nil && call.Code(err) != remoting.CodeRequestCodeNotSupported: // an earlier release lacks the request
+		case ignoreNotFound(err) != nil && !ownreq.IsUnknown(err):
 			return known, err
 		}
 	}
@@ -268,7 +268,7 @@ func (a *Admin) Shrink(ctx context.Context, cluster string, keep []string, membe
 			if slices.Contains(keep, b.Name) {
 				r.Members = members
 			}
-			_, err := a.Invoke(ctx, l.Addr, r.Request())
+			_, err := ownreq.RetireBroker.Call(ctx, a.Invoke, l.Addr, r)
 			if errs = append(errs, ignoreNotFound(err)); len(b.Members) > r.Members {
 				shrunk = append(shrunk, b.Name)
 			}

@@ -5,11 +5,11 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/unserved"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/summarywire"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
@@ -24,15 +24,15 @@ func IsGantry(config map[string]string) bool {
 // askSummary sends a request of package summarywire. ok is false if the caller has to use RocketMQ's
 // requests: the broker is Java's or an earlier Gantry, or the user may not read the whole cluster.
 // Java's brokers are not sent the request, since they log an unknown code as an error.
-func askSummary[T any](ctx context.Context, a *Admin, addr string, code int32, fields map[string]string, body any) (list []T, ok bool, err error) {
+func askSummary[In, T any](ctx context.Context, a *Admin, addr string, r ownreq.Request[In, []T], in In) (list []T, ok bool, err error) {
 	config, err := a.Config(ctx, addr, remoting.ReqGetBrokerConfig)
 	if err == nil && !IsGantry(config) {
 		return nil, false, nil
 	}
 	if err == nil {
-		_, err = a.CallAccess(ctx, addr, code, fields, body, &list)
+		list, err = r.Call(ctx, a.Invoke, addr, in)
 	}
-	if HasCode(err, remoting.CodeNoPermission) || HasCode(err, remoting.CodeRequestCodeNotSupported) {
+	if HasCode(err, remoting.CodeNoPermission) || ownreq.IsUnknown(err) {
 		return nil, false, nil
 	}
 	return list, true, err
@@ -62,13 +62,16 @@ func (a *Admin) GroupSummaries(ctx context.Context, ages bool) ([]GroupSummary, 
 		return nil, err
 	}
 	s := a.survey(ctx, brokers, vanished, true, func(sh *share) error {
-		groups, ok, err := askSummary[GroupSummary](ctx, a, sh.Addr, remoting.ReqSummarizeGroups, map[string]string{summarywire.FieldAges: strconv.FormatBool(ages)}, nil)
+		groups, ok, err := askSummary(ctx, a, sh.Addr, ownreq.SummarizeGroups, summarywire.Ages(ages))
 		if !ok {
 			return a.askAllGroups(ctx, sh)
 		}
-		sh.summaries, sh.hasAll = slices.DeleteFunc(groups, func(g GroupSummary) bool { return metadata.IsBuiltInGroup(g.Name) }), true
-		for _, g := range sh.summaries {
-			sh.has[g.Name] = true
+		sh.hasAll = true
+		for _, g := range groups {
+			if !metadata.IsBuiltInGroup(g.Name) {
+				sh.summaries = append(sh.summaries, GroupSummary{Group: g})
+				sh.has[g.Name] = true
+			}
 		}
 		return err
 	})
@@ -104,7 +107,7 @@ func (a *Admin) TopicSummaries(ctx context.Context, topics []Topic) (map[string]
 	}
 	parts, err := fromBrokers(slices.Collect(maps.Keys(names)), func(b Broker) ([]TopicSummary, error) {
 		return Gather(slices.Collect(slices.Chunk(names[b], summarywire.MaxTopics)), func(names []string) ([]TopicSummary, error) {
-			if list, ok, err := askSummary[TopicSummary](ctx, a, b.Addr, remoting.ReqSummarizeTopics, nil, names); ok {
+			if list, ok, err := askSummary(ctx, a, b.Addr, ownreq.SummarizeTopics, summarywire.Names(names)); ok {
 				return list, err
 			}
 			return Gather(names, func(name string) ([]TopicSummary, error) {
@@ -159,7 +162,7 @@ func (a *Admin) sampleTopic(ctx context.Context, addr, topic string) (TopicSumma
 // withKey keeps those places that may have a message with a key or a unique key.
 func (a *Admin) withKey(ctx context.Context, places []place, key string) []place {
 	kept, _ := Gather(runs(places, func(a, b place) int { return cmp.Compare(a.Addr, b.Addr) }), func(places []place) ([]place, error) {
-		topics, ok, err := askSummary[string](ctx, a, places[0].Addr, remoting.ReqTopicsWithKey, map[string]string{summarywire.FieldKey: key}, nil)
+		topics, ok, err := askSummary(ctx, a, places[0].Addr, ownreq.TopicsWithKey, summarywire.Key(key))
 		if !ok || err != nil { // the search reports the error
 			return places, nil
 		}

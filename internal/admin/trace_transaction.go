@@ -6,6 +6,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -59,10 +60,10 @@ func (a *Admin) transactionOf(ctx context.Context, paths []path) (_ *Transaction
 }
 
 func (a *Admin) stateOfHalf(ctx context.Context, p path) (string, error) {
-	resp, err := a.Call(ctx, p.Addr, remoting.ReqGetTransactionState, &remoting.ViewMessageRequest{Offset: int64(p.last.PhysicalOffset)}, nil)
-	if err == nil && !transactionDetails[resp.Ext.Value(waitwire.FieldState)].IsZero() {
-		return resp.Ext.Value(waitwire.FieldState), nil
-	} else if !HasCode(err, remoting.CodeRequestCodeNotSupported) {
+	state, err := ownreq.GetTransactionState.Call(ctx, a.Invoke, p.Addr, remoting.ViewMessageRequest{Offset: int64(p.last.PhysicalOffset)})
+	if err == nil && !transactionDetails[string(state)].IsZero() {
+		return string(state), nil
+	} else if !ownreq.IsUnknown(err) {
 		return waitwire.Unknown, err
 	}
 	group, _ := p.last.Properties.Get(message.PropProducerGroup)

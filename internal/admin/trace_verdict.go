@@ -2,12 +2,12 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/messaging/sqlfilter"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -74,15 +74,9 @@ func (a *Admin) stateOf(ctx context.Context, topic string, p path) (state string
 }
 
 // readsOf returns what a broker remembers of a group's reads of p.last. Java's remember nothing.
-func (a *Admin) readsOf(ctx context.Context, p path) (known waitwire.Reads, err error) {
-	resp, err := a.Call(ctx, p.Addr, remoting.ReqGetReads,
-		&remoting.UpdateOffsetRequest{ConsumerGroup: p.group, Topic: p.last.Topic, QueueID: p.last.QueueID, CommitOffset: int64(p.last.QueueOffset)}, nil)
-	if HasCode(err, remoting.CodeRequestCodeNotSupported) {
-		return known, nil
-	} else if err != nil {
-		return known, err
-	}
-	return known, badAnswer(p.Addr, remoting.ReqGetReads, json.Unmarshal(resp.Body, &known))
+func (a *Admin) readsOf(ctx context.Context, p path) (waitwire.Reads, error) {
+	at := remoting.UpdateOffsetRequest{ConsumerGroup: p.group, Topic: p.last.Topic, QueueID: p.last.QueueID, CommitOffset: int64(p.last.QueueOffset)}
+	return ownreq.GetReads.Call(ctx, a.Invoke, p.Addr, at)
 }
 
 // selects reports whether an expression lets m through.

@@ -2,28 +2,27 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // Delayed returns the messages that wait for a timer or a delay level, the soonest first. A Java
 // broker only counts its timers. Gaps in the result say what a broker does not tell.
 func (a *Admin) Delayed(ctx context.Context, q waitwire.Query) (waitwire.Delays, error) {
-	return listWaiting(ctx, a, remoting.ReqListDelayed, q, a.delayedOnJava)
+	return listWaiting(ctx, a, ownreq.ListDelayed, q, a.delayedOnJava)
 }
 
 // OpenTransactions returns the transactions that have no outcome yet, the oldest first. Those of a
 // Java broker are read from its half and op topics.
 func (a *Admin) OpenTransactions(ctx context.Context, q waitwire.Query) (waitwire.Transactions, error) {
-	return listWaiting(ctx, a, remoting.ReqListTransactions, q, a.transactionsOnJava)
+	return listWaiting(ctx, a, ownreq.ListTransactions, q, a.transactionsOnJava)
 }
 
 // InFlight returns the popped messages that are not acknowledged, the oldest first, and their
 // queues. A Java broker does not tell, and is named in the Gaps of the result.
 func (a *Admin) InFlight(ctx context.Context, q waitwire.Query) (waitwire.Flights, error) {
-	return listWaiting(ctx, a, remoting.ReqListInFlight, q, func(_ context.Context, b Broker, _ waitwire.Query) (waitwire.Flights, error) {
+	return listWaiting(ctx, a, ownreq.ListInFlight, q, func(_ context.Context, b Broker, _ waitwire.Query) (waitwire.Flights, error) {
 		return waitwire.Flights{Gaps: gap(b, waitwire.GapInFlight)}, nil
 	})
 }
@@ -37,14 +36,11 @@ func gap(b Broker, reason string) []waitwire.Gap {
 func listWaiting[T any, P interface {
 	*T
 	Merge(T, int)
-}](ctx context.Context, a *Admin, code int32, q waitwire.Query, otherwise func(context.Context, Broker, waitwire.Query) (T, error)) (all T, err error) {
+}](ctx context.Context, a *Admin, r ownreq.Request[waitwire.Query, T], q waitwire.Query, otherwise func(context.Context, Broker, waitwire.Query) (T, error)) (all T, err error) {
 	ask := func(b Broker) ([]T, error) {
-		var part T
-		resp, err := a.Invoke(ctx, b.Addr, q.Request(code))
-		if HasCode(err, remoting.CodeRequestCodeNotSupported) {
+		part, err := r.Call(ctx, a.Invoke, b.Addr, q)
+		if ownreq.IsUnknown(err) {
 			part, err = otherwise(ctx, b, q)
-		} else if err == nil {
-			err = badAnswer(b.Addr, code, json.Unmarshal(resp.Body, &part))
 		}
 		if err != nil {
 			return nil, err

@@ -95,7 +95,7 @@ func TestEveryChangeIsLoggedOrRoutine(t *testing.T) {
 		for server, all := range newBench(t).handledCodes() {
 			for _, code := range all {
 				if !onlyReads(code) && !access.IsChange(code) && !slices.Contains(routine, code) {
-					t.Errorf("%s of the %s: add it to the changes in internal/access/audit.go, or to the routine here", remoting.RequestName(code), server)
+					t.Errorf("%s of the %s: make its row Audited, or add it to the changes in internal/access/audit.go, or to the routine here", remoting.RequestName(code), server)
 				}
 			}
 		}

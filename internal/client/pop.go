@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/message"
@@ -114,7 +115,7 @@ func AckRequest(group, topic string, h popwire.Handle) *remoting.Command {
 // DeadLetterRequest returns the request that moves a popped message to the dead letters. Only a
 // Gantry broker knows it.
 func DeadLetterRequest(group, topic string, h popwire.Handle) *remoting.Command {
-	return remoting.NewRequest(remoting.ReqDeadLetterPopped, new(ackHeader(group, topic, h)))
+	return ownreq.DeadLetterPopped.New(ackHeader(group, topic, h))
 }
 
 // ChangeRequest returns the request that makes a popped message visible after d.
@@ -126,15 +127,15 @@ func ChangeRequest(group, topic string, h popwire.Handle, d time.Duration) *remo
 // RenewRequest returns the request that makes messages of one pop visible after d. Only a Gantry
 // broker knows it.
 func RenewRequest(group, topic string, pop popwire.Handle, handles []popwire.Handle, d time.Duration) *remoting.Command {
-	h := &remoting.RenewPopRequest{Offsets: popwire.JoinOffsets(handles)}
+	h := remoting.RenewPopRequest{Offsets: popwire.JoinOffsets(handles)}
 	h.AckMessageRequest, h.InvisibleTime = ackHeader(group, topic, pop), d.Milliseconds()
-	return remoting.NewRequest(remoting.ReqRenewPop, h)
+	return ownreq.RenewPop.New(h)
 }
 
 // DecodeRenewal returns the renewed handles from a successful answer to a RenewRequest.
 func DecodeRenewal(resp *remoting.Command, pop popwire.Handle) ([]popwire.Handle, error) {
-	var renewed remoting.RenewPopResponse
-	if err := remoting.DecodeHeader(resp.Ext, &renewed); err != nil {
+	renewed, err := ownreq.RenewPop.Result(resp)
+	if err != nil {
 		return nil, err
 	}
 	pop.Invisible = renewed.InvisibleTime

@@ -14,9 +14,9 @@ import (
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -124,8 +124,8 @@ func (c *Cluster) createAt(ctx context.Context, template remoting.QueueData, top
 	if err != nil {
 		return err
 	}
-	_, err = b.call(ctx, remoting.NewRequest(remoting.ReqCreateOnFirstUse, &remoting.RouteInfoRequest{Topic: topic}))
-	if code, _ := client.Code(err); code == remoting.CodeRequestCodeNotSupported {
+	_, err = b.call(ctx, ownreq.CreateOnFirstUse.New(remoting.RouteInfoRequest{Topic: topic}))
+	if ownreq.IsUnknown(err) {
 		return b.createBySend(ctx, topic, template.WriteQueueNums)
 	}
 	return err
@@ -169,16 +169,16 @@ func (c *Cluster) awaitRoute(ctx context.Context, topic string, brokers []string
 func (b remote) CreateOrderedGroup(ctx context.Context, name string) (*remoting.GroupConfig, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookUpTimeout) // a silent broker leaves time for the call
 	defer cancel()
-	resp, err := b.call(ctx, remoting.NewRequest(remoting.ReqCreateOrderedGroup, &remoting.GroupRequest{Group: name}))
-	if code, _ := client.Code(err); code == remoting.CodeRequestCodeNotSupported {
+	resp, err := b.call(ctx, ownreq.CreateOrderedGroup.New(remoting.GroupRequest{Group: name}))
+	if ownreq.IsUnknown(err) {
 		return nil, fmt.Errorf("broker %s cannot create an ordered group on first use: %w", b.name, ops.ErrNoGroup)
 	}
 	if err != nil {
 		return nil, err
 	}
-	g := new(remoting.GroupConfig)
-	if err := remoting.DecodeBody(resp.Body, g); err != nil {
+	g, err := ownreq.CreateOrderedGroup.Result(resp)
+	if err != nil {
 		return nil, err
 	}
-	return g, nil
+	return &g, nil
 }

@@ -8,9 +8,8 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/malformed"
-	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // reportInterval is less than the time between the doctor's two looks.
@@ -45,9 +44,7 @@ func (c *Cluster) leaveWithAMaster(ctx context.Context, report, turnedAway strin
 		if masters[name] == "" {
 			continue
 		}
-		req := remoting.NewRequest(remoting.ReqReportMalformed, nil)
-		req.Body = []byte(report)
-		req.Ext.Set(ownfield.Refused, turnedAway)
+		req := ownreq.ReportMalformed.New(ownreq.Refusals{Malformed: report, Clients: turnedAway})
 		resp, err := c.remoteAt(name, masters[name]).request(ctx, req, lookUpTimeout)
 		if err == nil {
 			return true

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/base/proxied"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -139,8 +140,8 @@ func (s *session) begin(ctx context.Context, broker, addr string, named bool) (*
 	var resp *remoting.Command
 	var err error
 	if up.conn, err = up.client.Conn(ctx, addr); err == nil {
-		h := &remoting.BeginRelayingRequest{ClientAddr: from.String(), RelayAddr: r.Advertised(s.conn.LocalAddr().Addr())}
-		resp, err = up.conn.Invoke(ctx, remoting.NewRequest(remoting.ReqBeginRelaying, h))
+		h := remoting.BeginRelayingRequest{ClientAddr: from.String(), RelayAddr: r.Advertised(s.conn.LocalAddr().Addr())}
+		resp, err = up.conn.Invoke(ctx, ownreq.BeginRelaying.New(h))
 	}
 	if err != nil {
 		up.close()

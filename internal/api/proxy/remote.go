@@ -19,6 +19,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/throttle"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/internal/storage/timer"
@@ -307,7 +308,7 @@ func (b remote) DeadLetter(ctx context.Context, r grpcapi.Receipt) error {
 // deadLetterByHandle is for a message that no position names. A Java broker cannot do that.
 func (b remote) deadLetterByHandle(ctx context.Context, r grpcapi.Receipt) error {
 	_, err := b.settle(ctx, r.Lite, withTries(client.DeadLetterRequest(r.Group, r.Topic, r.Handle), r))
-	if code, _ := client.Code(err); code == remoting.CodeRequestCodeNotSupported {
+	if ownreq.IsUnknown(err) {
 		return popwire.ErrStaleHandle
 	}
 	return err

@@ -9,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -34,7 +35,7 @@ func (b remote) renewPop(ctx context.Context, held grpcapi.Held, pop popwire.Han
 		return nil, errNoRenewals
 	}
 	resp, err := b.settle(ctx, held.Lite, client.RenewRequest(held.Group, held.Topic, pop, held.Handles, d))
-	if code, _ := client.Code(err); code == remoting.CodeRequestCodeNotSupported || errors.Is(err, ops.ErrForbidden) { // access control may refuse what it does not know
+	if ownreq.IsUnknown(err) || errors.Is(err, ops.ErrForbidden) { // access control may refuse what it does not know
 		b.cluster.noRenewals.Store(b.addr, time.Now())
 		return nil, errNoRenewals
 	}

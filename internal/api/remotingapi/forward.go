@@ -7,12 +7,13 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/cluster/forward"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // forMaster lists the requests that only the master can serve rightly. Pulls are the exception
 // that forwardPull describes.
-var forMaster = map[int32]forward.Kind{
+var forMaster = withOwnForwarded(map[int32]forward.Kind{
 	remoting.ReqSendMessage:         forward.Store,
 	remoting.ReqSendMessageV2:       forward.Store,
 	remoting.ReqSendBatchMessage:    forward.Store,
@@ -29,11 +30,7 @@ var forMaster = map[int32]forward.Kind{
 	remoting.ReqAckMessage:                 forward.Change,
 	remoting.ReqBatchAckMessage:            forward.Change,
 	remoting.ReqChangeMessageInvisibleTime: forward.Change,
-	remoting.ReqDeadLetterPopped:           forward.Change,
-	remoting.ReqRenewPop:                   forward.Change,
 	remoting.ReqLiteSubscriptionCtl:        forward.Change,
-	remoting.ReqCreateOrderedGroup:         forward.Change,
-	remoting.ReqCreateOnFirstUse:           forward.Change,
 
 	remoting.ReqPopMessage:             forward.Read,
 	remoting.ReqPopLiteMessage:         forward.Read,
@@ -42,6 +39,15 @@ var forMaster = map[int32]forward.Kind{
 	remoting.ReqPollingInfo:            forward.Read,
 	remoting.ReqQueryAssignment:        forward.Read,
 	remoting.ReqGetConsumerListByGroup: forward.Read,
+})
+
+func withOwnForwarded(all map[int32]forward.Kind) map[int32]forward.Kind {
+	for _, row := range ownreq.Rows {
+		if row.Has(ownreq.Forwarded) {
+			all[row.Code] = forward.Change
+		}
+	}
+	return all
 }
 
 // atMaster returns the handler that lets the master serve a request. Without a controller the

@@ -9,8 +9,8 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/remoting"
@@ -70,16 +70,16 @@ func isOfApplications(code int32) bool {
 
 // reportMalformed handles 60204 GANTRY_REPORT_MALFORMED. The doctor does not know of proxies, so
 // they leave their refusals with a broker.
-func (a *API) reportMalformed(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	reported, err := malformed.Decode(string(cmd.Body))
+func (a *API) reportMalformed(_ context.Context, _ *remoting.Conn, r ownreq.Refusals) (none, error) {
+	reported, err := malformed.Decode(r.Malformed)
 	if err != nil {
-		return nil, malformed.In("body", err)
+		return none{}, malformed.In("body", err)
 	}
-	turnedAway, err := refused.Decode(cmd.Ext.Value(ownfield.Refused))
+	turnedAway, err := refused.Decode(r.Clients)
 	if err != nil {
-		return nil, malformed.In(ownfield.Refused, err)
+		return none{}, malformed.In(ownfield.Refused, err)
 	}
 	a.Malformed.Adopt(reported)
 	a.Counters.Refused.Adopt(turnedAway)
-	return handler.Success(), nil
+	return none{}, nil
 }

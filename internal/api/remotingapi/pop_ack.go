@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -46,8 +47,8 @@ func (a *API) ackMessage(ctx context.Context, req *remoting.AckMessageRequest) (
 
 // deadLetterPopped handles 60203 GANTRY_DEAD_LETTER_POPPED.
 func (a *API) deadLetterPopped(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var req remoting.AckMessageRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &req); err != nil {
+	req, err := ownreq.DeadLetterPopped.Decode(cmd)
+	if err != nil {
 		return nil, err
 	}
 	topic, h, err := a.handleOf(&req)

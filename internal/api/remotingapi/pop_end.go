@@ -3,7 +3,6 @@ package remotingapi
 import (
 	"context"
 
-	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -30,7 +29,7 @@ func (a *API) popsOf(c *remoting.Conn) *popScope {
 // endPops handles 60201 GANTRY_END_POPS, which the gRPC servers of 0.2.0 send.
 // All pops of the connection, also later ones, get their
 // response at once. Closing it would end them too, but lose a response that has messages.
-func (a *API) endPops(_ context.Context, c *remoting.Conn, _ *remoting.Command) (*remoting.Command, error) {
+func (a *API) endPops(_ context.Context, c *remoting.Conn, _ none) (none, error) {
 	a.popsOf(c).end()
-	return handler.Success(), nil
+	return none{}, nil
 }

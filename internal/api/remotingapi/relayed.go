@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -19,25 +18,21 @@ var isRelayAddr = regexp.MustCompile(`^[][\w.:%-]{1,255}:\d{1,5}$`).MatchString
 
 // beginRelaying answers 60130 GANTRY_BEGIN_RELAYING. The address in the request is only compared
 // with the one that the connection has, so the request cannot add a right.
-func (a *API) beginRelaying(_ context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.BeginRelayingRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) beginRelaying(_ context.Context, c *remoting.Conn, h remoting.BeginRelayingRequest) (resp remoting.BeginRelayingResponse, _ error) {
 	if !isRelayAddr(h.RelayAddr) {
-		return nil, malformed.In("relayAddr", remoting.Errorf(remoting.CodeInvalidParameter, "relayAddr is %.60q: want HOST:PORT", h.RelayAddr))
+		return resp, malformed.In("relayAddr", remoting.Errorf(remoting.CodeInvalidParameter, "relayAddr is %.60q: want HOST:PORT", h.RelayAddr))
 	}
 	c.SetRelayed()
 	if h.ClientAddr != c.RemoteAddr().String() {
 		c.HideSource()
 	}
-	takesPreamble := c.TakesPreamble()
-	if !takesPreamble { // otherwise the relay replaces this connection at once
+	resp.TakesPreamble = c.TakesPreamble()
+	if !resp.TakesPreamble { // otherwise the relay replaces this connection at once
 		if _, known := a.relayed.Swap(c, strings.Clone(h.RelayAddr)); !known {
 			context.AfterFunc(c.Context(), func() { a.relayed.Delete(c) })
 		}
 	}
-	return handler.HeaderResponse(&remoting.BeginRelayingResponse{TakesPreamble: takesPreamble}), nil
+	return resp, nil
 }
 
 // addRelayed adds the number of connections that come through each relay to the runtime information.

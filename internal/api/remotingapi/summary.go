@@ -4,34 +4,18 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 
-	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/stats"
-	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/summarywire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-func jsonResponse(body any) (resp *remoting.Command, err error) {
-	resp = handler.Success()
-	resp.Body, err = json.Marshal(body)
-	return resp, err
-}
-
 // summarizeTopics handles 60500 GANTRY_GET_TOPIC_SUMMARIES.
-func (a *API) summarizeTopics(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var names []string
-	if len(cmd.Body) > summarywire.MaxBody {
-		return nil, fmt.Errorf("the list of topics has more than %d bytes", summarywire.MaxBody)
-	}
-	if err := json.Unmarshal(cmd.Body, &names); err != nil {
-		return nil, malformed.In("body", errors.New("the body is not a JSON array of topic names"))
-	}
+func (a *API) summarizeTopics(ctx context.Context, _ *remoting.Conn, names summarywire.Names) ([]summarywire.Topic, error) {
 	slices.Sort(names)
 	var all []summarywire.Topic
 	for _, name := range slices.Compact(names) {
@@ -51,7 +35,7 @@ func (a *API) summarizeTopics(ctx context.Context, _ *remoting.Conn, cmd *remoti
 			}
 		}
 	})
-	return jsonResponse(all)
+	return all, nil
 }
 
 // countMessages returns how many offsets the queues of a topic have, and the store time of the newest message.
@@ -66,7 +50,7 @@ func (a *API) countMessages(r *ops.Report, topic string) (count, newest int64) {
 }
 
 // summarizeGroups handles 60501 GANTRY_GET_GROUP_SUMMARIES.
-func (a *API) summarizeGroups(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+func (a *API) summarizeGroups(ctx context.Context, _ *remoting.Conn, ages summarywire.Ages) ([]summarywire.Group, error) {
 	var all []summarywire.Group
 	topics := a.Offsets.TopicsByGroup()
 	a.Ops.Report(ctx, func(r *ops.Report) {
@@ -74,14 +58,11 @@ func (a *API) summarizeGroups(ctx context.Context, _ *remoting.Conn, cmd *remoti
 		meter := a.lagMeter(r)
 		for _, group := range a.Groups.Names() {
 			if ctx.Err() == nil {
-				all = append(all, a.summarizeGroup(meter, group, topics[group], cmd.Ext.Value(summarywire.FieldAges) == "true"))
+				all = append(all, a.summarizeGroup(meter, group, topics[group], bool(ages)))
 			}
 		}
 	})
-	if ctx.Err() != nil {
-		return nil, ctx.Err()
-	}
-	return jsonResponse(all)
+	return all, ctx.Err()
 }
 
 func (a *API) lagMeter(r *ops.Report) *stats.LagMeter {
@@ -138,13 +119,4 @@ func (a *API) describeLags(r *ops.Report, group, topic string) string {
 	}
 	text, _ := json.Marshal(lags) // strings and integers cannot fail
 	return string(text)
-}
-
-// topicsWithKey handles 60502 GANTRY_LIST_TOPICS_WITH_KEY.
-func (a *API) topicsWithKey(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	topics, err := a.Ops.TopicsWithKey(ctx, cmd.Ext.Value(summarywire.FieldKey))
-	if err != nil {
-		return nil, err
-	}
-	return jsonResponse(topics)
 }

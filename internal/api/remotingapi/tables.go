@@ -8,8 +8,6 @@ import (
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/roles"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
-	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
-	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -33,24 +31,6 @@ func (a *API) tableChanges(ctx context.Context, conn *remoting.Conn, cmd *remoti
 		}
 		return a.Roles.Changes(ctx, caller, req)
 	})
-}
-
-// retireMember answers 60600 GANTRY_RETIRE_BROKER, for one member of this broker's group.
-func (a *API) retireMember(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	r, err := rosterwire.RetirementOf(cmd.Ext)
-	if err != nil {
-		return nil, err
-	}
-	known := false
-	if r.Addr != "" && r.Broker == settings.BrokerName.Of(a.Settings()) {
-		if known, err = a.Replica.Retire(ctx, r.Addr); err != nil {
-			return nil, err
-		}
-	}
-	if !known {
-		return nil, remoting.Errorf(remoting.CodeQueryNotFound, "this broker knows no member of %.100q at %.100q", r.Broker, r.Addr)
-	}
-	return handler.Success(), nil
 }
 
 // withJSON serves one of Gantry's own requests, whose bodies are plain JSON.

@@ -5,10 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/remoting"
@@ -49,14 +47,6 @@ func (a *API) timedTopicUpdate(ctx context.Context, topics ...remoting.TopicConf
 // deleteTopic answers 215 DELETE_TOPIC_IN_BROKER.
 func (a *API) deleteTopic(ctx context.Context, h *remoting.TopicRequest) (*remoting.Command, error) {
 	return handler.Success(), a.Ops.DeleteTopic(ctx, h.Topic)
-}
-
-// purgeTopic answers 60300 GANTRY_PURGE_TOPIC.
-func (a *API) purgeTopic(ctx context.Context, h *remoting.PurgeTopicRequest) (*remoting.Command, error) {
-	n, err := a.Ops.Purge(ctx, archived.Purge{Topic: h.Topic, Before: h.Before, DryRun: h.DryRun, Erase: h.Erase})
-	resp := handler.Success()
-	resp.SetHeader(&remoting.PurgeTopicResponse{Messages: n})
-	return resp, err
 }
 
 // deleteTopics answers 5002 DELETE_TOPIC_IN_BROKER_LIST.
@@ -174,18 +164,4 @@ func (a *API) deleteGroup(_ context.Context, h *remoting.DeleteGroupRequest) (*r
 // deleteGroups answers 5003 DELETE_SUBSCRIPTION_GROUP_LIST.
 func (a *API) deleteGroups(_ context.Context, body *remoting.DeleteGroupList) (*remoting.Command, error) {
 	return handler.Success(), a.Ops.DeleteGroups(body.Groups, body.CleanOffset)
-}
-
-// createOnFirstUse handles 60202 GANTRY_CREATE_ON_FIRST_USE, which a gRPC server sends for its client.
-func (a *API) createOnFirstUse(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.RouteInfoRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
-	return handler.Success(), a.Ops.CreateOnFirstUse(ctx, strings.Clone(h.Topic), c.RemoteAddr())
-}
-
-// createOrderedGroup handles 60210 GANTRY_CREATE_ORDERED_GROUP, which a gRPC server sends for its client.
-func (a *API) createOrderedGroup(ctx context.Context, h *remoting.GroupRequest) (*remoting.Command, error) {
-	return bodyOrError(a.Ops.CreateOrderedGroup(ctx, h.Group))
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -25,7 +26,7 @@ func (s *Server) handlers() *remoting.Mux {
 	m.Handle(s.heartbeat, remoting.ReqBrokerHeartbeat)
 	m.Handle(s.getConfig, remoting.ReqGetControllerConfig)
 	m.Handle(s.updateConfig, remoting.ReqUpdateControllerConfig)
-	m.Handle(s.fromPeer, remoting.ReqControllerRaft)
+	m.Handle(ownreq.ControllerRaft.Serve(s.fromPeer))
 	// Only the leader serves these requests.
 	m.Handle(handler.WithHeader(s.nextID), remoting.ReqGetNextBrokerID)
 	m.Handle(handler.WithHeader(s.applyID), remoting.ReqApplyBrokerID)
@@ -78,14 +79,8 @@ func (s *Server) heartbeat(_ context.Context, c *remoting.Conn, req *remoting.Co
 	return handler.Success(), nil
 }
 
-func (s *Server) fromPeer(ctx context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	body, err := s.node.Receive(ctx, req.Body)
-	if err != nil {
-		return nil, err
-	}
-	resp := handler.Success()
-	resp.Body = body
-	return resp, nil
+func (s *Server) fromPeer(ctx context.Context, _ *remoting.Conn, body ownreq.Bytes) (ownreq.Bytes, error) {
+	return s.node.Receive(ctx, body)
 }
 
 func (s *Server) nextID(ctx context.Context, h *remoting.ReplicaGroup) (*remoting.Command, error) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -55,7 +56,7 @@ func (b heartbeat) pause(ctx context.Context, h *remoting.PauseMasterRequest) er
 	if b.back == nil {
 		return errors.New("it is a Java broker")
 	}
-	resp, err := b.back.Invoke(ctx, remoting.NewRequest(remoting.ReqPauseMaster, h))
+	resp, err := b.back.Invoke(ctx, ownreq.PauseMaster.New(*h))
 	if err != nil {
 		return err
 	}

@@ -39,6 +39,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/consensus"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/remoting"
@@ -137,9 +138,7 @@ func (s *Server) callPeer(ctx context.Context, id string, body []byte) ([]byte, 
 		if p.id != id {
 			continue
 		}
-		req := remoting.NewRequest(remoting.ReqControllerRaft, nil)
-		req.Body = body
-		resp, err := call.Via(s.client).Call(ctx, p.addr, req, nil)
+		resp, err := call.Via(s.client).Call(ctx, p.addr, ownreq.ControllerRaft.New(body), nil)
 		if err != nil {
 			return nil, err
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -16,17 +17,17 @@ const pauseTime = 2 * time.Second
 // so these requests are believed as the controller's responses are.
 func (a *Agent) handlers() *remoting.Mux {
 	m := remoting.NewMux()
-	m.Handle(handler.WithHeader(a.pauseMaster), remoting.ReqPauseMaster)
+	m.Handle(ownreq.PauseMaster.Serve(a.pauseMaster))
 	m.Handle(a.roleChanged, remoting.ReqNotifyBrokerRoleChanged)
 	return m
 }
 
-func (a *Agent) pauseMaster(ctx context.Context, h *remoting.PauseMasterRequest) (*remoting.Command, error) {
+func (a *Agent) pauseMaster(ctx context.Context, _ *remoting.Conn, h remoting.PauseMasterRequest) (ownreq.None, error) {
 	defer a.Wake()
 	ctx, cancel := context.WithTimeout(ctx, pauseTime)
 	defer cancel()
 	_, err := a.opts.Replica.Pause(ctx, h.Epoch, h.SuccessorID)
-	return handler.Success(), err
+	return ownreq.None{}, err
 }
 
 func (a *Agent) roleChanged(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {

@@ -33,6 +33,7 @@ import (
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -144,8 +145,8 @@ func notMaster() *remoting.Command {
 // Begin handles GANTRY_BEGIN_FORWARDING. The member may have heard of the election first, so the
 // response waits until this broker has reached that epoch.
 func (f *Forwarder) Begin(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.BeginForwardingRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
+	h, err := ownreq.BeginForwarding.Decode(cmd)
+	if err != nil {
 		return nil, err
 	}
 	var client netip.AddrPort

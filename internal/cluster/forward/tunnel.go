@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -170,12 +171,12 @@ func (f *Forwarder) open(ctx context.Context, dialer *remoting.Client, to replic
 		return conn.Invoke(ctx, req)
 	})
 	addr, _ := client.MarshalText() // never fails
-	begin := remoting.NewRequest(remoting.ReqBeginForwarding, &remoting.BeginForwardingRequest{Epoch: to.Epoch, ClientAddr: string(addr)})
+	begin := ownreq.BeginForwarding.New(remoting.BeginForwardingRequest{Epoch: to.Epoch, ClientAddr: string(addr)})
 	if clientID != "" {
 		begin.Ext.Set(ownfield.ClientID, clientID)
 	}
 	_, err = invoke.Call(ctx, to.Master, begin, nil)
-	if call.Code(err) == remoting.CodeRequestCodeNotSupported {
+	if ownreq.IsUnknown(err) {
 		var config *remoting.Command
 		config, err = invoke.Call(ctx, to.Master, remoting.NewRequest(remoting.ReqGetBrokerConfig, nil), nil)
 		if err == nil && (!f.env.Open || access.EnabledIn(config.Body)) {

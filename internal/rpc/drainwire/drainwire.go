@@ -1,8 +1,5 @@
-// Package drainwire has the requests by which an administrator takes a broker out of its cluster.
-// RocketMQ has no such requests.
-//
-// GANTRY_SET_DRAIN has a [Mode] in a field. GANTRY_GET_DRAIN has [Readers] as its body, and an
-// [Inventory] as its response. Bodies are JSON. Times are ms since 1970.
+// Package drainwire has the types of the requests by which an administrator takes a broker out of its
+// cluster. Times are ms since 1970.
 package drainwire
 
 import (
@@ -11,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -35,32 +33,28 @@ const (
 
 const fieldMode = "mode"
 
-// Request returns the GANTRY_SET_DRAIN that asks for m.
-func (m Mode) Request() *remoting.Command {
-	req := remoting.NewRequest(remoting.ReqSetDrain, nil)
-	req.Ext.Set(fieldMode, string(m))
-	return req
-}
+// Encode puts m into a request.
+func (m Mode) Encode(req *remoting.Command) { req.Ext.Set(fieldMode, string(m)) }
 
-// ParseMode is the inverse of Mode.Request.
-func ParseMode(req *remoting.Command) (Mode, error) {
-	m := Mode(req.Ext.Value(fieldMode))
-	if m != Off && m != On && m != Forced {
-		return "", fmt.Errorf("%s is %.20q; it must be %s, %s or %s", fieldMode, m, Off, On, Forced)
+// Decode is the inverse of Encode.
+func (m *Mode) Decode(req *remoting.Command) error {
+	*m = Mode(req.Ext.Value(fieldMode))
+	if *m != Off && *m != On && *m != Forced {
+		return malformed.In(fieldMode, fmt.Errorf("%s is %.20q; it must be %s, %s or %s", fieldMode, *m, Off, On, Forced))
 	}
-	return m, nil
+	return nil
 }
 
 // Readers has, by topic, the groups that read it at other brokers. The messages of the broker that is
 // asked are for them too, even if they have never been there.
 type Readers map[string][]string
 
-// ParseReaders reads the body of GANTRY_GET_DRAIN, which may be empty.
-func ParseReaders(body []byte) (r Readers, err error) {
-	if len(body) > 0 && json.Unmarshal(body, &r) != nil {
-		return nil, fmt.Errorf("the body of %s is not a JSON object with a list of groups for each topic", remoting.RequestName(remoting.ReqGetDrain))
+// Decode reads the body of a request, which may be empty.
+func (r *Readers) Decode(req *remoting.Command) error {
+	if len(req.Body) > 0 && json.Unmarshal(req.Body, r) != nil {
+		return malformed.In("body", fmt.Errorf("the body of %s is not a JSON object with a list of groups for each topic", remoting.RequestName(req.Code)))
 	}
-	return r, nil
+	return nil
 }
 
 // An Inventory is what a master would take with it if it were switched off.

@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/gantrymq/gantry/remoting"
 )
 
 func FuzzRequests(f *testing.F) {
@@ -12,13 +14,17 @@ func FuzzRequests(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		m, err := ParseMode(Mode(text).Request())
+		req := &remoting.Command{Body: []byte(text)}
+		Mode(text).Encode(req)
+		var m Mode
+		err := m.Decode(req)
 		if valid := text == "on" || text == "off" || text == "forced"; valid != (err == nil) || valid && string(m) != text || !valid && !strings.Contains(err.Error(), fieldMode) {
 			t.Errorf("mode %q: %q, %v", text, m, err)
 		}
-		if r, err := ParseReaders([]byte(text)); err == nil {
-			body, _ := json.Marshal(r)
-			if again, err := ParseReaders(body); err != nil || !reflect.DeepEqual(again, r) {
+		var r, again Readers
+		if r.Decode(req) == nil {
+			req.Body, _ = json.Marshal(r)
+			if err := again.Decode(req); err != nil || !reflect.DeepEqual(again, r) {
 				t.Errorf("readers %q: %v, then %v, %v", text, r, again, err)
 			}
 		}

@@ -121,31 +121,29 @@ type Retirement struct {
 
 const fieldBroker, fieldAddr, fieldMembers = "brokerName", "brokerAddr", "members"
 
-// Request returns r as a request.
-func (r Retirement) Request() *remoting.Command {
-	req := remoting.NewRequest(remoting.ReqRetireBroker, nil)
+// Encode puts r into a request.
+func (r Retirement) Encode(req *remoting.Command) {
 	req.Ext.Set(fieldBroker, r.Broker)
 	if r.Shrink {
 		req.Ext.Set(fieldMembers, strconv.Itoa(r.Members))
 	} else if r.Addr != "" {
 		req.Ext.Set(fieldAddr, r.Addr)
 	}
-	return req
 }
 
-// RetirementOf reads the fields of a request.
-func RetirementOf(ext remoting.Fields) (r Retirement, err error) {
-	r.Broker, r.Addr = ext.Value(fieldBroker), ext.Value(fieldAddr)
+// Decode is the inverse of Encode.
+func (r *Retirement) Decode(req *remoting.Command) (err error) {
+	r.Broker, r.Addr = req.Ext.Value(fieldBroker), req.Ext.Value(fieldAddr)
 	if r.Broker == "" {
-		return r, malformed.In(fieldBroker, fmt.Errorf("%s is missing", fieldBroker))
+		return malformed.In(fieldBroker, fmt.Errorf("%s is missing", fieldBroker))
 	}
-	members, shrink := ext.Get(fieldMembers)
+	members, shrink := req.Ext.Get(fieldMembers)
 	if !shrink {
-		return r, nil
+		return nil
 	}
 	r.Shrink, r.Addr = true, ""
 	if r.Members, err = strconv.Atoi(members); err != nil || r.Members < 0 {
-		return r, malformed.In(fieldMembers, fmt.Errorf("%s is %.20q, not a number of members", fieldMembers, members))
+		return malformed.In(fieldMembers, fmt.Errorf("%s is %.20q, not a number of members", fieldMembers, members))
 	}
-	return r, nil
+	return nil
 }

@@ -33,11 +33,13 @@ func FuzzRetirement(f *testing.F) {
 		if members != "" {
 			ext.Set(fieldMembers, members)
 		}
-		r, err := RetirementOf(ext)
-		if err != nil {
+		var r, again Retirement
+		if r.Decode(&remoting.Command{Ext: ext}) != nil {
 			return
 		}
-		if again, err := RetirementOf(r.Request().Ext); err != nil || again != r || r.Broker == "" || r.Members < 0 {
+		req := new(remoting.Command)
+		r.Encode(req)
+		if err := again.Decode(req); err != nil || again != r || r.Broker == "" || r.Members < 0 {
 			t.Errorf("%+v becomes %+v, %v", r, again, err)
 		}
 	})

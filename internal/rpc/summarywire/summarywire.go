@@ -1,17 +1,40 @@
-// Package summarywire has the requests with which a Gantry broker reports on all its topics or
-// groups at once. RocketMQ needs a request or two for each topic and each group.
+// Package summarywire has the types of the requests with which a Gantry broker reports on all its
+// topics or groups at once. RocketMQ needs a request or two for each topic and each group.
 //
-// Bodies are JSON. Times are ms since 1970.
+// Times are ms since 1970.
 package summarywire
 
-// Bounds of GANTRY_GET_TOPIC_SUMMARIES.
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/gantrymq/gantry/internal/base/malformed"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Bounds of Names.
 const (
-	MaxBody   = 1 << 20 // bytes
+	maxBody   = 1 << 20 // bytes
 	MaxTopics = 2000    // whose names always fit
 )
 
-// A Topic is an entry of the response to GANTRY_GET_TOPIC_SUMMARIES, whose body lists topic names.
-// Topics that do not exist are left out.
+// Names are the topics that a broker is to sum up. It leaves out those that do not exist.
+type Names []string
+
+// Decode reads the body of a request.
+func (n *Names) Decode(req *remoting.Command) error {
+	if len(req.Body) > maxBody {
+		return fmt.Errorf("the list of topics has more than %d bytes", maxBody)
+	}
+	if json.Unmarshal(req.Body, n) != nil {
+		return malformed.In("body", errors.New("the body is not a JSON array of topic names"))
+	}
+	return nil
+}
+
+// A Topic is the summary of a topic.
 type Topic struct {
 	Name          string `json:"topic"`
 	Messages      int64  `json:"messages"`
@@ -19,10 +42,19 @@ type Topic struct {
 	LastTimestamp int64  `json:"lastTimestamp"` // 0: it has no messages
 }
 
-// FieldAges, if "true" in GANTRY_GET_GROUP_SUMMARIES, asks for Group.Age, which needs reads of the disk.
-const FieldAges = "ages"
+// Ages asks for Group.Age, which needs reads of the disk.
+type Ages bool
 
-// A Group is an entry of the response to GANTRY_GET_GROUP_SUMMARIES.
+// Encode puts a into a request.
+func (a Ages) Encode(req *remoting.Command) { req.Ext.Set("ages", strconv.FormatBool(bool(a))) }
+
+// Decode is the inverse of Encode.
+func (a *Ages) Decode(req *remoting.Command) error {
+	*a = req.Ext.Value("ages") == "true"
+	return nil
+}
+
+// A Group is the summary of a group.
 type Group struct {
 	Name   string   `json:"group"`
 	Topics []string `json:"topics"` // in which it has offsets, sorted
@@ -53,6 +85,15 @@ type Queue struct {
 	Limit Limit `json:"limit,omitempty"`
 }
 
-// FieldKey is the key or unique key in GANTRY_LIST_TOPICS_WITH_KEY. The response lists the names of the
-// topics that have a message with it, or whose index cannot be read.
-const FieldKey = "key"
+// A Key is a key or a unique key. It asks for the names of the topics that have a message with it, or
+// whose index cannot be read.
+type Key string
+
+// Encode puts k into a request.
+func (k Key) Encode(req *remoting.Command) { req.Ext.Set("key", string(k)) }
+
+// Decode is the inverse of Encode.
+func (k *Key) Decode(req *remoting.Command) error {
+	*k = Key(req.Ext.Value("key"))
+	return nil
+}

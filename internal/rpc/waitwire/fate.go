@@ -1,7 +1,8 @@
 package waitwire
 
-// Reads is the response to 60403 GANTRY_GET_READS, whose fields are those of
-// UPDATE_CONSUMER_OFFSET. It says what a broker remembers of one offset of a queue and one group.
+import "github.com/gantrymq/gantry/remoting"
+
+// Reads says what a broker remembers of one offset of a queue and one group.
 type Reads struct {
 	Events []Read `json:"events"` // the newest first
 	// CompleteSince is the time since which no read of this offset is missing; 0 if any may be.
@@ -29,11 +30,20 @@ const (
 	Unsure = "unsure"
 )
 
-// The response to 60404 GANTRY_GET_TRANSACTION_STATE has one of these in the field FieldState. The
-// request names a half message by the fields of VIEW_MESSAGE_BY_ID.
-const (
-	FieldState = "state"
+// A State says what became of a half message.
+type State string
 
+// Encode puts s into a response.
+func (s State) Encode(resp *remoting.Command) { resp.Ext.Set("state", string(s)) }
+
+// Decode is the inverse of Encode.
+func (s *State) Decode(resp *remoting.Command) error {
+	*s = State(resp.Ext.Value("state"))
+	return nil
+}
+
+// The values of a State.
+const (
 	Open       = "open"
 	Committed  = "committed"
 	RolledBack = "rolled back"

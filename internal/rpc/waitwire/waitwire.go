@@ -1,9 +1,7 @@
-// Package waitwire has the requests that list what waits on a broker: delayed messages, open
-// transactions and popped messages in flight. RocketMQ has no such requests. Two more tell
-// what became of one message; see [Reads] and [FieldState].
+// Package waitwire has the types of the requests that list what waits on a broker: delayed messages,
+// open transactions and popped messages in flight. [Reads] and [State] tell what became of one message.
 //
-// A request has the fields of a [Query]. Its response is [Delays], [Transactions] or [Flights] as
-// JSON. Each list in a response has at most Query.Max entries, the most urgent first, and a total
+// Each list in a response has at most Query.Max entries, the most urgent first, and a total
 // says how many messages there are. Times are ms since 1970.
 package waitwire
 
@@ -40,23 +38,22 @@ func (q Query) Covers(group, topic string) bool {
 	return (q.Group == "" || q.Group == group) && (q.Topic == "" || q.Topic == topic)
 }
 
-// Request returns q as a request with one of the three codes.
-func (q Query) Request(code int32) *remoting.Command {
-	req := remoting.NewRequest(code, nil)
+// Encode puts q into a request.
+func (q Query) Encode(req *remoting.Command) {
 	req.Ext.Set("topic", q.Topic)
 	req.Ext.Set("group", q.Group)
 	req.Ext.Set("maxNum", strconv.Itoa(q.Limit()))
-	return req
 }
 
-// ParseQuery is the inverse of Query.Request. All fields are optional.
-func ParseQuery(req *remoting.Command) (Query, error) {
+// Decode is the inverse of Encode. All fields are optional.
+func (q *Query) Decode(req *remoting.Command) error {
 	text := cmp.Or(req.Ext.Value("maxNum"), strconv.Itoa(DefaultMax))
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 || n > MaxMax {
-		return Query{}, fmt.Errorf("maxNum is %.20q; it must be a number from 1 to %d", text, MaxMax)
+		return fmt.Errorf("maxNum is %.20q; it must be a number from 1 to %d", text, MaxMax)
 	}
-	return Query{Topic: req.Ext.Value("topic"), Group: req.Ext.Value("group"), Max: n}, nil
+	*q = Query{Topic: req.Ext.Value("topic"), Group: req.Ext.Value("group"), Max: n}
+	return nil
 }
 
 // A Label identifies a message. It is empty if the broker has not read the message.

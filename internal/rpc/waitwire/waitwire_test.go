@@ -40,13 +40,15 @@ func FuzzParseQuery(f *testing.F) {
 		f.Add("T", "G", most)
 	}
 	f.Fuzz(func(t *testing.T, topic, group, most string) {
-		req := Query{Topic: topic, Group: group}.Request(remoting.ReqListDelayed)
+		req := new(remoting.Command)
+		Query{Topic: topic, Group: group}.Encode(req)
 		req.Ext.Set("maxNum", most)
-		q, err := ParseQuery(req)
-		if err != nil {
+		var q, again Query
+		if q.Decode(req) != nil {
 			return
 		}
-		if again, err := ParseQuery(q.Request(remoting.ReqListDelayed)); err != nil || again != q || q != (Query{topic, group, q.Limit()}) {
+		q.Encode(req)
+		if err := again.Decode(req); err != nil || again != q || q != (Query{topic, group, q.Limit()}) {
 			t.Errorf("%+v became %+v, %v", q, again, err)
 		}
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
@@ -55,7 +56,7 @@ func (n *nemesis) startCopy(h *host) {
 func (n *nemesis) retireFromPair(gone *host) {
 	for _, b := range n.brokers {
 		n.eventually(tools, func() error {
-			err := n.operator.exchange(b.Addr, rosterwire.Retirement{Broker: n.name, Addr: gone.Addr}.Request(), nil)
+			err := n.operator.exchange(b.Addr, ownreq.RetireBroker.New(rosterwire.Retirement{Broker: n.name, Addr: gone.Addr}), nil)
 			if call.Code(err) == remoting.CodeQueryNotFound {
 				return nil
 			}

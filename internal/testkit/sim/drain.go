@@ -10,6 +10,7 @@ import (
 	gantry "github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -119,7 +120,7 @@ func (n *nemesis) sendWithOldRoute(drainBegan time.Time) {
 }
 
 func (g *group) setDrain(mode drainwire.Mode) {
-	g.eventually(tools, func() error { return g.operator.exchange(g.operator.master(), mode.Request(), nil) })
+	g.eventually(tools, func() error { return g.operator.exchange(g.operator.master(), ownreq.SetDrain.New(mode), nil) })
 }
 
 func (g *group) sendToDraining() error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -149,7 +150,7 @@ func (g *group) sendProbe(epoch int32) (*probe, error) {
 	if err := g.send(g.operator, g.master.Addr, p.message, "", 0); err != nil {
 		// An accepted loss can undo the end of a drain. The operator reads the refusal, and ends it again.
 		if g.wasDrained && g.hasLost && call.Code(err) == remoting.CodeNoPermission {
-			err = errors.Join(err, g.operator.exchange(g.master.Addr, drainwire.Off.Request(), nil))
+			err = errors.Join(err, g.operator.exchange(g.master.Addr, ownreq.SetDrain.New(drainwire.Off), nil))
 		}
 		return nil, fmt.Errorf("a send to %s: %w", g.master.name, err)
 	}

@@ -1,0 +1,164 @@
+package remotingapi
+
+import (
+	"context"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/messaging/archived"
+	"github.com/gantrymq/gantry/internal/rpc/archivewire"
+	"github.com/gantrymq/gantry/internal/rpc/drainwire"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
+	"github.com/gantrymq/gantry/internal/rpc/summarywire"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+type none = ownreq.None
+
+// handleOwn registers the handlers of Gantry's own requests, apart from those by which a slave copies tables.
+func (a *API) handleOwn(handle func(remoting.Handler, ...int32)) {
+	handle(a.Forwarder.Begin, ownreq.BeginForwarding.Code)
+	handle(ownreq.BeginRelaying.Serve(a.beginRelaying))
+	handle(ownreq.RenewPop.Serve(a.renewPop))
+	handle(ownreq.EndPops.Serve(a.endPops))
+	handle(ownreq.CreateOnFirstUse.Serve(a.createOnFirstUse))
+	handle(a.deadLetterPopped, ownreq.DeadLetterPopped.Code)
+	handle(ownreq.CreateOrderedGroup.Serve(a.createOrderedGroup))
+	handle(ownreq.PurgeTopic.Serve(a.purgeTopic))
+	handle(ownreq.RestoreTopic.Serve(a.restoreTopic))
+	handle(ownreq.GiveUpArchive.Serve(a.giveUpArchive))
+	handle(ownreq.OwnArchive.Serve(a.ownArchive))
+	handle(ownreq.EraseTopic.Serve(a.eraseTopic))
+	handle(ownreq.CorrectStoreTimes.Serve(a.correctStoreTimes))
+	handle(ownreq.RetireBroker.Serve(a.retireMember))
+	handle(ownreq.SetDrain.Serve(a.setDrain))
+	handle(listing(a, ownreq.ListDelayed, a.Ops.ListDelayed))
+	handle(listing(a, ownreq.ListTransactions, a.Ops.ListTransactions))
+	handle(listing(a, ownreq.ListInFlight, a.Ops.ListInFlight))
+	handle(ownreq.GetReads.Serve(a.reads))
+	handle(ownreq.GetTransactionState.Serve(a.transactionState))
+
+	// These have a large request or a large response.
+	handle(a.gated(ownreq.ReportMalformed.Handler(a.reportMalformed)), ownreq.ReportMalformed.Code)
+	handle(a.building(tableMemory, ownreq.SummarizeTopics.Handler(a.summarizeTopics)), ownreq.SummarizeTopics.Code)
+	handle(a.building(tableMemory, ownreq.SummarizeGroups.Handler(a.summarizeGroups)), ownreq.SummarizeGroups.Code)
+	handle(a.building(queryMemory, ownreq.TopicsWithKey.Handler(a.topicsWithKey)), ownreq.TopicsWithKey.Code)
+	handle(a.adminGated(a.building(tableMemory, ownreq.GetDrain.Handler(a.getDrain))), ownreq.GetDrain.Code)
+}
+
+func (a *API) renewPop(ctx context.Context, _ *remoting.Conn, req remoting.RenewPopRequest) (resp remoting.RenewPopResponse, _ error) {
+	topic, pop, err := a.handleOf(&req.AckMessageRequest)
+	if err != nil {
+		return resp, err
+	}
+	handles, err := pop.WithOffsets(req.Offsets)
+	if err != nil {
+		return resp, err
+	}
+	held, err := a.Ops.Renew(ctx, req.ConsumerGroup, topic, handles, fromMillis(req.InvisibleTime))
+	resp.Offsets = popwire.JoinOffsets(held)
+	if len(held) > 0 {
+		resp.InvisibleTime = held[0].Invisible
+	}
+	return resp, err
+}
+
+func (a *API) createOnFirstUse(ctx context.Context, c *remoting.Conn, h remoting.RouteInfoRequest) (none, error) {
+	return none{}, a.Ops.CreateOnFirstUse(ctx, strings.Clone(h.Topic), c.RemoteAddr())
+}
+
+func (a *API) createOrderedGroup(ctx context.Context, _ *remoting.Conn, h remoting.GroupRequest) (remoting.GroupConfig, error) {
+	g, err := a.Ops.CreateOrderedGroup(ctx, h.Group)
+	if err != nil {
+		return remoting.GroupConfig{}, err
+	}
+	return *g, nil
+}
+
+func (a *API) purgeTopic(ctx context.Context, _ *remoting.Conn, h remoting.PurgeTopicRequest) (remoting.PurgeTopicResponse, error) {
+	n, err := a.Ops.Purge(ctx, archived.Purge{Topic: h.Topic, Before: h.Before, DryRun: h.DryRun, Erase: h.Erase})
+	return remoting.PurgeTopicResponse{Messages: n}, err
+}
+
+func (a *API) restoreTopic(ctx context.Context, _ *remoting.Conn, h remoting.ArchiveRequest) (archivewire.Restored, error) {
+	return a.Ops.RestoreTopic(ctx, h.Topic, h.ID, h.DryRun)
+}
+
+func (a *API) giveUpArchive(ctx context.Context, _ *remoting.Conn, h remoting.ArchiveRequest) (archivewire.Lacking, error) {
+	return a.Ops.GiveUpArchive(ctx, h.Topic, h.DryRun, h.Continues)
+}
+
+func (a *API) ownArchive(ctx context.Context, _ *remoting.Conn, _ none) (archivewire.Owned, error) {
+	return a.Ops.OwnArchive(ctx)
+}
+
+func (a *API) eraseTopic(ctx context.Context, _ *remoting.Conn, h remoting.TopicRequest) (none, error) {
+	return none{}, a.Ops.EraseTopic(ctx, h.Topic)
+}
+
+func (a *API) correctStoreTimes(ctx context.Context, _ *remoting.Conn, h remoting.CorrectStoreTimesRequest) (remoting.CorrectStoreTimesResponse, error) {
+	ahead, err := a.Ops.CorrectStoreTimes(ctx, h.Now)
+	return remoting.CorrectStoreTimesResponse{Ahead: ahead.Milliseconds()}, err
+}
+
+// retireMember forgets one member of this broker's group.
+func (a *API) retireMember(ctx context.Context, _ *remoting.Conn, r rosterwire.Retirement) (none, error) {
+	if r.Addr != "" && r.Broker == settings.BrokerName.Of(a.Settings()) {
+		if known, err := a.Replica.Retire(ctx, r.Addr); known || err != nil {
+			return none{}, err
+		}
+	}
+	return none{}, remoting.Errorf(remoting.CodeQueryNotFound, "this broker knows no member of %.100q at %.100q", r.Broker, r.Addr)
+}
+
+func (a *API) setDrain(ctx context.Context, _ *remoting.Conn, mode drainwire.Mode) (none, error) {
+	return none{}, a.Ops.SetDrain(ctx, mode)
+}
+
+func (a *API) getDrain(ctx context.Context, _ *remoting.Conn, elsewhere drainwire.Readers) (drainwire.Inventory, error) {
+	all, err := a.Ops.Drain().Inventory(ctx, elsewhere)
+	if err == nil && a.GRPCClients != nil {
+		if n := a.GRPCClients(); n > 0 {
+			all.Items = append(all.Items, drainwire.Item{Kind: drainwire.GRPCClients, Count: int64(n)})
+		}
+	}
+	return all, err
+}
+
+// listingMemory covers two lists of waitwire.MaxMax entries, and their JSON.
+const listingMemory = 4 << 20
+
+// listing serves a request for what waits.
+func listing[T any](a *API, r ownreq.Request[waitwire.Query, T], list func(context.Context, waitwire.Query) (T, error)) (remoting.Handler, int32) {
+	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+		q, err := r.Decode(cmd)
+		if err != nil {
+			return nil, err
+		}
+		// list borrows for each record that it reads, so no loan may be held meanwhile.
+		found, err := list(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		return a.building(listingMemory, func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
+			return r.Respond(found, nil)
+		})(ctx, c, cmd)
+	}, r.Code
+}
+
+func (a *API) reads(_ context.Context, _ *remoting.Conn, h remoting.UpdateOffsetRequest) (waitwire.Reads, error) {
+	return a.Ops.Reads(h.ConsumerGroup, h.Topic, h.QueueID, message.QueueOffset(h.CommitOffset)), nil
+}
+
+func (a *API) transactionState(ctx context.Context, _ *remoting.Conn, h remoting.ViewMessageRequest) (waitwire.State, error) {
+	state, err := a.Ops.TransactionState(ctx, message.PhysicalOffset(h.Offset))
+	return waitwire.State(state), err
+}
+
+func (a *API) topicsWithKey(ctx context.Context, _ *remoting.Conn, key summarywire.Key) ([]string, error) {
+	return a.Ops.TopicsWithKey(ctx, string(key))
+}

@@ -1,0 +1,27 @@
+package ownreq
+
+import (
+	"fmt"
+
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// IsUnknown reports whether err is the response of a server that does not know the request, because it
+// is RocketMQ or an earlier release. A caller asks if RocketMQ's own requests can do the job instead.
+func IsUnknown(err error) bool { return call.Code(err) == remoting.CodeRequestCodeNotSupported }
+
+// whenUnknown returns the error of a Call for which IsUnknown(err) holds.
+func whenUnknown(code int32, addr string, err error) error {
+	switch code {
+	case EraseTopic.Code: // that broker keeps no deleted topics
+		return nil
+	case GetReads.Code: // it remembers none, as the empty response says
+		return nil
+	case PurgeTopic.Code:
+		return fmt.Errorf("the broker at %s cannot purge topics; it is RocketMQ or an earlier release: %w", addr, err)
+	case CorrectStoreTimes.Code:
+		return fmt.Errorf("the broker at %s cannot correct store times; it is RocketMQ or an earlier release: %w", addr, err)
+	}
+	return fmt.Errorf("the broker at %s is RocketMQ or an earlier release: %w", addr, err)
+}

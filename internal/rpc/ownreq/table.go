@@ -1,0 +1,58 @@
+package ownreq
+
+import (
+	"github.com/gantrymq/gantry/internal/rpc/archivewire"
+	"github.com/gantrymq/gantry/internal/rpc/drainwire"
+	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
+	"github.com/gantrymq/gantry/internal/rpc/summarywire"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Requests among replicas, controllers and relays. The JSON bodies of 60110 and 60111 have types of
+// the packages replica and roles, which this package cannot import. The response to 60111 has users
+// only for a super user.
+var (
+	ControllerRaft   = define[Bytes, Bytes](1900, "GANTRY_CONTROLLER_RAFT", Administrator)
+	GetQueueEnds     = define[remoting.QueueEndsRequest, remoting.QueueEnds](60100, "GANTRY_GET_QUEUE_ENDS", GetCluster)
+	GetTablesVersion = define[Bytes, Bytes](60110, "GANTRY_GET_TABLES_VERSION", UpdateCluster)
+	GetTableChanges  = define[Bytes, Bytes](60111, "GANTRY_GET_TABLE_CHANGES", GetCluster)
+	BeginForwarding  = define[remoting.BeginForwardingRequest, None](60120, "GANTRY_BEGIN_FORWARDING", Administrator)
+	PauseMaster      = define[remoting.PauseMasterRequest, None](60121, "GANTRY_PAUSE_MASTER", Administrator)
+	BeginRelaying    = define[remoting.BeginRelayingRequest, remoting.BeginRelayingResponse](60130, "GANTRY_BEGIN_RELAYING", NoRight)
+)
+
+// Requests from a gRPC server to a broker.
+var (
+	RenewPop           = define[remoting.RenewPopRequest, remoting.RenewPopResponse](60200, "GANTRY_RENEW_POP", SubPoppedTopic, SubConsumerGroup, Forwarded)
+	EndPops            = define[None, None](60201, "GANTRY_END_POPS", SubConsumerGroup)
+	CreateOnFirstUse   = define[remoting.RouteInfoRequest, None](60202, "GANTRY_CREATE_ON_FIRST_USE", PubTopic, Forwarded)
+	DeadLetterPopped   = define[remoting.AckMessageRequest, None](60203, "GANTRY_DEAD_LETTER_POPPED", SubPoppedTopic, SubConsumerGroup, Forwarded)
+	ReportMalformed    = define[Refusals, None](60204, "GANTRY_REPORT_MALFORMED", UpdateCluster)
+	CreateOrderedGroup = define[remoting.GroupRequest, remoting.GroupConfig](60210, "GANTRY_CREATE_ORDERED_GROUP", SubGroup, Forwarded)
+)
+
+// An administrator's changes. Name servers serve RetireBroker too.
+var (
+	PurgeTopic        = define[remoting.PurgeTopicRequest, remoting.PurgeTopicResponse](60300, "GANTRY_PURGE_TOPIC", DeleteTopic, AuditedUnlessDryRun)
+	RestoreTopic      = define[remoting.ArchiveRequest, archivewire.Restored](60301, "GANTRY_RESTORE_TOPIC", DeleteTopic, CreateTopic, AuditedUnlessDryRun)
+	GiveUpArchive     = define[remoting.ArchiveRequest, archivewire.Lacking](60302, "GANTRY_GIVE_UP_ARCHIVE", DeleteTopic, AuditedUnlessDryRun)
+	OwnArchive        = define[None, archivewire.Owned](60303, "GANTRY_OWN_ARCHIVE", UpdateCluster, Audited)
+	EraseTopic        = define[remoting.TopicRequest, None](60304, "GANTRY_ERASE_TOPIC", DeleteTopic, Audited)
+	CorrectStoreTimes = define[remoting.CorrectStoreTimesRequest, remoting.CorrectStoreTimesResponse](60320, "GANTRY_CORRECT_STORE_TIMES", UpdateCluster, Audited)
+	RetireBroker      = define[rosterwire.Retirement, None](60600, "GANTRY_RETIRE_BROKER", UpdateCluster, Audited)
+	SetDrain          = define[drainwire.Mode, None](60610, "GANTRY_SET_DRAIN", UpdateCluster, Audited)
+)
+
+// An administrator's queries.
+var (
+	ListDelayed         = define[waitwire.Query, waitwire.Delays](60400, "GANTRY_LIST_DELAYED", GetTopic, GetGroupIfNamed)
+	ListTransactions    = define[waitwire.Query, waitwire.Transactions](60401, "GANTRY_LIST_TRANSACTIONS", GetTopic)
+	ListInFlight        = define[waitwire.Query, waitwire.Flights](60402, "GANTRY_LIST_IN_FLIGHT", GetTopic, GetGroupIfNamed)
+	GetReads            = define[remoting.UpdateOffsetRequest, waitwire.Reads](60403, "GANTRY_GET_READS", GetPoppedTopic, GetConsumerGroup)
+	GetTransactionState = define[remoting.ViewMessageRequest, waitwire.State](60404, "GANTRY_GET_TRANSACTION_STATE", GetMessage)
+	SummarizeTopics     = define[summarywire.Names, []summarywire.Topic](60500, "GANTRY_GET_TOPIC_SUMMARIES", GetCluster)
+	SummarizeGroups     = define[summarywire.Ages, []summarywire.Group](60501, "GANTRY_GET_GROUP_SUMMARIES", GetCluster)
+	TopicsWithKey       = define[summarywire.Key, []string](60502, "GANTRY_LIST_TOPICS_WITH_KEY", Administrator) // it sees the keys of all topics
+	GetDrain            = define[drainwire.Readers, drainwire.Inventory](60611, "GANTRY_GET_DRAIN", GetCluster)
+)
