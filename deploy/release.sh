@@ -58,7 +58,7 @@ export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
 # build OS ARCH FILE
 build() {
 	GOOS=$1 GOARCH=$2 go build -trimpath -o "$3" \
-		-ldflags "-s -w -X github.com/gantrymq/gantry/internal/cli.release=v$version" ./cmd/gantry
+		-ldflags "-s -w -X github.com/gantrymq/gantry/internal/rpc/release.stamped=v$version" ./cmd/gantry
 }
 
 # licences OS ARCH prints the licences and notices of Go and of each module in the program.

@@ -9,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/memberaddr"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
+	"github.com/gantrymq/gantry/internal/rpc/release"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -25,7 +26,7 @@ func (s *Server) getBrokerClusterInfo(_ context.Context, c *remoting.Conn, req *
 	if req.Ext.Value(ownfield.Roster) != "" {
 		resp.Ext.Set(ownfield.Roster, s.describeRoster())
 	}
-	return resp, nil
+	return release.Tell(req, resp), nil
 }
 
 // describeMalformed returns the recent refusals for the doctor. Anybody may ask, so with access

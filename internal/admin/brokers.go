@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/release"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -107,8 +109,9 @@ func (a *Admin) Runtime(ctx context.Context, addr string) (Runtime, error) {
 // BrokerStatus is a broker with its main figures.
 type BrokerStatus struct {
 	Broker
-	Version   string  `json:"version"`
-	InTPS     float64 `json:"inTps"` // messages per second
+	Version   string  `json:"version"`           // of RocketMQ's protocol
+	Release   string  `json:"release,omitempty"` // see Server
+	InTPS     float64 `json:"inTps"`             // messages per second
 	OutTPS    float64 `json:"outTps"`
 	InTotal   int64   `json:"inTotal"` // messages since its start
 	OutTotal  int64   `json:"outTotal"`
@@ -120,14 +123,27 @@ type BrokerStatus struct {
 // Status returns the figures of brokers, with a row also for those that fail.
 func (a *Admin) Status(ctx context.Context, brokers []Broker) ([]BrokerStatus, error) {
 	return fromBrokers(brokers, func(b Broker) ([]BrokerStatus, error) {
-		r, err := a.Runtime(ctx, b.Addr)
-		return []BrokerStatus{statusOf(b, r, err)}, err
+		s := a.statusOf(ctx, b, false)
+		return []BrokerStatus{s}, s.Err
 	})
 }
 
-func statusOf(b Broker, r Runtime, err error) BrokerStatus {
+// statusOf asks a broker for its figures, and with additions for those of ownfield.WantsOwn too.
+func (a *Admin) statusOf(ctx context.Context, b Broker, additions bool) BrokerStatus {
+	req := release.Ask(remoting.NewRequest(remoting.ReqGetBrokerRuntimeInfo, nil))
+	if additions {
+		req.Ext.Set(ownfield.WantsOwn, "true")
+	}
+	resp, err := a.Invoke(ctx, b.Addr, req)
+	if err != nil {
+		return BrokerStatus{Broker: b, Err: err}
+	}
+	var body remoting.KVTable
+	err = badAnswer(b.Addr, req.Code, remoting.DecodeBody(resp.Body, &body))
+	r := Runtime(body.Table)
 	return BrokerStatus{
 		Broker: b, Runtime: r, Err: err,
+		Release:   releaseOf(resp),
 		Version:   r["brokerVersionDesc"],
 		InTPS:     r.Number("putTps"),
 		OutTPS:    cmp.Or(r.Number("getTransferredTps"), r.Number("getTransferedTps")), // 5.x, 4.x

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
+	"github.com/gantrymq/gantry/internal/rpc/release"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -19,6 +20,7 @@ import (
 // A Listing is what one name server says of the brokers.
 type Listing struct {
 	Addr    string
+	Release string             // of the name server; see Server
 	Brokers []Broker           // those that are registered, ordered as Admin.Brokers
 	Roster  *rosterwire.Roster // nil: the name server is Java's, or an earlier Gantry
 	// Additions are the fields that ownfield.WantsOwn asks for. Only Listings asks for them.
@@ -26,7 +28,7 @@ type Listing struct {
 }
 
 func (a *Admin) listingAt(ctx context.Context, addr string, additions bool) (Listing, error) {
-	req := rosterwire.Request()
+	req := release.Ask(rosterwire.Request())
 	if additions {
 		req.Ext.Set(ownfield.WantsOwn, "true")
 	}
@@ -39,7 +41,7 @@ func (a *Admin) listingAt(ctx context.Context, addr string, additions bool) (Lis
 	if err = cmp.Or(err, remoting.DecodeBody(resp.Body, &info)); err != nil {
 		return Listing{}, badAnswer(addr, req.Code, err)
 	}
-	l := Listing{addr, a.brokersIn(&info), roster, resp.Ext}
+	l := Listing{addr, releaseOf(resp), a.brokersIn(&info), roster, resp.Ext}
 	if roster != nil && a.only != nil {
 		roster.Brokers = slices.DeleteFunc(roster.Brokers, func(b rosterwire.Broker) bool { return !a.covers(b, &info) })
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/release"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -42,6 +43,8 @@ type Server struct {
 	Addr    string `json:"addr"`           // "" for a member that is only known to be missing
 	State   string `json:"state"`
 	Detail  string `json:"detail,omitempty"`
+	// Release is "Gantry" or "RocketMQ" with a version, or "" for a server that has not responded.
+	Release string `json:"release,omitempty"`
 	// Draining says that a broker is being taken out, which is no fault.
 	Draining bool    `json:"draining,omitempty"`
 	Relays   []Relay `json:"relays,omitempty"` // of a broker
@@ -55,7 +58,7 @@ type Server struct {
 
 // Load is the main figures of a broker.
 type Load struct {
-	Version   string  `json:"version"`
+	Version   string  `json:"version"` // of RocketMQ's protocol
 	InTPS     float64 `json:"inTps"`
 	OutTPS    float64 `json:"outTps"`
 	DiskRatio float64 `json:"diskRatio"`
@@ -120,6 +123,7 @@ func (a *Admin) nameServerStatus(ctx context.Context) (names []Server, registere
 			v.fail(err)
 			v.cause = err
 		}
+		v.Release = v.listing.Release
 		return []view{v}, nil
 	})
 	for _, v := range views {
@@ -162,8 +166,7 @@ func missedBy(listings []Listing) (gone []Server) {
 
 func (a *Admin) brokerStatus(ctx context.Context, b Broker) Server {
 	s := Server{Kind: KindBroker, Cluster: b.Cluster, Name: b.Name, Role: roleOf(b.ID), Addr: b.Addr, State: Up}
-	body, _, err := AskWithAdditions[remoting.KVTable](ctx, a, b.Addr, remoting.ReqGetBrokerRuntimeInfo, nil)
-	r := statusOf(b, body.Table, err)
+	r := a.statusOf(ctx, b, true)
 	if r.Err == nil {
 		s.config, r.Err = a.Config(ctx, b.Addr, remoting.ReqGetBrokerConfig)
 	}
@@ -174,6 +177,7 @@ func (a *Admin) brokerStatus(ctx context.Context, b Broker) Server {
 		s.State, s.Detail, s.config = Down, "the broker "+name+" responds at its address", nil
 	default:
 		s.runtime, s.Load = r.Runtime, &Load{r.Version, r.InTPS, r.OutTPS, r.DiskRatio}
+		s.Release = r.Release
 		s.Draining = r.Runtime.Draining()
 		s.Relays = relaysIn(r.Runtime)
 	}
@@ -247,7 +251,13 @@ func (a *Admin) controllersAt(ctx context.Context, addrs []string) []Server {
 	}
 	peers, _ = Gather(peers, func(s Server) ([]Server, error) {
 		s.Kind, s.State = KindController, Up
-		switch m, err := AskHeader[remoting.ControllerMetadataResponse](ctx, a, s.Addr, remoting.ReqGetControllerMetadata, nil); {
+		var m remoting.ControllerMetadataResponse
+		resp, err := a.Invoke(ctx, s.Addr, release.Ask(remoting.NewRequest(remoting.ReqGetControllerMetadata, nil)))
+		if err == nil {
+			s.Release = releaseOf(resp)
+			err = badAnswer(s.Addr, remoting.ReqGetControllerMetadata, remoting.DecodeHeader(resp.Ext, &m))
+		}
+		switch {
 		case err != nil:
 			s.fail(err)
 		case m.IsLeader:

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestStatusOfAMasterWithoutSlaves(t *testing.T) {
@@ -24,6 +25,21 @@ func TestStatusOfAMasterWithoutSlaves(t *testing.T) {
 		master := Server{Role: "master", State: Up, config: c.config, runtime: Runtime{ownfield.ReplicationStopped: c.stopped}}
 		if rows := judgeReplicas([]Server{master}, nil); (len(rows) == 2) != c.misses {
 			t.Errorf("%s: %+v", name, rows)
+		}
+	}
+}
+
+func TestReleaseOfAServer(t *testing.T) {
+	const v533 = remoting.CurrentVersion
+	for want, resp := range map[string]*remoting.Command{
+		"Gantry v1.2.3":    {Language: remoting.LanguageGo, Version: v533, Ext: remoting.Fields{{Name: ownfield.Release, Value: "v1.2.3"}}},
+		"Gantry (earlier)": {Language: remoting.LanguageGo, Version: v533},
+		"RocketMQ 5.3.3":   {Language: remoting.LanguageJava, Version: v533},
+		"RocketMQ 4.9.4":   {Language: remoting.LanguageJava, Version: remoting.Version4_9_4},
+		"RocketMQ":         {Language: remoting.LanguageJava},
+	} {
+		if got := releaseOf(resp); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

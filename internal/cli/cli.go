@@ -17,6 +17,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/cli/admincmd"
 	"github.com/gantrymq/gantry/internal/cli/image"
+	"github.com/gantrymq/gantry/internal/rpc/release"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/store"
@@ -166,7 +167,7 @@ found; 2 wrong usage; 3 could not run.`,
 		Example:       rootExamples,
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Version:       version(),
+		Version:       release.Own(),
 	}
 	cmd.SetVersionTemplate("gantry {{.Version}}\n")
 	f := cmd.PersistentFlags()

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/gantrymq/gantry/internal/rpc/release"
 )
 
 // man writes manual pages, for packages: one for each command.
@@ -55,7 +57,7 @@ func manPage(cmd *cobra.Command) string {
 	cmd.InitDefaultHelpFlag()
 	var b strings.Builder
 	name := pageName(cmd)
-	fmt.Fprintf(&b, ".TH %q 1 \"\" %q \"Gantry\"\n", strings.ToUpper(name), "gantry "+version())
+	fmt.Fprintf(&b, ".TH %q 1 \"\" %q \"Gantry\"\n", strings.ToUpper(name), "gantry "+release.Own())
 	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", roff(name), roff(cmd.Short))
 	fmt.Fprintf(&b, ".SH SYNOPSIS\n%s\n", roff(cmd.UseLine()))
 	b.WriteString(".SH DESCRIPTION\n")

@@ -19,6 +19,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/base/memlimit"
 	"github.com/gantrymq/gantry/internal/cluster/localaddr"
+	"github.com/gantrymq/gantry/internal/rpc/release"
 	"github.com/gantrymq/gantry/internal/server"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vnet"
@@ -72,7 +73,7 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 		f.data = cmp.Or(root, f.data)
 	}
 	logger := a.serverLogger()
-	o := &serverOptions{Options: server.Options{Network: a.network, Connections: conns, Version: version(), Logger: logger}}
+	o := &serverOptions{Options: server.Options{Network: a.network, Connections: conns, Version: release.Own(), Logger: logger}}
 	if f.pprof {
 		o.HTTP.Profiles = map[string]http.HandlerFunc{"": pprof.Index, "profile": pprof.Profile, "trace": pprof.Trace}
 	}

@@ -3,9 +3,10 @@ package cli
 import (
 	"context"
 	"runtime"
-	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/gantrymq/gantry/internal/rpc/release"
 )
 
 // versionJSON describes the binary.
@@ -24,23 +25,9 @@ func (a *app) version() *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: run(func(context.Context, []string) error {
 			if a.json {
-				return a.printJSON(versionJSON{version(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH})
+				return a.printJSON(versionJSON{release.Own(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH})
 			}
-			return a.printf("gantry %s\n", version())
+			return a.printf("gantry %s\n", release.Own())
 		}),
 	}
-}
-
-// release is set by the linker when deploy/release.sh builds the program.
-var release string
-
-// version is that of the release, or else that of the module as the build recorded it.
-func version() string {
-	if release != "" {
-		return release
-	}
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
-		return info.Main.Version
-	}
-	return "(devel)"
 }

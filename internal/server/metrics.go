@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/stats"
 	"github.com/gantrymq/gantry/internal/messaging/stats/exporter"
+	"github.com/gantrymq/gantry/internal/rpc/release"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -22,6 +23,8 @@ var (
 	descNamesConns    = prometheus.NewDesc("gantry_namesrv_connections", "Open connections of the name server.", nil, nil)
 	descNamesRequests = prometheus.NewDesc("gantry_namesrv_requests_total", "Requests that the name server has handled.", []string{"request_code"}, nil)
 )
+
+var descBuildInfo = prometheus.NewDesc("gantry_build_info", "Always 1. The label is the release of Gantry that this process runs.", []string{"version"}, nil)
 
 var descHasLeader = prometheus.NewDesc("gantry_controller_has_leader", "1 while this controller knows a leader; without one no master is replaced.", nil, nil)
 
@@ -61,6 +64,7 @@ func (serverCollector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c serverCollector) Collect(out chan<- prometheus.Metric) {
+	out <- prometheus.MustNewConstMetric(descBuildInfo, prometheus.GaugeValue, 1, release.Own())
 	if source := c.p.opts.Connections.Certs; source != nil {
 		for file, valid := range source.Validities() {
 			out <- prometheus.MustNewConstMetric(descCertificateExpiry, prometheus.GaugeValue, float64(valid.Until.Unix()), strings.ToValidUTF8(file, "?"))

@@ -15,7 +15,8 @@ import (
 type brokerRow struct {
 	admin.Broker
 	Responds  bool    `json:"responds"` // false: the following fields are unknown
-	Version   string  `json:"version"`
+	Version   string  `json:"version"`  // of RocketMQ's protocol
+	Release   string  `json:"release"`
 	InTPS     float64 `json:"storedPerSecond"`
 	OutTPS    float64 `json:"deliveredPerSecond"`
 	DiskRatio float64 `json:"diskRatio"`
@@ -23,7 +24,7 @@ type brokerRow struct {
 }
 
 func brokerRowOf(b admin.BrokerStatus) brokerRow {
-	return brokerRow{b.Broker, answers(b), b.Version, b.InTPS, b.OutTPS, b.DiskRatio, b.Runtime.Draining()}
+	return brokerRow{b.Broker, answers(b), b.Version, b.Release, b.InTPS, b.OutTPS, b.DiskRatio, b.Runtime.Draining()}
 }
 
 func brokerTable(v *visit, name string, brokers []admin.BrokerStatus) table[brokerRow] {

@@ -76,9 +76,9 @@ func TestVersionIsShownAsPeopleWriteIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{})
 		for _, path := range []string{"", "brokers", "broker?addr=" + r.pair.Addr} {
-			r.get(path).want(200, "RocketMQ 5.3.3", "!V5_")
+			r.get(path).want(200, "Gantry (devel)", "!5.3.3", "!V5_")
 		}
-		r.get("brokers?format=json").want(200, `"version":"V5_3_3"`)
+		r.get("brokers?format=json").want(200, `"version":"V5_3_3"`, `"release":"Gantry (devel)"`)
 	})
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/remoting"
@@ -27,7 +26,6 @@ var formats = template.FuncMap{
 	"list":    func(names []string) string { return shorten(strings.Join(names, ", "), 60) },
 	"text":    msgtext.Printable,
 	"percent": func(ratio float64) string { return fmt.Sprintf("%.0f %%", 100*ratio) },
-	"release": admin.Release,
 	"tone":    func(event string) string { return tones[event] },
 }
 

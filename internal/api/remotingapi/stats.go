@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/release"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -23,5 +24,5 @@ func (a *API) runtimeInfo(_ context.Context, _ *remoting.Conn, cmd *remoting.Com
 		a.AddOwnInfo(table)
 		a.addRelayed(table)
 	}
-	return handler.BodyResponse(&remoting.KVTable{Table: table}), nil
+	return release.Tell(cmd, handler.BodyResponse(&remoting.KVTable{Table: table})), nil
 }

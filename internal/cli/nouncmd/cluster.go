@@ -53,9 +53,9 @@ func clusterStatus(flags) action {
 
 // printServers prints name servers and controllers.
 func (s *session) printServers(servers []admin.Server) {
-	out := s.table("SERVER", "ADDRESS", "STATE", "DETAIL")
+	out := s.table("SERVER", "ADDRESS", "STATE", "VERSION", "DETAIL")
 	for _, m := range servers {
-		out.row(m, strings.TrimSpace(m.Kind+" "+m.Name), m.Addr, m.State, cmp.Or(m.Detail, m.Role))
+		out.row(m, strings.TrimSpace(m.Kind+" "+m.Name), m.Addr, m.State, cmp.Or(m.Release, "-"), cmp.Or(m.Detail, m.Role))
 	}
 	out.print()
 }
@@ -66,8 +66,7 @@ func (s *session) printBrokers(brokers []admin.Server) {
 	for _, m := range brokers {
 		cells := []any{m.Name, m.Role, cmp.Or(m.Addr, "-"), cmp.Or(when(m.Draining && m.State == admin.Up, "draining"), m.State), "-", "-", "-", "-"}
 		if m.Load != nil {
-			version := strings.ReplaceAll(strings.TrimPrefix(m.Version, "V"), "_", ".")
-			cells = append(cells[:4], version, fmt.Sprintf("%.0f", m.InTPS), fmt.Sprintf("%.0f", m.OutTPS), fmt.Sprintf("%.0f%%", 100*m.DiskRatio))
+			cells = append(cells[:4], m.Release, fmt.Sprintf("%.0f", m.InTPS), fmt.Sprintf("%.0f", m.OutTPS), fmt.Sprintf("%.0f%%", 100*m.DiskRatio))
 		}
 		out.row(m, cells...)
 		if m.Detail != "" {

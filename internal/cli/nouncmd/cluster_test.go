@@ -26,7 +26,7 @@ func (r *rig) showsTrouble(pattern string) {
 
 func TestClusterStatusShowsBrokersThatDoNotRespond(t *testing.T) {
 	withRig(t, func(r *rig) {
-		r.both("cluster status", `(?s)name server \S+ up .*cluster DefaultCluster.*broker-a master \S+ up 5\.\d.*broker-b master \S+ up `, `"name":"broker-b".*"state":"up".*"inTps"`)
+		r.both("cluster status", `(?s)name server \S+ up Gantry \(devel\) .*cluster DefaultCluster.*broker-a master \S+ up Gantry \(devel\) .*broker-b master \S+ up `, `"name":"broker-b".*"state":"up".*"release":"Gantry \(devel\)".*"inTps"`)
 		r.Cut(r.B.Addr())
 		r.showsTrouble(`(?s)broker-a master \S+ up.*broker-b master \S+ down .*cut off by the test`)
 		r.prints("cluster status --broker broker-a", `broker-a master .*\n$`)
@@ -52,7 +52,7 @@ func TestClusterStatusShowsControllersAndReplicas(t *testing.T) {
 		r.StartBroker("pair", "enableControllerMode=true", "controllerAddr="+c.Addr().String())
 		slave := r.StartBroker("pair", "enableControllerMode=true", "controllerAddr="+c.Addr().String())
 		time.Sleep(20 * time.Second)
-		r.prints("cluster status", `(?s)controller \S+ \S+ up leader.*pair master \S+ up.*pair slave \S+ up`)
+		r.prints("cluster status", `(?s)controller \S+ \S+ up Gantry \(devel\) leader.*pair master \S+ up.*pair slave \S+ up Gantry \(devel\)`)
 		r.Must(slave.Shutdown(r.t.Context()))
 		r.showsTrouble(`pair slave ` + slave.Addr() + ` down`)
 		r.Cut(c.Addr().String())

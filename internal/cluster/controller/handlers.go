@@ -13,6 +13,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
+	"github.com/gantrymq/gantry/internal/rpc/release"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -45,7 +46,7 @@ func response(h remoting.Header, body remoting.Body) *remoting.Command {
 	return resp
 }
 
-func (s *Server) metadata(_ context.Context, c *remoting.Conn, _ *remoting.Command) (*remoting.Command, error) {
+func (s *Server) metadata(_ context.Context, c *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 	opts, leader := s.options.Load(), s.Leader()
 	h := remoting.ControllerMetadataResponse{Group: opts.Group, LeaderID: leader, IsLeader: leader == opts.SelfID}
 	for _, p := range s.peers {
@@ -55,7 +56,7 @@ func (s *Server) metadata(_ context.Context, c *remoting.Conn, _ *remoting.Comma
 			h.LeaderAddress = addr
 		}
 	}
-	return handler.HeaderResponse(&h), nil
+	return release.Tell(req, handler.HeaderResponse(&h)), nil
 }
 
 func (s *Server) heartbeat(_ context.Context, c *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"net/netip"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/rpc/memberaddr"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/release"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -44,6 +46,7 @@ func (n *Node) introduction() remoting.Fields {
 	return remoting.Fields{
 		{Name: ownfield.Members, Value: memberaddr.Encode(memberaddr.Member{Addr: own.Addr, HAAddr: own.HAAddr})},
 		{Name: ownfield.MemberID, Value: strconv.FormatInt(n.Role().ID, 10)},
+		{Name: ownfield.Release, Value: release.Own()},
 	}
 }
 
@@ -58,6 +61,9 @@ func (n *Node) Introduce(header remoting.Fields, from netip.Addr) {
 	n.env.Addresses.Add(m)
 	if id > 0 {
 		n.group.introductions.add(id, m)
+	}
+	if theirs := header.Value(ownfield.Release); theirs != release.Own() {
+		n.releases.Note(n.env.Logger, slog.LevelInfo, m.Addr, "a slave runs another release", "addr", m.Addr, "release", release.Name(theirs), "own", release.Name(release.Own()))
 	}
 }
 

@@ -64,6 +64,7 @@ type Node struct {
 	background  *tasks
 	refusals    base.RefusalLog
 	unconfirmed base.RefusalLog // of sends without enough slaves
+	releases    base.RefusalLog // of slaves that run another release
 	refused     atomic.Int64    // connections to the replication port
 	// silentSince has the time at which a member last let a request for a record time out, by address.
 	silentSince sync.Map

@@ -77,3 +77,8 @@ const (
 	ProducerGroup = "gantryProducerGroup"
 	For           = "gantryFor" // the address of the client for which a proxy asks
 )
+
+// Release has the sender's release of Gantry. In GET_BROKER_RUNTIME_INFO, GET_BROKER_CLUSTER_INFO and
+// CONTROLLER_GET_METADATA_INFO it asks for the server's, which the response has in the same field. A
+// slave adds it to EXCHANGE_BROKER_HA_INFO.
+const Release = "gantryRelease"
