@@ -36,7 +36,9 @@ func (a *API) heartBeat(ctx context.Context, c *remoting.Conn, cmd *remoting.Com
 	})(ctx, c, cmd)
 	// The waits are outside of the gate, where they would keep other large heartbeats out.
 	a.Ops.AwaitRetryTopics(ctx, pending)
-	a.Ops.Subscriptions().AwaitInquiries()
+	if err == nil {
+		a.Ops.Subscriptions().AwaitInquiries()
+	}
 	return resp, err
 }
 
