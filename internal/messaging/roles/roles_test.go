@@ -38,6 +38,8 @@ type member struct {
 	unknown []int32
 	mu      sync.Mutex    // guards asked while requests run
 	asked   map[int32]int // by code
+	// transcript, if set, gets the requests that it serves and the files that it replaces.
+	transcript *transcript
 }
 
 func must[T any](v T, err error) T {
@@ -55,11 +57,11 @@ func (unobserved) QueuesRemoved(string) {}
 const configDir = "/s/config"
 
 func newMember(t *testing.T) *member {
-	fs, log, now := memfs.New(), slog.New(slog.DiscardHandler), func() int64 { return time.Now().UnixMilli() }
+	m := &member{t: t, role: replica.Role{Slave: true}, asked: make(map[int32]int)}
+	fs, log, now := transcribedFS{memfs.New(), m}, slog.New(slog.DiscardHandler), func() int64 { return time.Now().UnixMilli() }
 	st := must(store.Open(t.Context(), "/s", &store.Options{
 		FS: fs, CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 2000, NoIndex: true, Timers: true, Follower: true, Now: now,
 	}))
-	m := &member{t: t, role: replica.Role{Slave: true}, asked: make(map[int32]int)}
 	env := Env{
 		Store: st, Topics: must(metadata.OpenTopics(fs, configDir, metadata.Defaults{ClusterName: "C", BrokerName: "b"}, log)),
 		Groups: must(metadata.OpenGroups(fs, configDir, log)), Offsets: must(metadata.OpenOffsets(fs, configDir, log)), Static: must(statictopic.Open(fs, configDir, log)),
@@ -118,6 +120,7 @@ func (m *member) peer() replica.Peer {
 		m.asked[req.Code]++
 		m.mu.Unlock()
 		body, err := m.serve(ctx, req)
+		m.transcript.noteRequest(req, body, err)
 		if err != nil {
 			return remoting.Response(err), nil
 		}
