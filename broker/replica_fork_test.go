@@ -8,9 +8,9 @@ import (
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
-	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -172,7 +172,7 @@ func TestRestoreIsAFork(t *testing.T) {
 			m.storeUpToFork()
 			mark := fmt.Appendf(nil, `{"restoredAt":1,"logEnd":%d}`, m.logEnd())
 			disk := m.stop()
-			m.must(vfs.WriteFileAtomic(disk, "/store/"+checkpoint.RestoredName, mark))
+			m.must(vfs.WriteFileAtomic(disk, "/store/"+statefile.Restored.Rel(), mark))
 			if m = g.start(disk, settings); settings == asControlled {
 				m.lead(1, 1)
 			}

@@ -3,12 +3,11 @@ package broker
 import (
 	"testing"
 
-	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
 func TestGroupStaysRestoredWhenItsMasterLosesItsDisk(t *testing.T) {
-	const name, mark = "/store/" + checkpoint.RestoredName, `{"restoredAt":1}`
+	const name, mark = "/store/config/restored.json", `{"restoredAt":1}`
 	for kind, hasVersion := range map[string]bool{"a slave of the restored master": true, "the restored store": false} {
 		runWithGroup(t, kind, func(t *testing.T, g *replicaGroup) {
 			master, slave := g.pair()

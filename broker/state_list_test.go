@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
-// Whoever adds a file below config/ has to decide how a replica gets its content.
+// Whoever adds a file below config/ has to decide what replicas and tools do with it.
 func TestEveryFileBelowConfigIsOnTheListOfState(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		a, b := g.startAsInner(asControlled), g.startWithOwnUser("replaced")
@@ -29,15 +31,9 @@ func TestEveryFileBelowConfigIsOnTheListOfState(t *testing.T) {
 			}
 		}
 
-		page, err := os.ReadFile("../docs/internals/replication.md")
-		a.must(err)
-		_, list, _ := strings.Cut(string(page), "\n## State outside the log\n")
-		list, _, _ = strings.Cut(list, "\n## ")
-		rows := strings.Join(regexp.MustCompile(`(?m)^\|.*`).FindAllString(list, -1), "\n")
 		for _, name := range names {
-			name = regexp.MustCompile(`\d{8}T[\d.]+Z`).ReplaceAllString(name, "TIME")
-			if !strings.Contains(rows, "`"+name+"`") {
-				t.Errorf("config/%s is on no row of \"State outside the log\" in docs/internals/replication.md", name)
+			if statefile.Of(name).Name == "" {
+				t.Errorf("config/%s has no row in package statefile", name)
 			}
 		}
 	})
@@ -46,7 +42,7 @@ func TestEveryFileBelowConfigIsOnTheListOfState(t *testing.T) {
 // fileNamesInSources returns the string literals that look like the name of a file below config/.
 func fileNamesInSources(t *testing.T, dirs ...string) (names []string) {
 	literal := regexp.MustCompile(`"config/([\w.]+)"|[ (]"(\w+\.json)"`)
-	elsewhere := []string{"scrub.json", "kvConfig.json", "config.json"} // the last is a rule of store verify
+	elsewhere := []string{"scrub.json", "kvConfig.json", "topic.json", "config.json"} // the last is a rule of store verify
 	for _, dir := range dirs {
 		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 			if err == nil && d.IsDir() && d.Name() == "unserved" { // it names the files of features that Gantry lacks

@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/storetime"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -180,7 +181,7 @@ func TestCorrectionsOfAnotherLogExpireNothing(t *testing.T) {
 	putNamed(t, s, "ours", 40)
 	mustClose(t, s)
 
-	name := filepath.Join(testDir, storetime.FileName)
+	name := statefile.StoreTimes.PathIn(testDir)
 	data, err := readFile(theirs, name)
 	must(t, errors.Join(err, ours.MkdirAll(filepath.Dir(name)), writeNew(ours, name, data)))
 	s = mustOpen(t, replicaOptions(ours, clock, false))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/removals"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -295,7 +296,7 @@ func (s *Store) recoverPurges(end message.PhysicalOffset) error {
 	}
 	s.purged.Store(&c.Table)
 	if len(c.Foreign) > 0 {
-		s.warn("%s does not belong to this log in what it says about the topics %q: their messages are kept", removals.PurgedName, c.Foreign)
+		s.warn("%s does not belong to this log in what it says about the topics %q: their messages are kept", statefile.Purges.Rel(), c.Foreign)
 	}
 	next, cut := c.Table.Until(end)
 	if cut || len(c.Foreign) > 0 {
@@ -303,7 +304,7 @@ func (s *Store) recoverPurges(end message.PhysicalOffset) error {
 	}
 	if len(next) > 0 && (err != nil || !s.recovery.CleanStop) { // the file and its .bak may differ
 		if err := s.setPurges(next); err != nil {
-			s.warn("cannot save %s again: %v", removals.PurgedName, err)
+			s.warn("cannot save %s again: %v", statefile.Purges.Rel(), err)
 		}
 	}
 	return nil

@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -78,7 +78,7 @@ func TestPurgedMessagesEndForEveryReaderAndStayGone(t *testing.T) {
 	verify(t, s)
 	must(t, s.Sync(t.Context())) // creates the queues' files
 	crashed := kill(s, fs)
-	for _, lost := range [][]string{nil, {"checkpoint", "index", "consumequeue"}, {removals.PurgedName}} {
+	for _, lost := range [][]string{nil, {"checkpoint", "index", "consumequeue"}, {statefile.Purges.Rel()}} {
 		t.Run(fmt.Sprint("without ", lost), func(t *testing.T) {
 			fs := crashed.CrashClone(memfs.LoseUnsynced)
 			for _, name := range lost {
@@ -202,7 +202,7 @@ func TestPurgeOfAnotherLogHidesNothing(t *testing.T) {
 	mustPut(t, s, testMessage("a"))
 	mustPurge(t, s, wholeTopic, 1)
 	mustClose(t, s)
-	file, err := readFile(theirs, testDir+"/"+removals.PurgedName)
+	file, err := readFile(theirs, testDir+"/"+statefile.Purges.Rel())
 	must(t, err)
 
 	clock.add(time.Second)
@@ -210,11 +210,11 @@ func TestPurgeOfAnotherLogHidesNothing(t *testing.T) {
 	mustPut(t, s, testMessage("b"))
 	mustClose(t, s)
 	must(t, ours.MkdirAll(testDir+"/config"))
-	must(t, writeNew(ours, testDir+"/"+removals.PurgedName, file))
+	must(t, writeNew(ours, testDir+"/"+statefile.Purges.Rel(), file))
 	s = mustOpen(t, smallOptions(ours, clock))
 	defer mustClose(t, s)
 	wantRange(t, s, "TopicTest", 0, 1)
-	if warnings := s.Recovery().Warnings; mentions(warnings, removals.PurgedName) != 1 {
+	if warnings := s.Recovery().Warnings; mentions(warnings, statefile.Purges.Rel()) != 1 {
 		t.Errorf("warnings: %q", warnings)
 	}
 }

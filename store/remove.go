@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/storage/removals"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -234,7 +235,7 @@ func (s *Store) loadRemovals(plan *recoveryPlan, end message.PhysicalOffset) {
 		}
 	}
 	if len(c.Foreign) > 0 {
-		s.warn("%s does not belong to this log in what it says about the topics %q: their messages are kept", removals.Name, c.Foreign)
+		s.warn("%s does not belong to this log in what it says about the topics %q: their messages are kept", statefile.Removals.Rel(), c.Foreign)
 		plan.replayFrom, plan.removalsDropped = s.log.Min(), true
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -482,7 +482,7 @@ func TestRemoveTopicCrash(t *testing.T) {
 // TestRemovalsOfAnotherLog puts files beside a log with three messages, none of
 // which was removed.
 func TestRemovalsOfAnotherLog(t *testing.T) {
-	const name = testDir + "/" + removals.Name
+	name := testDir + "/" + statefile.Removals.Rel()
 	want := []string{"a", "b", "c"}
 	fill := func(texts []string) (*Store, *memfs.FS) {
 		mem := memfs.NewCrashable(1)
@@ -528,7 +528,7 @@ func TestRemovalsOfAnotherLog(t *testing.T) {
 				if got := bodies(t, s, "TopicTest", 0, 0); !slices.Equal(got, want) {
 					t.Errorf("the queue has %q", got)
 				}
-				if w := fmt.Sprint(s.Recovery().Warnings); strings.Contains(w, removals.Name) != warned {
+				if w := fmt.Sprint(s.Recovery().Warnings); strings.Contains(w, statefile.Removals.Rel()) != warned {
 					t.Errorf("warnings %s", w)
 				}
 				mustClose(t, s)

@@ -11,7 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/queueends"
-	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -34,9 +34,9 @@ func (e QueueEnd) entry() queueends.End {
 	return queueends.End{Topic: e.Topic, QueueID: e.QueueID, Offset: e.Offset, Batch: e.Batch}
 }
 
-// endsFile is what the store knows of queueends.Name. Store.checkpointMu guards it.
+// endsFile is what the store knows of statefile.QueueEnds. Store.checkpointMu guards it.
 type endsFile struct {
-	saver   javajson.Saver
+	file    *statefile.File
 	content []queueends.End
 	logMin  message.PhysicalOffset // where the log began when content was last compared with the queues
 }
@@ -242,11 +242,12 @@ func (s *Store) hasOtherKind(e QueueEnd) bool {
 
 // loadEnds gives the queues that replay has left without units their ends.
 func (s *Store) loadEnds() error {
-	ends, err := queueends.Load(s.fs, s.dir)
+	file := statefile.QueueEnds.In(s.fs, s.dir)
+	ends, err := queueends.Load(file)
 	if err != nil {
 		s.warn("queues whose messages have all expired may begin at 0 again: %v", err)
 	}
-	s.ends = endsFile{saver: javajson.Saver{Damaged: err != nil}, content: ends, logMin: -1}
+	s.ends = endsFile{file: file, content: ends, logMin: -1}
 	return s.changeEnds(slices.DeleteFunc(slices.Clone(ends), func(e queueends.End) bool { return e.IsVoid(s.removed, s.log.Min()) }))
 }
 
@@ -273,7 +274,7 @@ func (s *Store) saveEnds() error {
 
 // writeEnds replaces the content of the file, unless it is the same. The caller holds checkpointMu.
 func (s *Store) writeEnds(ends []queueends.End) error {
-	if !slices.Equal(ends, s.ends.content) || s.ends.saver.Damaged {
+	if !slices.Equal(ends, s.ends.content) || s.ends.file.Damaged {
 		// A queue leaves the file because it has got a record, so no crash may lose that record.
 		if err := s.log.Flush(context.Background()); err != nil {
 			return err
@@ -282,7 +283,7 @@ func (s *Store) writeEnds(ends []queueends.End) error {
 		if err := s.saveUnsavedRemovals(); err != nil {
 			return err
 		}
-		if err := queueends.Save(&s.ends.saver, s.fs, s.dir, ends); err != nil {
+		if err := s.ends.file.Save(queueends.Encode(ends)); err != nil {
 			return fmt.Errorf("save the ends of the queues: %w", err)
 		}
 	}

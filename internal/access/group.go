@@ -11,13 +11,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
-
-// originFile has the lineage of the users in this directory: {"origin":"…","changed":"…"}.
-const originFile = "usersOrigin.json"
 
 // A lineage says where a table of users comes from. Between tables of one origin, what the later
 // one has otherwise is a change that an administrator made. Any other difference is an accident.
@@ -135,11 +134,12 @@ func (c *Control) TakeUsers(sealed []byte, challenge string, age Age) error {
 		return nil
 	}
 	if replaced := own.Users.beyond(theirs.Users); len(replaced) > 0 && (!related || own.Changed > theirs.Changed) {
-		name := fmt.Sprintf("users.replaced-%s.json", time.Now().UTC().Format("20060102T150405.000Z"))
-		if err := c.writeTable(name, own); err != nil {
+		row := *statefile.ReplacedUsers
+		row.Name = strings.Replace(row.Name, "*", time.Now().UTC().Format("20060102T150405.000Z"), 1)
+		if err := c.writeTable(&row, own); err != nil {
 			return err
 		}
-		c.env.Log.Warn("users are replaced by those of the replica group", "users", replaced, "savedIn", filepath.Join(c.env.Dir, name))
+		c.env.Log.Warn("users are replaced by those of the replica group", "users", replaced, "savedIn", filepath.Join(c.env.Dir, row.Name))
 	}
 	if err := c.replaceUsersLocked(own.Users, theirs.Users); err != nil {
 		return err
@@ -153,24 +153,22 @@ func (c *Control) replaceUsersLocked(old, next users) error {
 	if len(old) == len(next) && len(old.beyond(next)) == 0 {
 		return nil
 	}
-	if err := c.writeTable(aclsFile, next.acls()); err != nil {
+	if err := c.writeTable(statefile.Policies, next.acls()); err != nil {
 		return err
 	}
-	if err := c.writeTable(usersFile, next); err != nil {
+	if err := c.writeTable(statefile.Users, next); err != nil {
 		return err
 	}
 	c.setUsers(next)
 	return nil
 }
 
-// loadLineageLocked reads originFile. If that fails, the users count as the broker's own. So they
+// loadLineageLocked reads statefile.UsersOrigin. If that fails, the users count as the broker's own. So they
 // do if their file is gone: the slaves would otherwise take that for the deletion of every user.
 func (c *Control) loadLineageLocked() error {
 	fields := make(map[string]string)
-	if err := readTable(c.env, originFile, func(name, value string) error { fields[name] = value; return nil }); err != nil {
-		c.env.Log.Warn("it is unknown whether the users are those of the replica group", "err", err)
-	}
-	changed, _ := strconv.ParseInt(fields["changed"], 10, 64) // missing before the first change
+	_ = readTable(c.env, statefile.UsersOrigin, func(name, value string) error { fields[name] = value; return nil }) // it logs the damage
+	changed, _ := strconv.ParseInt(fields["changed"], 10, 64)                                                        // missing before the first change
 	c.lineage = lineage{fields["origin"], changed}
 	if len(c.rules.Load().users) == 0 {
 		return c.setLineageLocked(lineage{})
@@ -191,7 +189,7 @@ func (c *Control) setLineageLocked(l lineage) error {
 	if l == c.lineage {
 		return nil
 	}
-	if err := c.writeTable(originFile, l); err != nil {
+	if err := c.writeTable(statefile.UsersOrigin, l); err != nil {
 		return err
 	}
 	c.lineage = l

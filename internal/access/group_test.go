@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -73,7 +74,7 @@ func TestMasterWithAnEmptyDiskWipesNoUsers(t *testing.T) {
 func TestMasterThatHasLostItsFileOfUsersWipesNone(t *testing.T) {
 	master, slave := member(t, "alice"), member(t)
 	must(t, slave.TakeUsers(sealFor(t, master, "inner", true), "challenge", Newer))
-	must(t, os.Remove(filepath.Join(master.env.Dir, usersFile)))
+	must(t, os.Remove(filepath.Join(master.env.Dir, statefile.Users.Name)))
 	master = restarted(t, master)
 	must(t, slave.TakeUsers(sealFor(t, master, "inner", true), "challenge", Newer))
 	wantUsers(t, slave, "alice inner", 0)

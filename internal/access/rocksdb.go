@@ -9,9 +9,10 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/rocksread"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
-// The RocksDB databases of a Java broker, beside usersFile.
+// The RocksDB databases of a Java broker, beside statefile.Users.
 const (
 	usersDatabase = "users"
 	aclsDatabase  = "acls"
@@ -24,7 +25,7 @@ type JavaUsers struct{ all users }
 // only until Gantry has had users there. After that they are out of date, and would bring
 // back deleted users and old passwords.
 func ReadJavaUsers(ctx context.Context, fsys vfs.FS, dir string) (JavaUsers, error) {
-	for _, file := range []string{usersFile, originFile} {
+	for _, file := range []string{statefile.Users.Name, statefile.UsersOrigin.Name} {
 		if _, err := fsys.Stat(filepath.Join(dir, file)); !errors.Is(err, fs.ErrNotExist) {
 			return JavaUsers{}, err
 		}
@@ -89,6 +90,6 @@ func (c *Control) importJavaUsers() error {
 	if err := java.Save(c.env.FS, c.env.Dir); err != nil {
 		return fmt.Errorf("save the Java broker's users and policies: %w", err)
 	}
-	c.env.Log.Info("the Java broker's users and policies were read from RocksDB; later changes are not written back", "users", java.Len(), "file", filepath.Join(c.env.Dir, usersFile))
+	c.env.Log.Info("the Java broker's users and policies were read from RocksDB; later changes are not written back", "users", java.Len(), "file", filepath.Join(c.env.Dir, statefile.Users.Name))
 	return nil
 }

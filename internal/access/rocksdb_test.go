@@ -10,11 +10,12 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 func TestJavaUsersAreReadAtTheFirstStart(t *testing.T) {
 	dir := filepath.Join(golden.Unpack(t, "takeover/5.5.1-rocksdb-engines"), "config")
-	table, saved := filepath.Join(dir, "acls", "000009.sst"), filepath.Join(dir, usersFile)
+	table, saved := filepath.Join(dir, "acls", "000009.sst"), filepath.Join(dir, statefile.Users.Name)
 	start := func(cfg Config) *Control {
 		t.Helper()
 		c, err := Open(cfg, Env{Dir: dir})

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"path/filepath"
 	"reflect"
@@ -12,13 +11,7 @@ import (
 	"unicode"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/vfs"
-)
-
-// Each file maps RocketMQ's keys to the JSON values that it keeps in RocksDB.
-const (
-	usersFile = "users.json"
-	aclsFile  = "acls.json"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 const (
@@ -98,15 +91,15 @@ func (c *Control) loadUsers() error {
 		return nil
 	}
 	all := make(users)
-	err := readTable(c.env, usersFile, all.add)
+	err := readTable(c.env, statefile.Users, all.add)
 	if err == nil {
-		err = readTable(c.env, aclsFile, all.attach)
+		err = readTable(c.env, statefile.Policies, all.attach)
 	}
 	if err != nil {
 		return err
 	}
 	if old := c.rules.Load(); len(all) == 0 && old != nil && len(old.users) > 0 {
-		return fmt.Errorf("%s is missing or has no user", filepath.Join(c.env.Dir, usersFile))
+		return fmt.Errorf("%s is missing or has no user", filepath.Join(c.env.Dir, statefile.Users.Name))
 	}
 	c.setUsers(all)
 	return nil
@@ -137,28 +130,24 @@ func (all users) attach(key string, acl storedACL) error {
 	return nil
 }
 
-// readTable calls add for each member of a JSON file. A missing file has none.
-func readTable[T any](env Env, file string, add func(key string, value T) error) error {
+// readTable calls add for each member of a JSON file. A missing file has none. Those of users and
+// policies map RocketMQ's keys to the JSON values that it keeps in RocksDB.
+func readTable[T any](env Env, row *statefile.Row, add func(key string, value T) error) error {
 	if env.Dir == "" {
 		return nil
 	}
-	name := filepath.Join(env.Dir, file)
-	data, err := vfs.ReadFile(env.FS, name, maxFileSize)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	var table map[string]T
-	if err := decodeJSON(base.CleanText(data), &table); err != nil {
-		return fmt.Errorf("%s: %w; correct the file, or copy it from another broker", name, err)
-	}
-	for key, value := range table {
-		if err := add(key, value); err != nil {
-			return fmt.Errorf("%s: entry %q: %w", name, shorten(key), err)
+	return row.InDir(env.FS, env.Dir).Read(env.Log, func(data []byte) error {
+		var table map[string]T
+		if err := decodeJSON(base.CleanText(data), &table); err != nil {
+			return err
 		}
-	}
-	return nil
+		for key, value := range table {
+			if err := add(key, value); err != nil {
+				return fmt.Errorf("entry %q: %w", shorten(key), err)
+			}
+		}
+		return nil
+	})
 }
 
 // changeUsersLocked applies change to a copy of the users, saves that and puts it in force.
@@ -180,10 +169,10 @@ func (c *Control) changeUsersLocked(change func(users) error) error {
 // created, and removed after it is deleted.
 func (c *Control) saveUsers(old, next users) error {
 	if len(next) < len(old) {
-		if err := c.writeTable(usersFile, next); err != nil {
+		if err := c.writeTable(statefile.Users, next); err != nil {
 			return err
 		}
-		if err := c.writeTable(aclsFile, next.acls()); err != nil {
+		if err := c.writeTable(statefile.Policies, next.acls()); err != nil {
 			c.env.Log.Warn("the policies of a deleted user stay on disk without effect", "err", err)
 		}
 		return nil
@@ -192,10 +181,10 @@ func (c *Control) saveUsers(old, next users) error {
 	if sameUsers && reflect.DeepEqual(old, next) { // a start must succeed on a full disk
 		return nil
 	}
-	if err := c.writeTable(aclsFile, next.acls()); err != nil || sameUsers {
+	if err := c.writeTable(statefile.Policies, next.acls()); err != nil || sameUsers {
 		return err
 	}
-	return c.writeTable(usersFile, next)
+	return c.writeTable(statefile.Users, next)
 }
 
 func (all users) acls() map[string]storedACL {
@@ -212,7 +201,7 @@ func (all users) acls() map[string]storedACL {
 	return acls
 }
 
-func (c *Control) writeTable(file string, table any) error {
+func (c *Control) writeTable(row *statefile.Row, table any) error {
 	if c.env.Dir == "" {
 		return nil
 	}
@@ -221,10 +210,7 @@ func (c *Control) writeTable(file string, table any) error {
 		return err
 	}
 	if len(data) >= maxFileSize {
-		return fmt.Errorf("%s would exceed %d bytes", file, maxFileSize)
+		return fmt.Errorf("%s would exceed %d bytes", row.Name, maxFileSize)
 	}
-	if err := c.env.FS.MkdirAll(c.env.Dir); err != nil {
-		return err
-	}
-	return vfs.WriteFileAtomic(vfs.Private(c.env.FS), filepath.Join(c.env.Dir, file), append(data, '\n'))
+	return row.InDir(c.env.FS, c.env.Dir).Save(append(data, '\n'))
 }

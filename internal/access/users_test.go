@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 // Values as RocketMQ 5.4.0 stores them.
@@ -22,8 +23,8 @@ const (
 
 func openStored(t *testing.T, users, acls string) (*Control, error) {
 	dir := t.TempDir()
-	write(t, filepath.Join(dir, usersFile), users)
-	write(t, filepath.Join(dir, aclsFile), acls)
+	write(t, filepath.Join(dir, statefile.Users.Name), users)
+	write(t, filepath.Join(dir, statefile.Policies.Name), acls)
 	return Open(withRoot, Env{Dir: dir})
 }
 
@@ -34,18 +35,18 @@ func TestUsersAreStoredAsInJavaAndPrivately(t *testing.T) {
 	caller, err := c.Login("w", "hush", local)
 	must(t, err)
 	must(t, caller.Check(Topic("Orders", Pub)))
-	if text, _ := os.ReadFile(filepath.Join(c.env.Dir, aclsFile)); strings.Join(strings.Fields(string(text)), "") != javaACLs {
+	if text, _ := os.ReadFile(filepath.Join(c.env.Dir, statefile.Policies.Name)); strings.Join(strings.Fields(string(text)), "") != javaACLs {
 		t.Errorf("written: %s", text)
 	}
-	if info, err := os.Stat(filepath.Join(c.env.Dir, usersFile)); err != nil || info.Mode() != 0o600 && runtime.GOOS != "windows" {
+	if info, err := os.Stat(filepath.Join(c.env.Dir, statefile.Users.Name)); err != nil || info.Mode() != 0o600 && runtime.GOOS != "windows" {
 		t.Errorf("%v, %v", info, err)
 	}
 }
 
 func TestDamagedUsersStopTheStart(t *testing.T) {
 	for _, tc := range [][3]string{
-		{"", javaACLs, usersFile}, {javaUsers[:22], javaACLs, usersFile}, {strings.Replace(javaUsers, ":2", ":7", 1), javaACLs, "userType"},
-		{javaUsers, "[]", aclsFile}, {javaUsers, strings.Replace(javaACLs, "[3]", "[-1]", 1), "User:w"},
+		{"", javaACLs, statefile.Users.Name}, {javaUsers[:22], javaACLs, statefile.Users.Name}, {strings.Replace(javaUsers, ":2", ":7", 1), javaACLs, "userType"},
+		{javaUsers, "[]", statefile.Policies.Name}, {javaUsers, strings.Replace(javaACLs, "[3]", "[-1]", 1), "User:w"},
 	} {
 		if _, err := openStored(t, tc[0], tc[1]); !strings.Contains(fmt.Sprint(err), tc[2]) || strings.Contains(err.Error(), "hush") {
 			t.Errorf("%q: %v", tc, err)
@@ -80,7 +81,7 @@ func TestChangeOfUsersIsAtomic(t *testing.T) {
 func TestReloadKeepsUsersWhoseFileHasGone(t *testing.T) {
 	c, err := openStored(t, javaUsers, javaACLs)
 	must(t, err)
-	must(t, os.Remove(filepath.Join(c.env.Dir, usersFile)))
+	must(t, os.Remove(filepath.Join(c.env.Dir, statefile.Users.Name)))
 	if err := c.Reload(); err == nil || !c.Stale() {
 		t.Errorf("reload: %v", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -36,7 +37,18 @@ func (a *Admin) holdingsOf(ctx context.Context, b Broker) (h *holdings, err erro
 	if h.config, err = a.Config(ctx, b.Addr, remoting.ReqGetBrokerConfig); err != nil {
 		return nil, err
 	}
-	for _, read := range []func(context.Context, *holdings) error{a.addTopics, a.addGroups, a.addModes, a.addVersions, a.addOffsets} {
+	readers := map[*statefile.Row]func(context.Context, *holdings) error{
+		statefile.Topics: a.addTopics, statefile.Groups: a.addGroups, statefile.Modes: a.addModes, statefile.Subscriptions: a.addVersions, statefile.Offsets: a.addOffsets,
+		statefile.LightOffsets: nil, statefile.Users: nil, statefile.Policies: nil, // those come with the offsets, and users are planned apart
+	}
+	for _, row := range statefile.All {
+		read, known := readers[row]
+		if row.Spread != known {
+			return nil, fmt.Errorf("a spread and the row of %s disagree on whether to compare it", row.Name)
+		}
+		if read == nil {
+			continue
+		}
 		if err := read(ctx, h); err != nil {
 			return nil, err
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/place"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 // archive is the parent of the commands that read an archive.
@@ -142,7 +143,7 @@ func (a *app) openArchive(location string) (objects.Store, error) {
 
 // isStoreDir looks for a store's own files, because in an archive any folder may be a broker's.
 func (a *app) isStoreDir(dir string) bool {
-	return slices.ContainsFunc([]string{"checkpoint", "lock", filepath.Join("config", "topics.json")}, func(name string) bool {
+	return slices.ContainsFunc([]string{"checkpoint", "lock", statefile.Topics.Rel()}, func(name string) bool {
 		e, err := a.fs.Stat(filepath.Join(dir, name))
 		return err == nil && !e.IsDir()
 	})
@@ -175,7 +176,7 @@ func (a *app) noteArchive(dir, topic string) {
 // archiveIDs returns the attribute archive.id of the store's topics that have it.
 func (a *app) archiveIDs(dir string) map[string]string {
 	ids := make(map[string]string)
-	_, _, _ = javajson.Load(a.fs, filepath.Join(dir, "config", "topics.json"), func(t derive.TopicAttributes) { // store verify reports a damaged file
+	_, _, _ = javajson.Load(a.fs, statefile.Topics.PathIn(dir), func(t derive.TopicAttributes) { // store verify reports a damaged file
 		for name, c := range t.Topics {
 			if id := c.Attributes[metadata.AttrArchiveID]; id != "" {
 				ids[name] = id

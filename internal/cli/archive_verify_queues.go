@@ -10,8 +10,8 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/archive"
-	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/objects/place"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -22,7 +22,7 @@ func (v *archiveVerifier) checkQueues(ctx context.Context, location string, all 
 	var named map[string]string
 	dir, ok := place.Directory(location)
 	// A restored broker begins a queue's archive where its log begins.
-	if _, err := v.a.fs.Stat(filepath.Join(dir, checkpoint.RestoredName)); ok && err != nil && v.a.isStoreDir(dir) {
+	if _, err := v.a.fs.Stat(statefile.Restored.PathIn(dir)); ok && err != nil && v.a.isStoreDir(dir) {
 		named = v.a.archiveIDs(dir)
 	}
 	var s *store.Store // opened for the first queue that may be absent

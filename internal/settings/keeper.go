@@ -4,17 +4,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -58,7 +57,7 @@ const (
 	fromOptions  = "options" // a default, or a field that the program has set
 )
 
-func (k *Keeper) path() string { return filepath.Join(k.Dir, "changedSettings.json") }
+func (k *Keeper) file() *statefile.File { return statefile.Settings.InDir(k.FS, k.Dir) }
 
 // readConfigFile returns the lines of ConfigFile. It returns nil for an unreadable
 // file and for a pipe, which cannot be read again.
@@ -89,24 +88,18 @@ func (k *Keeper) origins() map[string]origin {
 }
 
 // Restore puts the entries of changedSettings.json that still hold into t, the
-// options of a starting server. It writes nothing. A damaged file is an error:
-// without it the server might delete messages early, or stop syncing.
+// options of a starting server. It writes nothing. A damaged file is an error.
 func (k *Keeper) Restore(t Target) error {
 	k.started, k.inFile = t.Show(), k.readConfigFile()
 	if k.Dir == "" {
 		return nil
 	}
-	data, err := vfs.ReadFile(k.FS, k.path(), maxFileSize)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+	file := k.file()
+	err := file.Read(k.Log, func(data []byte) error { return k.restore(t, data) })
+	if file.Used == "" && errors.Is(err, syscall.ENOTDIR) {
 		return nil
 	}
-	if err == nil {
-		err = k.restore(t, data)
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w; correct the file, or remove it to give up the settings that were changed at run time", k.path(), err)
-	}
-	return nil
+	return err
 }
 
 // Change applies a request to t, as Target.Change does, and keeps what has changed.
@@ -142,7 +135,7 @@ func (k *Keeper) restore(t Target, data []byte) error {
 		if err := s.set(c.Value); err != nil {
 			return err
 		}
-		k.Log.Info("a setting changed at run time is in force", "name", name, "value", c.Value, "file", k.path())
+		k.Log.Info("a setting changed at run time is in force", "name", name, "value", c.Value, "file", k.file().Path)
 	}
 	return nil
 }
@@ -203,7 +196,7 @@ func (k *Keeper) write(changed remoting.Fields) (file string, err error) {
 			k.inFile[name] = o.Value
 		}
 	}
-	return k.path(), nil
+	return k.file().Path, nil
 }
 
 func (k *Keeper) save(changes map[string]change) error {
@@ -211,10 +204,7 @@ func (k *Keeper) save(changes map[string]change) error {
 	if err != nil {
 		return err
 	}
-	if err := k.FS.MkdirAll(k.Dir); err != nil {
-		return err
-	}
-	if err := vfs.WriteFileAtomic(k.FS, k.path(), append(data, '\n')); err != nil {
+	if err := k.file().Save(append(data, '\n')); err != nil {
 		return err
 	}
 	k.changes, k.outdated = changes, false

@@ -97,8 +97,8 @@ func TestDamagedChangesStopTheStart(t *testing.T) {
 	} {
 		k := newKeeper(memfs.New())
 		must(t, k.FS.MkdirAll(k.Dir))
-		must(t, vfs.WriteFileAtomic(k.FS, k.path(), []byte(text)))
-		if err := k.Restore(Target{Store: new(store.Options)}); err == nil || !strings.Contains(err.Error(), k.path()) {
+		must(t, vfs.WriteFileAtomic(k.FS, k.file().Path, []byte(text)))
+		if err := k.Restore(Target{Store: new(store.Options)}); err == nil || !strings.Contains(err.Error(), k.file().Path) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

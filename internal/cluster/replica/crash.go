@@ -2,29 +2,22 @@ package replica
 
 import (
 	"context"
-	"errors"
-	"path/filepath"
 
-	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
-// crashFile returns the path of an empty marker file that makes MayLack true after the
+// crashFile returns an empty marker file that makes MayLack true after the
 // next startup. The store's abort file is not enough for that: any program that opens and
 // closes the store, such as an offline tool, removes it.
-func crashFile(dir string) string { return filepath.Join(dir, checkpoint.MayLackName) }
+func (n *Node) crashFile() *statefile.File { return statefile.MayLack.In(n.env.FS, n.env.Dir) }
 
 // NoteCrash makes the next Node in dir report MayLack.
-func NoteCrash(fsys vfs.FS, dir string) error { return checkpoint.NoteMayLack(fsys, dir) }
+func NoteCrash(fsys vfs.FS, dir string) error { return statefile.MayLack.In(fsys, dir).Save(nil) }
 
 // MayLack reports whether the log may lack messages that this broker acknowledged before
 // a crash. It becomes false when the node has caught up with a master or has become one.
 func (n *Node) MayLack() bool { return n.crashed && !n.caughtUp.Load() }
-
-func (n *Node) hasCrashFile() bool {
-	_, err := n.env.FS.Stat(crashFile(n.env.Dir))
-	return err == nil
-}
 
 // loadCrash sets n.crashed if the log may have lost acknowledged bytes before this run:
 //   - the marker file exists, so the last run crashed or had not yet caught up after a
@@ -35,8 +28,8 @@ func (n *Node) hasCrashFile() bool {
 //     together with the checkpoint.
 func (n *Node) loadCrash() {
 	emptied := len(n.epochs.get()) > 0 && isEmpty(n.env.Log)
-	n.crashed = n.hasCrashFile() || n.env.Crashed && !n.env.Log.SyncFlush() || n.env.Shrunk || emptied
-	n.openedSinceCrash = !n.env.InGroup && n.hasCrashFile() && !n.env.Shrunk
+	n.crashed = n.crashFile().Exists() || n.env.Crashed && !n.env.Log.SyncFlush() || n.env.Shrunk || emptied
+	n.openedSinceCrash = !n.env.InGroup && n.crashFile().Exists() && !n.env.Shrunk
 }
 
 // updateCrashFile writes the marker file in advance if a crash from now on could lose
@@ -45,15 +38,15 @@ func (n *Node) loadCrash() {
 // that a broker with a full disk still starts and serves consumers.
 func (n *Node) updateCrashFile() {
 	if err := n.saveCrash(n.env.InGroup && (n.MayLack() || !n.env.Log.SyncFlush())); err != nil {
-		n.env.Logger.Warn("cannot update the crash marker file", "file", crashFile(n.env.Dir), "err", err)
+		n.env.Logger.Warn("cannot update the crash marker file", "file", n.crashFile().Path, "err", err)
 	}
 }
 
 // saveCrash creates the marker file if mayLack is set. Otherwise it flushes the log and
 // then removes the file.
 func (n *Node) saveCrash(mayLack bool) error {
-	switch name := crashFile(n.env.Dir); {
-	case mayLack == n.hasCrashFile():
+	switch {
+	case mayLack == n.crashFile().Exists():
 		return nil
 	case mayLack:
 		return NoteCrash(n.env.FS, n.env.Dir)
@@ -61,6 +54,6 @@ func (n *Node) saveCrash(mayLack bool) error {
 		if err := n.env.Log.Flush(context.Background()); err != nil {
 			return err
 		}
-		return errors.Join(n.env.FS.Remove(name), n.env.FS.SyncDir(filepath.Dir(name)))
+		return n.crashFile().Remove()
 	}
 }

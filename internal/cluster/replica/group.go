@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"iter"
 	"maps"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -17,9 +16,8 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/settings"
-	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs"
-	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -49,25 +47,16 @@ type view struct {
 	fresh     bool                // a name server has responded
 }
 
-func groupFile(dir string) string { return filepath.Join(dir, checkpoint.GroupName) }
-
 // HadReplicas reports whether the broker in dir has ever known another member of its group.
-func HadReplicas(fsys vfs.FS, dir string) bool {
-	_, err := fsys.Stat(groupFile(dir))
-	return err == nil
-}
+func HadReplicas(fsys vfs.FS, dir string) bool { return statefile.Replicas.In(fsys, dir).Exists() }
 
 func openGroup(env *Env) *group {
 	g := &group{env: env, asking: make(base.Semaphore, 1)}
-	if _, err := env.FS.Stat(groupFile(env.Dir)); errors.Is(err, fs.ErrNotExist) {
+	file := statefile.Replicas.In(env.FS, env.Dir)
+	if _, err := env.FS.Stat(file.Path); errors.Is(err, fs.ErrNotExist) {
 		return g // an operator removes the file to forget members, so its .bak must not bring them back
 	}
-	switch used, cause, err := javajson.Load(env.FS, groupFile(env.Dir), func(v view) { g.view = v }); {
-	case err != nil:
-		env.Logger.Warn("the list of replicas cannot be read; the name servers are asked for them", "err", err)
-	case cause != nil:
-		env.Logger.Warn("the list of replicas is damaged, its backup is used", "used", used, "err", cause)
-	}
+	_ = statefile.Load(file, env.Logger, func(v view) { g.view = v }) // it logs the damage
 	for _, m := range g.view.Addresses {
 		env.Addresses.Add(m)
 	}
@@ -249,13 +238,5 @@ func (g *group) save(v view) error {
 	if err != nil {
 		return err
 	}
-	name := groupFile(g.env.Dir)
-	if err := g.env.FS.MkdirAll(filepath.Dir(name)); err != nil {
-		return err
-	}
-	// Not javajson.Save: a crash in it can leave only the .bak, which would look like a removal.
-	if err := vfs.WriteFileAtomic(g.env.FS, name, data); err != nil {
-		return err
-	}
-	return vfs.WriteFileAtomic(g.env.FS, name+".bak", data)
+	return statefile.Replicas.In(g.env.FS, g.env.Dir).Save(data)
 }

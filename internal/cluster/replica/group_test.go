@@ -17,6 +17,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -74,7 +75,7 @@ func TestRemovedListOfReplicasStaysRemoved(t *testing.T) {
 	g := openGroup(env)
 	g.update(view{Members: map[int64]string{1: "gone"}})
 	g.update(view{Members: map[int64]string{1: "gone", 2: "slave"}})
-	if err := vfs.WriteFileAtomic(env.FS, groupFile(env.Dir), []byte("{damaged")); err != nil {
+	if err := vfs.WriteFileAtomic(env.FS, statefile.Replicas.PathIn(env.Dir), []byte("{damaged")); err != nil {
 		t.Fatal(err)
 	}
 	var logged strings.Builder
@@ -82,10 +83,10 @@ func TestRemovedListOfReplicasStaysRemoved(t *testing.T) {
 	if got := openGroup(env).view.Members; got[1] != "gone" {
 		t.Errorf("the backup of a damaged file gives %v", got)
 	}
-	if !strings.Contains(logged.String(), groupFile(env.Dir)) {
+	if !strings.Contains(logged.String(), statefile.Replicas.PathIn(env.Dir)) {
 		t.Errorf("the damage is not reported: %q", logged.String())
 	}
-	if err := env.FS.Remove(groupFile(env.Dir)); err != nil {
+	if err := env.FS.Remove(statefile.Replicas.PathIn(env.Dir)); err != nil {
 		t.Fatal(err)
 	}
 	if got := openGroup(env).view.Members; len(got) != 0 {

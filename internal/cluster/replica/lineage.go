@@ -118,7 +118,7 @@ func (n *Node) checkMasterIsCurrent(ctx context.Context, master remoteLog, commo
 	if n.goesOnFrom(own, theirs.Lineage) && (theirs.Lineage.lacksChangeOf(own) || !theirs.Lineage.has(own.last()) && common < end) {
 		return fmt.Errorf("the master at %s is in an earlier state than this broker, as after a back-up was restored or a replaced master was started: %w. "+
 			"Restart the master while this broker runs, and it fetches what it lacks. If it has stored or changed anything meanwhile, "+
-			"make this broker the master, or give its state up: stop it and remove %s", master.Addr, errMasterIsBehind, n.version.path)
+			"make this broker the master, or give its state up: stop it and remove %s", master.Addr, errMasterIsBehind, n.version.file.Path)
 	}
 	return nil
 }

@@ -3,14 +3,12 @@ package replica
 import (
 	"context"
 	"encoding/json"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
-	"github.com/gantrymq/gantry/internal/storage/checkpoint"
-	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 const (
@@ -97,7 +95,7 @@ func (n *Node) wasRestoredTo(end offset) bool {
 	var mark struct {
 		LogEnd offset `json:"logEnd"`
 	}
-	data, err := vfs.ReadFile(n.env.FS, filepath.Join(n.env.Dir, checkpoint.RestoredName), 1<<20)
+	data, err := statefile.Restored.In(n.env.FS, n.env.Dir).Bytes()
 	return err == nil && json.Unmarshal(data, &mark) == nil && mark.LogEnd == end
 }
 

@@ -87,7 +87,7 @@ func TestForkEndsWhenMastersHaveRunForADay(t *testing.T) {
 		if q.tables.version == 0 {
 			t.Error("slaves are not told")
 		}
-		if _, err := env.FS.Stat(n.version.path); err == nil {
+		if _, err := env.FS.Stat(n.version.file.Path); err == nil {
 			t.Error("the file is left")
 		}
 	})

@@ -7,18 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
-// versionName is the file that has the version of a member's tables, as a versionContent.
-const versionName = "config/tablesVersion.json"
-
+// versionContent is the content of statefile.TablesVersion.
 type versionContent struct {
 	Version int64   `json:"version"`
 	Run     string  `json:"run,omitempty"` // this broker's own, if it has copied no tables since it was promoted
@@ -41,8 +38,7 @@ func (c versionContent) isPromoted() bool { return c.Run != "" && !c.Demoted }
 // The version is 0 under a master that has no versions. A broker that has had neither a
 // master nor a slave that acknowledges versions saves nothing but its forks.
 type versionFile struct {
-	fsys    vfs.FS
-	path    string
+	file    *statefile.File
 	process string // see Step
 
 	mu              sync.Mutex // held while the file is written
@@ -52,17 +48,11 @@ type versionFile struct {
 }
 
 func (f *versionFile) load(env *Env) {
-	f.fsys, f.path, f.process = env.FS, filepath.Join(env.Dir, versionName), rand.Text()
-	data, err := vfs.ReadFile(f.fsys, f.path, 1<<20)
-	if errors.Is(err, fs.ErrNotExist) {
-		return
-	}
+	f.file, f.process = statefile.TablesVersion.In(env.FS, env.Dir), rand.Text()
 	var c versionContent
-	if err == nil {
-		err = json.Unmarshal(data, &c)
-	}
-	if err != nil {
-		env.Logger.Warn("the version of the tables is unknown", "file", f.path, "err", err)
+	_ = f.file.Read(env.Logger, func(data []byte) error { return json.Unmarshal(data, &c) }) // it logs the damage
+	if f.file.IsMissing() {
+		return
 	}
 	f.now, f.shared = c, !c.Alone
 	f.now.Alone = false
@@ -150,7 +140,7 @@ func (f *versionFile) saveForksLocked() error {
 	case len(f.now.Forks) > 0 || f.now.Demoted:
 		return f.writeLocked(versionContent{Forks: f.now.Forks, Demoted: f.now.Demoted, Alone: true})
 	}
-	if err := f.fsys.Remove(f.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := f.file.FS.Remove(f.file.Path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	f.hasUnsavedForks = false
@@ -237,10 +227,7 @@ func (f *versionFile) saveLocked(c versionContent) error {
 
 func (f *versionFile) writeLocked(c versionContent) error {
 	data, _ := json.Marshal(c) // numbers and texts cannot fail
-	if err := f.fsys.MkdirAll(filepath.Dir(f.path)); err != nil {
-		return err
-	}
-	if err := vfs.WriteFileAtomic(f.fsys, f.path, data); err != nil {
+	if err := f.file.Save(data); err != nil {
 		return err
 	}
 	f.hasUnsavedForks = false

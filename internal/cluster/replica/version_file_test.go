@@ -6,11 +6,12 @@ import (
 
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 func TestRepeatedPromotionChangesNothingUntilItIsSaved(t *testing.T) {
 	disk := faultfs.New(memfs.New())
-	f := versionFile{fsys: disk, path: "/store/" + versionName, now: versionContent{Version: 7}, shared: true}
+	f := versionFile{file: statefile.TablesVersion.In(disk, "/store"), now: versionContent{Version: 7}, shared: true}
 	full := disk.Inject(faultfs.Rule{Ops: faultfs.OpCreate, Err: syscall.ENOSPC})
 	if _, err := f.repeatPromotion(1); err == nil || f.current().Version != 7 || f.isOwn() {
 		t.Fatalf("with a full disk: %+v, %v", f.current(), err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 func TestArchivedQueueThatTheStoreLacksIsReported(t *testing.T) {
@@ -33,14 +34,14 @@ func TestArchivedQueueThatTheStoreLacksIsReported(t *testing.T) {
 		if text := warningsOn(whole); text != "" {
 			t.Errorf("with the whole log:\n%s", text)
 		}
-		ledger := must(vfs.ReadFile(whole, path.Join("/store", ledgerFile), 1<<20))
-		r.check(vfs.WriteFileAtomic(empty, path.Join("/store", ledgerFile), ledger))
+		ledger := must(vfs.ReadFile(whole, path.Join("/store", statefile.Archive.Rel()), 1<<20))
+		r.check(vfs.WriteFileAtomic(empty, path.Join("/store", statefile.Archive.Rel()), ledger))
 		if text := warningsOn(empty); strings.Count(text, "that this store lacks") != 1 || !strings.Contains(text, "topic=T queueID=0 archiveFirst=0 archiveEnd=20") {
 			t.Errorf("with an empty log:\n%s", text)
 		}
 
-		ledger = must(vfs.ReadFile(empty, path.Join("/store", ledgerFile), 1<<20))
-		r.check(vfs.WriteFileAtomic(whole, path.Join("/store", ledgerFile), ledger))
+		ledger = must(vfs.ReadFile(empty, path.Join("/store", statefile.Archive.Rel()), 1<<20))
+		r.check(vfs.WriteFileAtomic(whole, path.Join("/store", statefile.Archive.Rel()), ledger))
 		r.disk, r.fs = whole, whole
 		r.open()
 		r.want(numbers(0, 20))

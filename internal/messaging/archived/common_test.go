@@ -8,11 +8,12 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 // takeTablesOf gives a stopped broker the topics and the ledger of another, as a slave copies them.
 func (r *rig) takeTablesOf(other *rig) {
-	for _, name := range []string{"/store/config/topics.json", "/store/" + ledgerFile} {
+	for _, name := range []string{"/store/config/topics.json", "/store/" + statefile.Archive.Rel()} {
 		r.check(vfs.WriteFileAtomic(r.disk, name, must(vfs.ReadFile(other.disk, name, 1<<20))))
 	}
 }

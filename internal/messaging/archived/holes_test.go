@@ -11,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -346,7 +347,7 @@ func withInheritedHole(t *testing.T, f func(master *rig, startSlave func() *rig)
 		r.wantError(numbers(0, 10), "offset 10")
 		f(r, func() *rig {
 			r.stop()
-			for _, name := range []string{"/store/config/topics.json", path.Join("/store", ledgerFile)} {
+			for _, name := range []string{"/store/config/topics.json", path.Join("/store", statefile.Archive.Rel())} {
 				r.check(vfs.WriteFileAtomic(slave.disk, name, must(vfs.ReadFile(r.disk, name, 1<<20))))
 			}
 			r.open()

@@ -6,24 +6,19 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/vfs"
-	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
-// ledgerFile is below the store's directory.
-const ledgerFile = "config/archive.json"
-
 // A ledger is the file config/archive.json. The JSON keys of its types are the format; some differ from the Go names.
 type ledger struct {
-	fs   vfs.FS
-	path string
+	file *statefile.File
 
 	// saving is held across a write of the file, and guards saved.
 	saving sync.Mutex
@@ -109,8 +104,8 @@ func (m *byQueue[V]) put(name string, queueID int32, v V, isPresent bool) {
 
 // loadLedger returns an empty ledger beside an error.
 func loadLedger(fsys vfs.FS, dir string) (*ledger, error) {
-	l := &ledger{fs: fsys, path: filepath.Join(dir, ledgerFile)}
-	_, _, err := javajson.Load(fsys, l.path, func(c ledgerContent) { l.content = c })
+	l := &ledger{file: statefile.Archive.In(fsys, dir)}
+	err := statefile.Load(l.file, nil, func(c ledgerContent) { l.content = c })
 	l.content.dropInvalid()
 	data, shared := l.encode()
 	l.saved = data
@@ -180,10 +175,7 @@ func (l *ledger) save() error {
 	if bytes.Equal(data, l.saved) {
 		return nil
 	}
-	if err := l.fs.MkdirAll(filepath.Dir(l.path)); err != nil {
-		return err
-	}
-	if err := vfs.WriteFileAtomic(l.fs, l.path, data); err != nil {
+	if err := l.file.Save(data); err != nil {
 		return err
 	}
 	l.saved = data
@@ -202,7 +194,7 @@ func (s *Store) TakeLedger(data []byte) error {
 	var theirs groupLedger
 	if data != nil {
 		if err := json.Unmarshal(data, &theirs); err != nil {
-			return fmt.Errorf("the %s of another member: %w", ledgerFile, err)
+			return fmt.Errorf("the %s of another member: %w", statefile.Archive.Rel(), err)
 		}
 		theirs.dropInvalid()
 	}

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 var slips = map[string]func(*rig){
@@ -37,7 +37,7 @@ func TestCopyOfADirectoryDestroysNothingOfTheOriginal(t *testing.T) {
 							original.check(original.bucket.Delete(background, name))
 						}
 						original.check(original.bucket.Create(background, description, []byte(`{"format":1,"topic":"T","created":1}`)))
-						original.check(original.disk.Remove("/store/" + ledgerFile))
+						original.check(original.disk.Remove("/store/" + statefile.Archive.Rel()))
 						original.check(original.disk.SyncDir("/store/config"))
 					}
 					twin := original.copyOfDirectory()
@@ -235,7 +235,7 @@ func FuzzLedger(f *testing.F) {
 	f.Add(`{"deleted":[{"id":".."}],"group":"../x","claims":["a/b"],"member":{"departures":{"T":{"0":[{"from":1,"to":2}]}}}}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		disk := memfs.New()
-		if err := errors.Join(disk.MkdirAll("/s/config"), vfs.WriteFileAtomic(disk, "/s/"+ledgerFile, []byte(text))); err != nil {
+		if err := errors.Join(disk.MkdirAll("/s/config"), vfs.WriteFileAtomic(disk, "/s/"+statefile.Archive.Rel(), []byte(text))); err != nil {
 			t.Fatal(err)
 		}
 		l, _ := loadLedger(disk, "/s")
@@ -272,7 +272,7 @@ func TestCopyWithoutItsLedgerMeetsTheOriginal(t *testing.T) {
 	withRig(t, forADay, func(r *rig) {
 		r.archiveNumbers(0, 20)
 		twin := r.copyOfDirectory()
-		twin.check(twin.disk.Remove("/store/" + ledgerFile))
+		twin.check(twin.disk.Remove("/store/" + statefile.Archive.Rel()))
 		twin.open()
 		twin.pass(20 * time.Second)
 		_ = twin.purge(Purge{Erase: true}) // it is refused
@@ -285,8 +285,8 @@ func TestCopyWithoutItsLedgerMeetsTheOriginal(t *testing.T) {
 // restoredCopy returns a directory as a restore with a shared archive leaves it.
 func (r *rig) restoredCopy() *rig {
 	restored := r.copyOfDirectory()
-	r.check(restored.disk.Remove("/store/" + ledgerFile))
-	r.check(vfs.WriteFileAtomic(restored.disk, "/store/"+checkpoint.RestoredName, fmt.Appendf(nil, `{"restoredAt":%d}`, time.Now().UnixMilli())))
+	r.check(restored.disk.Remove("/store/" + statefile.Archive.Rel()))
+	r.check(vfs.WriteFileAtomic(restored.disk, "/store/"+statefile.Restored.Rel(), fmt.Appendf(nil, `{"restoredAt":%d}`, time.Now().UnixMilli())))
 	return restored
 }
 

@@ -1,21 +1,20 @@
 package archived
 
 import (
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/archive"
-	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
 
-// A restoreCache caches the file checkpoint.RestoredName.
+// A restoreCache caches the file statefile.Restored.
 type restoreCache struct {
 	loading sync.Mutex // keeps a read of the old file from outlasting a change
 	content atomic.Pointer[archive.Restore]
@@ -30,7 +29,7 @@ func (s *Store) restore() (r archive.Restore, err error) {
 	}
 	m.loading.Lock()
 	defer m.loading.Unlock()
-	_, _, err = javajson.Load(s.fs, filepath.Join(s.Dir(), checkpoint.RestoredName), func(c archive.Restore) { r = c })
+	_, _, err = javajson.Load(s.fs, statefile.Restored.PathIn(s.Dir()), func(c archive.Restore) { r = c })
 	if err == nil {
 		m.content.Store(new(r))
 	}

@@ -26,6 +26,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -331,12 +332,12 @@ func (r *rig) fork() {
 	r.stop()
 	earlier := r.disk.CrashClone(memfs.LoseUnsynced)
 	r.open()
-	ledger := must(vfs.ReadFile(r.disk, path.Join("/store", ledgerFile), 1<<20))
+	ledger := must(vfs.ReadFile(r.disk, path.Join("/store", statefile.Archive.Rel()), 1<<20))
 	r.put("T", "lost", "lost")
 	r.expireLog()
 	r.stop()
 	r.disk, r.fs = earlier, earlier
-	r.check(vfs.WriteFileAtomic(earlier, path.Join("/store", ledgerFile), ledger))
+	r.check(vfs.WriteFileAtomic(earlier, path.Join("/store", statefile.Archive.Rel()), ledger))
 	r.open()
 	if r.pass(5 * time.Second); len(r.generationIDs()) != before+1 {
 		r.t.Fatalf("the generations are %v: %+v", r.generationIDs(), r.Status())

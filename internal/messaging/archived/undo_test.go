@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -449,7 +450,7 @@ func TestOldGenerationOfAnEarlierReleaseIsErased(t *testing.T) {
 				r.takeAway(slices.Concat(description, r.objects("=owner")))
 				r.stop()
 				r.check(r.bucket.Create(background, description[0], []byte(`{"format":1,"topic":"T","created":1}`)))
-				r.check(r.disk.Remove(path.Join("/store", ledgerFile)))
+				r.check(r.disk.Remove(path.Join("/store", statefile.Archive.Rel())))
 				r.open()
 				r.pass(time.Minute)
 				r.fork()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -28,7 +29,7 @@ func (k *Keeper) Run(ctx context.Context) {
 		var failures base.RefusalLog
 		for base.Sleep(ctx, leftOutInterval) {
 			if err := k.expireLeftOut(); err != nil {
-				failures.Note(k.env.Log, slog.LevelWarn, leftOutFile, "cannot save what this member lacks of the log", "err", err)
+				failures.Note(k.env.Log, slog.LevelWarn, statefile.LeftOut.Name, "cannot save what this member lacks of the log", "err", err)
 			}
 		}
 	})

@@ -3,14 +3,11 @@ package lifetime
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"maps"
-	"path/filepath"
 	"slices"
 	"sync"
 
-	"github.com/gantrymq/gantry/internal/vfs"
-	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -18,9 +15,6 @@ import (
 // look as if retention had removed that part, so only a saved description can tell the two apart. The member gets it
 // from the broker that it copies, before the first byte of the log, and passes it on to those that copy from it.
 // Brokers that have the part never get one.
-
-// leftOutFile is below the store's directory.
-const leftOutFile = "config/leftOut.json"
 
 // LeftOut describes the part of its group's log that a member has never had. A value is replaced,
 // and never changed.
@@ -62,8 +56,8 @@ func (k *Keeper) WaitingFrom() message.PhysicalOffset {
 
 // leftOutState is what a Keeper knows of the part that its log lacks.
 type leftOutState struct {
-	saving  sync.Mutex // held across a write of the file
-	damaged bool       // the file could not be read at the start
+	saving sync.Mutex // held across a write of the file
+	file   *statefile.File
 
 	mu      sync.Mutex // held across no call
 	part    *LeftOut   // nil: the log lacks nothing
@@ -73,19 +67,14 @@ type leftOutState struct {
 	unsaved bool
 }
 
-func (k *Keeper) leftOutPath() string { return filepath.Join(k.env.Store.Dir(), leftOutFile) }
-
 func (k *Keeper) loadLeftOut() {
-	_, cause, err := javajson.Load(k.env.Store.Options().FS, k.leftOutPath(), func(p LeftOut) {
+	k.leftOut.file = statefile.LeftOut.In(k.env.Store.Options().FS, k.env.Store.Dir())
+	_ = statefile.Load(k.leftOut.file, k.env.Log, func(p LeftOut) {
 		k.leftOut.known, k.leftOut.ended = true, setOf(p.Ended)
 		if p.From < p.To {
 			k.leftOut.part = &p
 		}
-	})
-	if err := errors.Join(cause, err); err != nil {
-		k.leftOut.damaged = true
-		k.env.Log.Warn("cannot read what this member has left out when it joined; it goes by the start of its log", "file", leftOutFile, "err", err)
-	}
+	}) // it logs the damage
 }
 
 func setOf(names []string) map[string]bool {
@@ -108,9 +97,8 @@ func (k *Keeper) saveLeftOut() (err error) {
 	if !unsaved {
 		return nil
 	}
-	fsys, name := k.env.Store.Options().FS, k.leftOutPath()
 	data, _ := json.Marshal(part) // it has only numbers and text
-	if err = errors.Join(fsys.MkdirAll(filepath.Dir(name)), vfs.WriteFileAtomic(fsys, name, append(data, '\n'))); err != nil {
+	if err = l.file.Save(append(data, '\n')); err != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.unsaved = true

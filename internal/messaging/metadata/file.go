@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -21,8 +21,7 @@ var ErrFull = errors.New("too many entries")
 // file is a configuration file, with its .bak, and how far it is behind the
 // content in memory.
 type file struct {
-	fsys   vfs.FS
-	path   string
+	*statefile.File
 	logger *slog.Logger
 	// missing says that opening found neither the file nor its .bak.
 	missing bool
@@ -38,40 +37,33 @@ type file struct {
 	saving struct {
 		sync.Mutex        // held across the writing
 		saved      uint64 // the changes that the file has
-		saver      javajson.Saver
-		dirExists  bool
 	}
 }
 
-func (f *file) init(fsys vfs.FS, dir, name string, logger *slog.Logger) {
-	logger = base.LoggerOrDiscard(logger)
-	f.fsys, f.path, f.logger = fsys, filepath.Join(dir, name), logger
+func (f *file) init(fsys vfs.FS, dir string, row *statefile.Row, logger *slog.Logger) {
+	f.File, f.logger = row.InDir(fsys, dir), base.LoggerOrDiscard(logger)
 }
 
 // warn logs a warning that names the file.
 func (f *file) warn(msg string, args ...any) {
-	f.logger.Warn(msg, append([]any{"file", f.path}, args...)...)
+	f.logger.Warn(msg, append([]any{"file", f.Path}, args...)...)
 }
 
 // load reads the file, or its .bak, and hands the content to use. It does not
 // call use when neither exists.
 func load[T any](f *file, use func(T)) error {
-	used, cause, err := javajson.Load(f.fsys, f.path, use)
-	switch {
+	switch err := statefile.Load(f.File, f.logger, use); {
 	case err != nil:
-		return fmt.Errorf("neither %s nor its .bak can be used: put a good copy in place of the first, or move both away to start without: %w", f.path, err)
-	case used == "":
+		return err
+	case f.IsMissing():
 		f.missing = true
-		f.logger.Debug("no such file yet", "file", f.path)
-	case used == f.path:
-		f.logger.Info("configuration file read", "file", f.path)
-	default:
-		if cause != nil {
-			f.logger.Error("configuration file is damaged, its backup is used", "file", f.path, "used", used, "err", cause)
-		} else {
-			f.logger.Warn("configuration file is missing, its backup is used", "file", f.path, "used", used)
+		f.logger.Debug("no such file yet", "file", f.Path)
+	case f.Used == f.Path:
+		f.logger.Info("configuration file read", "file", f.Path)
+	case f.Used != "":
+		if !f.Damaged {
+			f.warn("configuration file is missing, its backup is used", "used", f.Used)
 		}
-		f.saving.saver.Damaged = cause != nil
 		f.changes.Add(1) // so that there is a main file again
 	}
 	return nil
@@ -91,36 +83,26 @@ func (f *file) save(encode func() []byte) error {
 	}
 	data := encode()
 	if len(data) > javajson.MaxSize {
-		return fmt.Errorf("save %s: %d bytes are more than the %d that could be read again", f.path, len(data), javajson.MaxSize)
+		return fmt.Errorf("save %s: %d bytes are more than the %d that could be read again", f.Path, len(data), javajson.MaxSize)
 	}
 	if f.beforeWrite != nil {
 		if err := f.beforeWrite(); err != nil {
-			return fmt.Errorf("save %s: %w", f.path, err)
+			return fmt.Errorf("save %s: %w", f.Path, err)
 		}
 	}
-	if err := f.replaceLocked(data); err != nil {
-		s.dirExists = false
-		return fmt.Errorf("save %s: %w", f.path, err)
+	err := f.Save(data)
+	f.HasDir = err == nil
+	if err != nil {
+		return fmt.Errorf("save %s: %w", f.Path, err)
 	}
 	if f.afterFirstWrite != nil {
 		if err := f.afterFirstWrite(); err != nil {
-			return fmt.Errorf("save %s: %w", f.path, err)
+			return fmt.Errorf("save %s: %w", f.Path, err)
 		}
 		f.afterFirstWrite = nil
 	}
 	s.saved = n
 	return nil
-}
-
-func (f *file) replaceLocked(data []byte) error {
-	s := &f.saving
-	if !s.dirExists {
-		if err := f.fsys.MkdirAll(filepath.Dir(f.path)); err != nil {
-			return err
-		}
-		s.dirExists = true
-	}
-	return s.saver.Save(f.fsys, f.path, data)
 }
 
 func nowMillis() int64 { return time.Now().UnixMilli() }

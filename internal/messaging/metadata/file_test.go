@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -487,7 +488,7 @@ func TestCrash(t *testing.T) {
 func TestTooLargeToSave(t *testing.T) {
 	fsys := memfs.New()
 	f := new(file)
-	f.init(fsys, configDir, "x.json", nil)
+	f.init(fsys, configDir, &statefile.Row{Name: "x.json", Method: statefile.Rotated}, nil)
 	f.changes.Add(1)
 	big := make([]byte, 256<<20+1)
 	if err := f.save(func() []byte { return big }); err == nil || exists(fsys, "x.json") {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/sqlfilter"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -86,13 +87,13 @@ func OpenFilters(fsys vfs.FS, dir string, logger *slog.Logger) (*Filters, error)
 		return nil, err
 	}
 	f := &Filters{bloom: bloom, now: nowMillis}
-	f.file.init(fsys, dir, "consumerFilter.json", logger)
+	f.file.init(fsys, dir, statefile.Filters, logger)
 	topics := make(map[string][]*Filter)
 	err = load(&f.file, func(c filtersContent) {
 		f.kept = c.kept
 		if why := c.misfit(bloom); why != "" {
 			f.file.logger.Error("filters in the file are discarded, they were made with other parameters of the Bloom filter",
-				"file", f.file.path, "filters", len(c.filters), "reason", why)
+				"file", f.file.Path, "filters", len(c.filters), "reason", why)
 			f.file.changes.Add(1)
 			return
 		}
@@ -122,7 +123,7 @@ func (f *Filters) revive(e *Filter) {
 	}
 	var err error
 	if e.Expr, err = compile(e.Type, e.Expression); err != nil {
-		f.file.logger.Warn("filter in the file does not compile", "file", f.file.path, "topic", e.Topic, "group", e.Group, "err", err)
+		f.file.logger.Warn("filter in the file does not compile", "file", f.file.Path, "topic", e.Topic, "group", e.Group, "err", err)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -56,7 +57,7 @@ type groupEntry struct {
 // store, and adds the groups that every broker has.
 func OpenGroups(fsys vfs.FS, dir string, logger *slog.Logger) (*Groups, error) {
 	g := new(Groups)
-	g.file.init(fsys, dir, "subscriptionGroup.json", logger)
+	g.file.init(fsys, dir, statefile.Groups, logger)
 	entries := make(map[string]*groupEntry)
 	for _, name := range systemGroups {
 		entries[name] = &groupEntry{config: newGroup(name)}
@@ -77,11 +78,11 @@ func OpenGroups(fsys vfs.FS, dir string, logger *slog.Logger) (*Groups, error) {
 		return nil, err
 	}
 	for _, name := range sortedKeys(g.kept.unserved) {
-		g.file.logger.Error("group in the file cannot be served", "file", g.file.path, "group", name, "err", g.kept.unserved[name].err)
+		g.file.logger.Error("group in the file cannot be served", "file", g.file.Path, "group", name, "err", g.kept.unserved[name].err)
 	}
 	for _, name := range sortedKeys(entries) {
 		if retries := entries[name].config.RetryMaxTimes; retries < 0 {
-			g.file.logger.Warn("a negative retryMaxTimes "+negativeRetries, "file", g.file.path, "group", name, "retryMaxTimes", retries)
+			g.file.logger.Warn("a negative retryMaxTimes "+negativeRetries, "file", g.file.Path, "group", name, "retryMaxTimes", retries)
 		}
 	}
 	warnOfIdle(&g.file, groupAttributes, entries, func(e *groupEntry) map[string]string { return e.config.Attributes })

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -32,7 +33,7 @@ func TestLightOffsetsAreWhereJavaKeepsThem(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = `"offsetTable":{"%LMQ%$Talk$a@G":{0:3},"%LMQ%$Talk$a@H":{0:4},"T@%LMQ%g":{1:2}},"lmqOffsetTable":{"%LMQ%home%+%@%LMQ%GID@@@größe":5}}`
-	if got := readFile(t, fsys, lightOffsetsFile); !strings.HasSuffix(got, want) {
+	if got := readFile(t, fsys, statefile.LightOffsets.Name); !strings.HasSuffix(got, want) {
 		t.Errorf("the file is %s", got)
 	}
 	if d := cmp.Diff(o.Table().OffsetTable, openOffsets(t, fsys).Table().OffsetTable); d != "" {
@@ -60,8 +61,8 @@ func TestNewerFileOfOffsetsWinsAtEveryCrash(t *testing.T) {
 		want := OffsetTable{"T@G": {0: c.want}, "%LMQ%a@%LMQ%g": {0: 5}}
 		for k, crashed := 0, true; crashed; k++ {
 			fsys := memfs.NewCrashable(1)
-			writeFile(t, fsys, lightOffsetsFile, `{`+c.light+`"lmqOffsetTable":{"%LMQ%a@%LMQ%g":5},"offsetTable":{"T@G":{0:2}}}`)
-			writeFile(t, fsys, plainOffsetsFile, `{`+c.plain+`"offsetTable":{"T@G":{0:1}}}`)
+			writeFile(t, fsys, statefile.LightOffsets.Name, `{`+c.light+`"lmqOffsetTable":{"%LMQ%a@%LMQ%g":5},"offsetTable":{"T@G":{0:2}}}`)
+			writeFile(t, fsys, statefile.Offsets.Name, `{`+c.plain+`"offsetTable":{"T@G":{0:1}}}`)
 			fault := faultfs.CrashAt(fsys, k)
 			if o, err := OpenLightOffsets(fault, configDir, nil); err == nil {
 				_ = o.Save() // it fails if the crash comes first
@@ -182,7 +183,7 @@ func TestDeletedOffsetsAreCopiedAsChanges(t *testing.T) {
 }
 
 func TestLargeTableOfOffsetsIsSavedWhole(t *testing.T) {
-	o := newOffsets(memfs.New(), "/", lightOffsetsFile, nil)
+	o := newOffsets(memfs.New(), "/", statefile.LightOffsets, nil)
 	o.light = true
 	for i := range int64(maxSortedPairs/2 + 1) {
 		queue := "%LMQ%" + strconv.FormatInt(i, 10)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 // maxModes keeps the file of the modes below javajson.MaxSize.
@@ -49,11 +50,8 @@ func (c modesContent) byPair() map[pair]Mode {
 // change sets the file aside: groups consume without it too.
 func OpenModes(fsys vfs.FS, dir string, logger *slog.Logger) *Modes {
 	m := &Modes{table: make(map[pair]Mode)}
-	m.file.init(fsys, dir, "messageRequestMode.json", logger)
-	if err := load(&m.file, func(c modesContent) { m.table = c.byPair() }); err != nil {
-		m.file.logger.Error("all groups get the default consume mode; set theirs again with setConsumeMode", "err", err)
-		m.file.saving.saver.Damaged = true
-	}
+	m.file.init(fsys, dir, statefile.Modes, logger)
+	_ = load(&m.file, func(c modesContent) { m.table = c.byPair() }) // it logs the damage
 	return m
 }
 

@@ -35,7 +35,7 @@ const offsetShards = 64
 // Pending resets are not saved, but the target is an offset like others.
 type Offsets struct {
 	file   file
-	light  bool // the file is lightOffsetsFile
+	light  bool // the file is statefile.LightOffsets
 	seed   maphash.Seed
 	shards [offsetShards]offsetShard
 	size   atomic.Int64 // of everything, as maxOffsetsSize counts

@@ -9,37 +9,29 @@ import (
 	"path/filepath"
 
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
-)
-
-// A broker with LMQs keeps all offsets, also those of ordinary topics, in lightOffsetsFile.
-// RocketMQ reads only the file that its settings name, and so loses its offsets when they change.
-const (
-	plainOffsetsFile = "consumerOffset.json"
-	lightOffsetsFile = "lmqConsumerOffset.json"
-	// replacedOffsetsFile is plainOffsetsFile after lightOffsetsFile has taken its place.
-	replacedOffsetsFile = "consumerOffset.replaced.json"
 )
 
 // OpenOffsets reads consumerOffset.json in dir, the directory config of a store. Without that
 // file it takes the offsets over from lmqConsumerOffset.json, which it never writes.
 func OpenOffsets(fsys vfs.FS, dir string, logger *slog.Logger) (*Offsets, error) {
-	o := newOffsets(fsys, dir, plainOffsetsFile, logger)
+	o := newOffsets(fsys, dir, statefile.Offsets, logger)
 	if err := load(&o.file, o.use); err != nil {
 		return nil, err
 	}
 	var light file
-	light.init(fsys, dir, lightOffsetsFile, nil)
+	light.init(fsys, dir, statefile.LightOffsets, nil)
 	if !o.file.missing {
-		if _, err := fsys.Stat(light.path); err == nil {
-			o.file.warn("offsets of a broker with light queues are ignored in favour of this file", "ignored", light.path)
+		if _, err := fsys.Stat(light.Path); err == nil {
+			o.file.warn("offsets of a broker with light queues are ignored in favour of this file", "ignored", light.Path)
 		}
 		return o, nil
 	}
 	err := load(&light, func(c offsetsContent) {
 		o.use(c)
 		o.file.missing = false
-		o.file.warn("offsets are taken over from a broker with light queues", "from", light.path)
+		o.file.warn("offsets are taken over from a broker with light queues", "from", light.Path)
 	})
 	if err != nil {
 		return nil, err
@@ -48,12 +40,13 @@ func OpenOffsets(fsys vfs.FS, dir string, logger *slog.Logger) (*Offsets, error)
 }
 
 // OpenLightOffsets is OpenOffsets for a broker with LMQs, which writes lmqConsumerOffset.json.
+// RocketMQ reads only the file that its settings name, and so loses its offsets when they change.
 // A consumerOffset.json is taken over if it is the newer file, and the first Save renames it.
 func OpenLightOffsets(fsys vfs.FS, dir string, logger *slog.Logger) (*Offsets, error) {
-	o := newOffsets(fsys, dir, lightOffsetsFile, logger)
+	o := newOffsets(fsys, dir, statefile.LightOffsets, logger)
 	o.light = true
 	var plainFile file
-	plainFile.init(fsys, dir, plainOffsetsFile, logger)
+	plainFile.init(fsys, dir, statefile.Offsets, logger)
 	var light, plain offsetsContent
 	err := errors.Join(load(&o.file, func(c offsetsContent) { light = c }), load(&plainFile, func(c offsetsContent) { plain = c }))
 	if err != nil {
@@ -70,15 +63,15 @@ func OpenLightOffsets(fsys vfs.FS, dir string, logger *slog.Logger) (*Offsets, e
 		for p, queues := range light.pairs {
 			if _, ok := plain.pairs[p]; !ok && message.IsLight(p.group) {
 				if err := plain.set(p, queues); err != nil {
-					return nil, fmt.Errorf("%s with %s: %w", o.file.path, plainFile.path, err)
+					return nil, fmt.Errorf("%s with %s: %w", o.file.Path, plainFile.Path, err)
 				}
 			}
 		}
 		o.use(plain)
-		o.file.logger.Info("offsets are taken over into the file of a broker with light queues", "file", o.file.path, "from", plainFile.path)
+		o.file.logger.Info("offsets are taken over into the file of a broker with light queues", "file", o.file.Path, "from", plainFile.Path)
 	} else {
 		o.use(light)
-		o.file.warn("older offsets are ignored in favour of this file", "ignored", plainFile.path)
+		o.file.warn("older offsets are ignored in favour of this file", "ignored", plainFile.Path)
 	}
 	o.file.missing = false
 	o.file.afterFirstWrite = func() error { return retirePlainOffsets(fsys, dir) }
@@ -93,8 +86,8 @@ func isNewer(plainFile *file, plain offsetsContent, lightFile *file, light offse
 	if plain.version.Timestamp == 0 || light.version.Timestamp != 0 {
 		return plain.version.Timestamp > light.version.Timestamp
 	}
-	p, _ := plainFile.fsys.Stat(plainFile.path) // a file of which only the backup is left counts as old
-	l, _ := lightFile.fsys.Stat(lightFile.path)
+	p, _ := plainFile.FS.Stat(plainFile.Path) // a file of which only the backup is left counts as old
+	l, _ := lightFile.FS.Stat(lightFile.Path)
 	return p.ModTime >= l.ModTime
 }
 
@@ -102,7 +95,7 @@ func isNewer(plainFile *file, plain offsetsContent, lightFile *file, light offse
 // release, would otherwise prefer their outdated offsets.
 func retirePlainOffsets(fsys vfs.FS, dir string) error {
 	for _, suffix := range []string{".bak", ""} {
-		err := fsys.Rename(filepath.Join(dir, plainOffsetsFile+suffix), filepath.Join(dir, replacedOffsetsFile+suffix))
+		err := fsys.Rename(filepath.Join(dir, statefile.Offsets.Name+suffix), filepath.Join(dir, statefile.ReplacedOffsets.Name+suffix))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -110,9 +103,9 @@ func retirePlainOffsets(fsys vfs.FS, dir string) error {
 	return fsys.SyncDir(dir)
 }
 
-func newOffsets(fsys vfs.FS, dir, name string, logger *slog.Logger) *Offsets {
+func newOffsets(fsys vfs.FS, dir string, row *statefile.Row, logger *slog.Logger) *Offsets {
 	o := &Offsets{seed: maphash.MakeSeed(), logEnd: func() int64 { return 0 }}
-	o.file.init(fsys, dir, name, logger)
+	o.file.init(fsys, dir, row, logger)
 	for i := range o.shards {
 		o.shards[i].pairs = make(map[pair]*groupOffsets)
 	}

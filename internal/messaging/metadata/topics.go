@@ -11,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -73,7 +74,7 @@ type topicEntry struct {
 // adds the topics that every broker has.
 func OpenTopics(fsys vfs.FS, dir string, d Defaults, logger *slog.Logger) (*Topics, error) {
 	t := &Topics{system: make(map[string]bool), deleted: make(map[string]bool), honoursReserveTime: d.HonoursReserveTime}
-	t.file.init(fsys, dir, "topics.json", logger)
+	t.file.init(fsys, dir, statefile.Topics, logger)
 	builtIn := d.topics()
 	entries := make(map[string]*topicEntry, len(builtIn))
 	for _, name := range systemTopics {
@@ -105,7 +106,7 @@ func OpenTopics(fsys vfs.FS, dir string, d Defaults, logger *slog.Logger) (*Topi
 		return nil, err
 	}
 	for _, name := range sortedKeys(t.kept.unserved) {
-		t.file.logger.Error("topic in the file cannot be served", "file", t.file.path, "topic", name, "err", t.kept.unserved[name].err)
+		t.file.logger.Error("topic in the file cannot be served", "file", t.file.Path, "topic", name, "err", t.kept.unserved[name].err)
 	}
 	if reply := d.ClusterName + replySuffix; ValidTopic(reply) != nil {
 		t.file.logger.Warn("request and reply need a brokerClusterName that is legal in a topic name: letters, digits, %, |, _ and -", "topic", reply)

@@ -50,7 +50,7 @@ func (t *Topics) fillRoomLocked() bool {
 			return false
 		}
 	}
-	if !t.onDisk.room.fill(t.file.fsys, t.file.path, text) {
+	if !t.onDisk.room.fill(t.file.FS, t.file.Path, text) {
 		return false
 	}
 	t.onDisk.changes += uint64(len(added))

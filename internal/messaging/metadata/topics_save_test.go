@@ -48,7 +48,7 @@ func TestCommitCrash(t *testing.T) {
 		mem := memfs.NewCrashable(int64(k))
 		topics := withRoom(t, mem)
 		version, fsys := topics.Version(), faultfs.CrashAt(mem, k)
-		topics.file.fsys = fsys
+		topics.file.FS = fsys
 		var acked []string
 		for _, n := range []int{1, 40, 7} {
 			if names := addTopics(t, topics, strings.Repeat("N", n), n); topics.Commit() == nil && !fsys.Crashed() {

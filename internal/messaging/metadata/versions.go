@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -71,11 +72,8 @@ type versionsContent struct {
 // sets the file aside: members report their subscriptions again.
 func OpenVersions(fsys vfs.FS, dir string, logger *slog.Logger) *Versions {
 	v := &Versions{table: VersionTable{}}
-	v.file.init(fsys, dir, "subscriptionVersions.json", logger)
-	if err := load(&v.file, func(c versionsContent) { maps.Copy(v.table, c.Groups) }); err != nil {
-		v.file.logger.Error("subscriptions that have no member now are forgotten; start their members before the others", "err", err)
-		v.file.saving.saver.Damaged = true
-	}
+	v.file.init(fsys, dir, statefile.Subscriptions, logger)
+	_ = load(&v.file, func(c versionsContent) { maps.Copy(v.table, c.Groups) }) // it logs the damage
 	return v
 }
 
@@ -97,7 +95,7 @@ func (v *Versions) Set(group string, versions []Version) error {
 	if table[group] = versions; len(versions) == 0 {
 		delete(table, group)
 	} else if len(encodeVersions(table)) > maxVersionBytes {
-		return fmt.Errorf("%s: the subscriptions of group %s: %w", v.file.path, group, ErrFull)
+		return fmt.Errorf("%s: the subscriptions of group %s: %w", v.file.Path, group, ErrFull)
 	}
 	v.table = table
 	v.file.changes.Add(1)

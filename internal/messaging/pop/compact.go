@@ -2,7 +2,6 @@ package pop
 
 import (
 	"encoding/json"
-	"path/filepath"
 	"sort"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -198,12 +197,8 @@ func (t *Tracker) saveOrders() error {
 			}
 		}
 	})
-	name := filepath.Join(t.env.Dir, orderFile)
 	data, _ := json.Marshal(content) // it has only numbers and text
-	err := t.env.FS.MkdirAll(filepath.Dir(name))
-	if err == nil {
-		err = t.orderSaver.Save(t.env.FS, name, data)
-	}
+	err := t.orderFile.Save(data)
 	if err != nil {
 		t.ordersChanged.Store(true)
 	}

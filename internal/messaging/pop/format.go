@@ -16,8 +16,6 @@ import (
 
 // The disk format; see docs/internals/format/pop.md.
 const (
-	orderFile = "config/consumerOrderInfo.json"
-
 	// Tags of RocketMQ's revive records.
 	tagCheckPoint = "ck"
 	tagAck        = "ack"

@@ -96,7 +96,7 @@ func TestOrderedPopBlocksWithoutItsFile(t *testing.T) {
 
 func TestDamagedOrderFileIsReportedAndSetAside(t *testing.T) {
 	withRig(t, func(r *rig) {
-		const name, good = "/s/" + orderFile, `{"table":{}}`
+		const name, good = "/s/config/consumerOrderInfo.json", `{"table":{}}`
 		r.Stop()
 		r.want(r.env.FS.MkdirAll("/s/config"), nil)
 		r.want(vfs.WriteFileAtomic(r.env.FS, name, []byte("{")), nil)

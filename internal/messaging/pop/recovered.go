@@ -4,13 +4,12 @@ import (
 	"context"
 	"fmt"
 	"hash/maphash"
-	"path/filepath"
 	"slices"
 	"strconv"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -98,11 +97,11 @@ func (t *Tracker) readRecoveredState(ctx context.Context, keepDone bool) (*recov
 	return s, nil
 }
 
-// readOrders reads orderFile. Damage is only logged, because it loses no message: the consumer
-// offset of an ordered group stays at its first unacknowledged message.
+// readOrders reads orderFile. Damage is only logged.
 func (s *recoveredState) readOrders() {
-	name := filepath.Join(s.tracker.env.Dir, orderFile)
-	_, cause, err := javajson.Load(s.tracker.env.FS, name, func(o orders) {
+	t := s.tracker
+	t.orderFile = statefile.PopOrders.In(t.env.FS, t.env.Dir)
+	_ = statefile.Load(t.orderFile, t.env.Log, func(o orders) {
 		for key, pops := range o.Table {
 			topic, group, _ := base.SplitOffsetKey(key)
 			for id, p := range pops {
@@ -110,12 +109,6 @@ func (s *recoveredState) readOrders() {
 			}
 		}
 	})
-	if err != nil {
-		s.tracker.env.Log.Warn("file cannot be read, ordered groups get their unacknowledged messages again at once", "file", name, "err", err)
-	} else if cause != nil {
-		s.tracker.env.Log.Warn("file is damaged and its backup is used, ordered groups may get unacknowledged messages again at once", "file", name, "err", cause)
-	}
-	s.tracker.orderSaver.Damaged = err != nil || cause != nil
 }
 
 // replayFrom returns the offset from which recovery reads a revive queue. Unlike other groups, the

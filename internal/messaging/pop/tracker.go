@@ -16,7 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/vfs"
-	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -88,7 +88,7 @@ type Tracker struct {
 	// is taken before the lock of a groupTopic.
 	lifecycleMu  sync.Mutex
 	reviveQueues []base.Queue // all queues that may get revive records; nil while stopped
-	orderSaver   javajson.Saver
+	orderFile    *statefile.File
 	wereOpen     int // checkpoints, at the last Compact
 	passed       passedRecords
 

@@ -97,7 +97,7 @@ type Changes struct {
 	// WaitingFrom is the master's lifetime.Keeper.WaitingFrom. Earlier releases send neither it nor LeftOut.
 	WaitingFrom *message.PhysicalOffset `json:"waitingFrom,omitempty"`
 	LeftOut     *lifetime.LeftOut       `json:"leftOut,omitempty"`
-	// Restored comes with Removals from a broker that has the file checkpoint.RestoredName, and is its content.
+	// Restored comes with Removals from a broker that has the file statefile.Restored, and is its content.
 	Restored []byte `json:"restored,omitempty"`
 	// ArchiveDigest is that of the archive's ledger, and is missing in the response of an earlier
 	// release. Archive is the ledger, if it differs from the one in the request.

@@ -3,29 +3,21 @@ package roles
 import (
 	"bytes"
 	"context"
-	"errors"
-	"io/fs"
-	"path/filepath"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
-	"github.com/gantrymq/gantry/internal/storage/checkpoint"
-	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 // A restored broker does not write to its original's back-up and archive. Its slaves have the same
 // log, so they need the same mark before they are promoted. Conversely, a restored directory that
 // has become a slave of the original group loses its mark.
 
-func (r *Roles) restoredPath() string { return filepath.Join(r.Store.Dir(), checkpoint.RestoredName) }
+func (r *Roles) markFile() *statefile.File {
+	return statefile.Restored.In(r.Store.Options().FS, r.Store.Dir())
+}
 
 // restoredMark returns the content of the mark, or nil.
-func (r *Roles) restoredMark() ([]byte, error) {
-	mark, err := vfs.ReadFile(r.Store.Options().FS, r.restoredPath(), 1<<16)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return mark, err
-}
+func (r *Roles) restoredMark() ([]byte, error) { return r.markFile().Bytes() }
 
 // CatchUpRestoredMark implements replica.Broker.
 func (r *Roles) CatchUpRestoredMark(ctx context.Context, slave replica.Peer) error {
@@ -48,7 +40,6 @@ func (r *Roles) regainRestoredMark(theirs []byte) error {
 }
 
 func (r *Roles) copyRestoredMark(theirs []byte) error {
-	fsys, name := r.Store.Options().FS, r.restoredPath()
 	own, ownErr := r.restoredMark()
 	if ownErr == nil && bytes.Equal(own, theirs) {
 		return nil
@@ -61,7 +52,7 @@ func (r *Roles) copyRestoredMark(theirs []byte) error {
 		}
 	}()
 	if len(theirs) == 0 {
-		return errors.Join(fsys.Remove(name), fsys.SyncDir(filepath.Dir(name)))
+		return r.markFile().Remove()
 	}
-	return errors.Join(fsys.MkdirAll(filepath.Dir(name)), vfs.WriteFileAtomic(fsys, name, theirs))
+	return r.markFile().Save(theirs)
 }

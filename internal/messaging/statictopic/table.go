@@ -7,15 +7,14 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"path/filepath"
 	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -44,28 +43,23 @@ type content struct {
 // Table holds the mappings of a broker and keeps them in its file. All methods may be
 // called concurrently. Get and Delete take a nil Table for an empty one.
 type Table struct {
-	fs      vfs.FS
-	path    string
 	current atomic.Pointer[content]
 	// mu is read-locked during sends and locked during changes, so that no message
 	// reaches a segment after it was sealed.
-	mu    sync.RWMutex
-	saver javajson.Saver // guarded by mu
+	mu   sync.RWMutex
+	file *statefile.File // guarded by mu
 }
 
 // Open reads the table in the configuration directory dir.
 func Open(fsys vfs.FS, dir string, log *slog.Logger) (*Table, error) {
-	t := &Table{fs: fsys, path: filepath.Join(dir, "topicQueueMapping.json")}
+	t := &Table{file: statefile.StaticTopics.InDir(fsys, dir)}
 	var c content
-	_, cause, err := javajson.Load(fsys, t.path, func(read content) { c = read })
-	if err == nil || holdsNothing(fsys, t.path) && holdsNothing(fsys, t.path+".bak") {
-		err = c.Mappings.complete()
+	err := statefile.Load(t.file, log, func(read content) { c = read })
+	if err != nil && !(holdsNothing(fsys, t.file.Path) && holdsNothing(fsys, t.file.Path+".bak")) {
+		return nil, err
 	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w; restore the file, or remove it to give the static topics up", t.path, err)
-	}
-	if t.saver.Damaged = cause != nil; t.saver.Damaged {
-		base.LoggerOrDiscard(log).Error("the mapping of static topics is damaged, and its backup lacks the last change; repeat that change", "file", t.path, "err", cause)
+	if err := c.Mappings.complete(); err != nil {
+		return nil, t.file.Refusal(err)
 	}
 	t.current.Store(&c)
 	return t, nil
@@ -109,10 +103,7 @@ func (t *Table) Change(edit func(Mappings) error) error {
 		return err
 	}
 	c.Version.Counter, c.Version.Timestamp = c.Version.Counter+1, time.Now().UnixMilli()
-	if err := t.fs.MkdirAll(filepath.Dir(t.path)); err != nil {
-		return err
-	}
-	if err := t.saver.Save(t.fs, t.path, encode(c)); err != nil {
+	if err := t.file.Save(encode(c)); err != nil {
 		return err
 	}
 	t.current.Store(&c)

@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/rocksread"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -79,7 +80,7 @@ func (f *finder) findCompacted() {
 	if len(topics) == 0 || f.hasConfigInRocksDB() { // the conversion writes topics.json
 		return
 	}
-	configs := load[derive.TopicAttributes](f, "config/topics.json").Topics
+	configs := load[derive.TopicAttributes](f, statefile.Topics.Rel()).Topics
 	for _, topic := range topics {
 		if c, exists := configs[topic.Name]; lifetime.IsCompacted(&remoting.TopicConfig{Attributes: c.Attributes}) || !exists && len(configs) > 0 {
 			continue

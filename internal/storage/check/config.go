@@ -11,11 +11,11 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
-	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/queueends"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -36,12 +36,12 @@ type topicConfig struct {
 }
 
 // Files that the check compares with the store.
-const (
-	topicsFile       = "config/topics.json"
-	groupsFile       = "config/subscriptionGroup.json"
-	offsetsFile      = "config/consumerOffset.json"
-	lightOffsetsFile = "config/lmqConsumerOffset.json"
-	delayFile        = "config/delayOffset.json"
+var (
+	topicsFile       = statefile.Topics.Rel()
+	groupsFile       = statefile.Groups.Rel()
+	offsetsFile      = statefile.Offsets.Rel()
+	lightOffsetsFile = statefile.LightOffsets.Rel()
+	delayFile        = statefile.DelayOffsets.Rel()
 )
 
 // maxTopics bounds the memory for the names of topics and of groups.
@@ -100,7 +100,7 @@ func (c *checker) readConfig() error {
 	defer s.flush()
 	c.config.topics = map[string]topicConfig{}
 	c.config.haveTopics = c.loadJSON(s, topicsFile, c.config.topicValue)
-	c.config.ends, _ = queueends.Load(c.fs, c.dir) // checkConfig reports a damaged file
+	c.config.ends, _ = queueends.Load(statefile.QueueEnds.In(c.fs, c.dir)) // checkConfig reports a damaged file
 	slices.SortFunc(c.config.ends, queueends.Compare)
 	removed, _ := removals.Load(c.fs, c.dir, c.commitLogDirs()) // checkConfig reports a damaged file
 	c.config.removed = removed.Table
@@ -110,8 +110,8 @@ func (c *checker) readConfig() error {
 			s.add(ruleConfigTopics, file, 0, "the entry of topic %s does not belong to this log and is ignored", quoteShort(name))
 		}
 	}
-	report(removals.Name, removed.Foreign)
-	report(removals.PurgedName, purged.Foreign)
+	report(statefile.Removals.Rel(), removed.Foreign)
+	report(statefile.Purges.Rel(), purged.Foreign)
 	return nil
 }
 
@@ -171,9 +171,9 @@ func (c *checker) checkConfig() error {
 			c.loadJSON(s, rel, func(path []string, v jsonscan.Node) { c.consumerOffset(s, rel, path, v) })
 		case rel == delayFile:
 			c.loadJSON(s, rel, func(path []string, v jsonscan.Node) { c.delayOffset(s, rel, path, v) })
-		case strings.HasSuffix(name, ".json"), name == "timermetrics", name == "transactionMetrics":
+		case !statefile.Of(name).Opaque:
 			c.loadJSON(s, rel, nil)
-		case name != "timercheck" && name != "broker.properties" && name != "plain_acl.yml" && rel != checkpoint.MayLackName:
+		case statefile.Of(name).Name == "" && name != "broker.properties" && name != "plain_acl.yml":
 			s.leftover("config/" + e.Name)
 		}
 		present[rel] = true

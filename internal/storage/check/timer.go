@@ -6,6 +6,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/storage/timer"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -116,7 +117,7 @@ func (t *timerFiles) open(i int) bool {
 // checkpoint compares the saved progress with the timer log and the timer topic.
 func (t *timerFiles) checkpoint() {
 	c, s := t.c, t.s
-	const file = timer.CheckpointFile
+	file := statefile.TimerCheckpoint.Rel()
 	data, ok := c.slurp(s, c.path(file), 1<<20, ruleTimerCheck)
 	if !ok {
 		return

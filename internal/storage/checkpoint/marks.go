@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -19,15 +20,9 @@ const (
 	FileName  = "checkpoint"
 	AbortName = "abort"
 	LockName  = "lock"
-	// MayLackName is an empty file by which a broker knows that its log may lack
-	// messages that it has acknowledged.
-	MayLackName = "config/mayLackMessages"
 	// ReadLimitName says how far the log of a SYNC_MASTER, or of a member under a controller, is confirmed.
 	ReadLimitName = "confirmOffsetCheckpoint"
-	// RestoredName marks a store that was restored from a back-up, and must not write where its original does.
-	RestoredName = "config/restored.json"
-	// A store that has one of these files is a replica.
-	GroupName  = "config/replicas.json"
+	// A store that has EpochsName, or statefile.Replicas, is a replica.
 	EpochsName = "epochFileCheckpoint"
 )
 
@@ -49,20 +44,14 @@ func LoadReadLimit(fsys vfs.FS, dir string) (message.PhysicalOffset, error) {
 	return message.PhysicalOffset(limit), nil
 }
 
-// NoteMayLack writes MayLackName in dir.
-func NoteMayLack(fsys vfs.FS, dir string) error {
-	name := filepath.Join(dir, MayLackName)
-	return errors.Join(fsys.MkdirAll(filepath.Dir(name)), vfs.WriteFileAtomic(fsys, name, nil))
-}
-
-// NoteLostEnd writes MayLackName if the store in dir is a replica, so that a member of
+// NoteLostEnd writes statefile.MayLack if the store in dir is a replica, so that a member of
 // its group that still has the end of the log goes first. It does so too if the store has
 // consumers, which may be ahead of it now. Call it before the checkpoint of the shorter log
 // is written, which takes away the sign of the loss.
 func NoteLostEnd(fsys vfs.FS, dir string) error {
-	for _, sign := range []string{GroupName, EpochsName, "config/consumerOffset.json", "config/lmqConsumerOffset.json"} {
+	for _, sign := range []string{statefile.Replicas.Rel(), EpochsName, statefile.Offsets.Rel(), statefile.LightOffsets.Rel()} {
 		if _, err := fsys.Stat(filepath.Join(dir, sign)); err == nil {
-			return NoteMayLack(fsys, dir)
+			return statefile.MayLack.In(fsys, dir).Save(nil)
 		}
 	}
 	return nil

@@ -2,16 +2,14 @@ package delay
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
-	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -23,25 +21,21 @@ type delayOffsets struct {
 	OffsetTable map[int]int64 `json:"offsetTable"`
 }
 
-func (d *Scheduler) file() string {
-	return filepath.Join(d.env.Dir, "config", "delayOffset.json")
-}
-
 // Load reads the offsets and compares them with the queues. The file may be
 // older or newer than the log, or come from another broker.
 func Load(env Env, warn func(format string, args ...any)) *Scheduler {
 	d := &Scheduler{env: env, arrived: make(chan struct{}, 1)}
 	d.offsets, d.saved = make(map[int]message.QueueOffset), make(map[int]message.QueueOffset)
 	d.doubts, d.seen, d.startEnd = make(map[int]*doubt), make(map[int]sighting), d.env.LogEnd()
-	used, cause, err := javajson.Load(d.env.FS, d.file(), func(v delayOffsets) {
+	d.file = statefile.DelayOffsets.In(env.FS, env.Dir)
+	err := statefile.Load(d.file, nil, func(v delayOffsets) {
 		d.version = v.DataVersion.Counter
 		for level, off := range v.OffsetTable {
 			d.saved[level] = message.QueueOffset(off)
 		}
 	})
-	if cause = errors.Join(cause, err); cause != nil {
-		d.saver.Damaged = true
-		warn("offsets of delayed messages, read from %s: %v", cmp.Or(used, "no file"), cause)
+	if err != nil {
+		warn("offsets of delayed messages, read from %s: %v", cmp.Or(d.file.Used, "no file"), err)
 	}
 	d.levels = d.findLevels()
 	var misfits []string
@@ -71,7 +65,7 @@ func Load(env Env, warn func(format string, args ...any)) *Scheduler {
 		d.next(level, q)
 	}
 	if len(misfits) > 0 {
-		warn("%s disagrees with the queues of delayed messages; what was not delivered yet will be: %s", d.file(), strings.Join(misfits, "; "))
+		warn("%s disagrees with the queues of delayed messages; what was not delivered yet will be: %s", d.file.Path, strings.Join(misfits, "; "))
 	}
 	if env.Idle { // the file stays as it is until a start that delivers
 		d.saved = maps.Clone(d.offsets)
@@ -145,9 +139,6 @@ func (d *Scheduler) Save(offsets map[int]message.QueueOffset) error {
 	if offsets == nil {
 		return nil
 	}
-	if err := d.env.FS.MkdirAll(filepath.Dir(d.file())); err != nil {
-		return err
-	}
 	out := fmt.Appendf(nil, "{\n\t\"dataVersion\":{\n\t\t\"counter\":%d,\n\t\t\"stateVersion\":0,\n\t\t\"timestamp\":%d\n\t},\n\t\"offsetTable\":{", d.version+1, d.env.Now())
 	for i, level := range slices.Sorted(maps.Keys(offsets)) {
 		if i > 0 {
@@ -156,7 +147,7 @@ func (d *Scheduler) Save(offsets map[int]message.QueueOffset) error {
 		out = fmt.Appendf(out, "%d:%d", level, offsets[level])
 	}
 	out = append(out, "\n\t}\n}"...)
-	if err := d.saver.Save(d.env.FS, d.file(), out); err != nil {
+	if err := d.file.Save(out); err != nil {
 		return fmt.Errorf("save the offsets of delayed messages: %w", err)
 	}
 	d.mu.Lock()

@@ -15,7 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/vfs"
-	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -45,8 +45,8 @@ type Env struct {
 // Scheduler delivers at least once: a copy that a power cut takes back is made again.
 type Scheduler struct {
 	env     Env
-	arrived chan struct{}  // a message has come into the schedule topic
-	saver   javajson.Saver // only Load and Save use it
+	arrived chan struct{}   // a message has come into the schedule topic
+	file    *statefile.File // only Load and Save use it
 
 	mu      sync.Mutex
 	levels  []int                       // those that have a queue, or may get one; fixed during Run

@@ -9,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 // TopicAttributes is the part of config/topics.json that says how each topic is stored.
@@ -31,8 +32,7 @@ func BatchTopics(fsys vfs.FS, dir string, warn func(format string, args ...any))
 	for _, e := range entries {
 		batch[consumequeue.TopicOf(e.Name)] = e.IsDir()
 	}
-	name := filepath.Join(dir, "config", "topics.json")
-	used, cause, err := javajson.Load(fsys, name, func(t TopicAttributes) {
+	used, cause, err := javajson.Load(fsys, statefile.Topics.PathIn(dir), func(t TopicAttributes) {
 		for topic, c := range t.Topics {
 			if c.Attributes["queue.type"] == "BatchCQ" {
 				batch[topic] = true

@@ -13,17 +13,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path/filepath"
 
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/removals"
-	"github.com/gantrymq/gantry/internal/vfs"
-	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
-
-// Name is the path of the file below the store's directory.
-const Name = "config/queueEnds.json"
 
 // End is the offset that the next message of a queue gets.
 type End struct {
@@ -62,33 +57,25 @@ type content struct {
 	Ends []End `json:"queueEnds"`
 }
 
-// Load reads the file, or its .bak, of the store in dir. The ends are valid, also beside an
+// Load reads the file, or its .bak, of a store. The ends are valid, also beside an
 // error, which says what could not be read.
-func Load(fsys vfs.FS, dir string) (ends []End, err error) {
+func Load(f *statefile.File) (ends []End, err error) {
 	var invalid error
-	_, cause, err := javajson.Load(fsys, filepath.Join(dir, Name), func(c content) {
+	err = statefile.Load(f, nil, func(c content) {
 		for _, e := range c.Ends {
 			if err := e.Check(); err != nil {
-				invalid = fmt.Errorf("%s: %w", Name, err)
+				invalid = fmt.Errorf("%s: %w", statefile.QueueEnds.Rel(), err)
 				continue
 			}
 			ends = append(ends, e)
 		}
 	})
-	return ends, errors.Join(cause, err, invalid)
+	f.Damaged = f.Damaged || invalid != nil
+	return ends, errors.Join(err, invalid)
 }
 
 // Encode returns the content of the file.
 func Encode(ends []End) []byte {
 	data, _ := json.Marshal(content{append([]End{}, ends...)}) // it has only numbers and text
 	return append(data, '\n')
-}
-
-// Save replaces the file through saver.
-func Save(saver *javajson.Saver, fsys vfs.FS, dir string, ends []End) error {
-	name := filepath.Join(dir, Name)
-	if err := fsys.MkdirAll(filepath.Dir(name)); err != nil {
-		return err
-	}
-	return saver.Save(fsys, name, Encode(ends))
 }

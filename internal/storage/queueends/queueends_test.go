@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/vfs"
-	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 func load(t *testing.T, data string) ([]End, error) {
@@ -14,10 +14,10 @@ func load(t *testing.T, data string) ([]End, error) {
 	if err := fs.MkdirAll("/store/config"); err != nil {
 		t.Fatal(err)
 	}
-	if err := vfs.WriteFileAtomic(fs, "/store/"+Name, []byte(data)); err != nil {
+	if err := vfs.WriteFileAtomic(fs, "/store/"+statefile.QueueEnds.Rel(), []byte(data)); err != nil {
 		t.Fatal(err)
 	}
-	return Load(fs, "/store")
+	return Load(statefile.QueueEnds.In(fs, "/store"))
 }
 
 func TestLoadSkipsAndReportsImpossibleEntries(t *testing.T) {
@@ -32,10 +32,10 @@ func FuzzLoad(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data string) {
 		want, _ := load(t, data)
 		fs := memfs.New()
-		if err := Save(new(javajson.Saver), fs, "/store", want); err != nil {
+		if err := statefile.QueueEnds.In(fs, "/store").Save(Encode(want)); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := Load(fs, "/store"); err != nil || !slices.Equal(got, want) {
+		if got, err := Load(statefile.QueueEnds.In(fs, "/store")); err != nil || !slices.Equal(got, want) {
 			t.Errorf("got %v, %v, want %v", got, err, want)
 		}
 	})

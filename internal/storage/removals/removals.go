@@ -15,23 +15,15 @@ package removals
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"maps"
-	"path/filepath"
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
-	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
-)
-
-// The paths of the files below the store's directory.
-const (
-	Name       = "config/removedTopics.json"
-	PurgedName = "config/purgedTopics.json"
 )
 
 // Table has for each removed topic the end of the log at the time of the removal.
@@ -104,21 +96,21 @@ type purgedContent struct {
 // Load reads the removed topics of the store in dir whose log is in logDirs, from the file or its
 // .bak. The content can be used beside an error, which says what could not be read.
 func Load(fsys vfs.FS, dir string, logDirs []string) (Content, error) {
-	return load[Content](fsys, filepath.Join(dir, Name), logDirs)
+	return load[Content](statefile.Removals.In(fsys, dir), logDirs)
 }
 
 // LoadPurged is Load for the purged topics.
 func LoadPurged(fsys vfs.FS, dir string, logDirs []string) (Content, error) {
-	return load[purgedContent](fsys, filepath.Join(dir, PurgedName), logDirs)
+	return load[purgedContent](statefile.Purges.In(fsys, dir), logDirs)
 }
 
-func load[F Content | purgedContent](fsys vfs.FS, name string, logDirs []string) (c Content, err error) {
-	_, cause, err := javajson.Load(fsys, name, func(read F) { c = Content(read) })
+func load[F Content | purgedContent](file *statefile.File, logDirs []string) (c Content, err error) {
+	err = statefile.Load(file, nil, func(read F) { c = Content(read) })
 	c.Formers = c.Formers.Valid()
-	if err = errors.Join(cause, err); len(c.Table) == 0 {
+	if len(c.Table) == 0 {
 		return Content{Formers: c.Formers}, err
 	}
-	log := listLog(fsys, logDirs)
+	log := listLog(file.FS, logDirs)
 	for _, topic := range slices.Sorted(maps.Keys(c.Table)) {
 		end := int64(c.Table[topic])
 		stated, sealed := c.Seals[topic]
@@ -142,13 +134,13 @@ func load[F Content | purgedContent](fsys vfs.FS, name string, logDirs []string)
 // up to the positions in t.
 func Save(fsys vfs.FS, dir string, logDirs []string, t Table) error {
 	var old Content
-	_, _, _ = javajson.Load(fsys, filepath.Join(dir, Name), func(c Content) { old = c }) // a damaged file is replaced
+	_ = statefile.Load(statefile.Removals.In(fsys, dir), nil, func(c Content) { old = c }) // a damaged file is replaced
 	return SaveWithFormers(fsys, dir, logDirs, t, old.Formers)
 }
 
 // SaveWithFormers is Save that also replaces the former ends.
 func SaveWithFormers(fsys vfs.FS, dir string, logDirs []string, t Table, formers Formers) error {
-	return save[Content](fsys, filepath.Join(dir, Name), logDirs, t, formers)
+	return save[Content](statefile.Removals.In(fsys, dir), logDirs, t, formers)
 }
 
 // SavePurged is Save for the purged topics.
@@ -157,14 +149,14 @@ func SaveWithFormers(fsys vfs.FS, dir string, logDirs []string, t Table, formers
 // damaged file, it would bring messages back, or after a cut of the log hide new ones.
 func SavePurged(fsys vfs.FS, dir string, logDirs []string, t Table) (err error) {
 	for i := 0; i < 2 && err == nil; i++ {
-		err = save[purgedContent](fsys, filepath.Join(dir, PurgedName), logDirs, t, nil)
+		err = save[purgedContent](statefile.Purges.In(fsys, dir), logDirs, t, nil)
 	}
 	return err
 }
 
-func save[F Content | purgedContent](fsys vfs.FS, name string, logDirs []string, t Table, formers Formers) error {
+func save[F Content | purgedContent](file *statefile.File, logDirs []string, t Table, formers Formers) error {
 	c := Content{Table: t, Formers: formers, Seals: make(map[string]uint32, len(t))}
-	log := listLog(fsys, logDirs)
+	log := listLog(file.FS, logDirs)
 	for topic, end := range t {
 		if seal, ok := log.seal(topic, int64(end)); ok {
 			c.Seals[topic] = seal
@@ -174,12 +166,8 @@ func save[F Content | purgedContent](fsys vfs.FS, name string, logDirs []string,
 	if err != nil {
 		return err
 	}
-	if err := fsys.MkdirAll(filepath.Dir(name)); err != nil {
-		return err
-	}
-	_, cause, err := javajson.Load(fsys, name, func(F) {})
-	saver := javajson.Saver{Damaged: cause != nil || err != nil}
-	return saver.Save(fsys, name, append(data, '\n'))
+	_ = statefile.Load(file, nil, func(F) {}) // so that Save sets a damaged file aside
+	return file.Save(append(data, '\n'))
 }
 
 // logFiles are the files of a commit log. A part that cannot be read is no

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -41,7 +42,7 @@ const unsealed = `{"removedTopics":{"expired":500,"between":1100,"end":1200,"ear
 func TestLoadWithoutSeals(t *testing.T) {
 	fsys := memfs.New()
 	writeLog(t, fsys, 1)
-	write(t, fsys, "/s/"+Name, []byte(unsealed))
+	write(t, fsys, "/s/"+statefile.Removals.Rel(), []byte(unsealed))
 	c, err := Load(fsys, "/s", logDirs)
 	if want := []string{"beyond", "early", "within", "zeros"}; err != nil || !slices.Equal(c.Foreign, want) || len(c.Table) != 3 {
 		t.Errorf("%+v, %v, want %q to be foreign", c, err, want)
@@ -65,13 +66,13 @@ func TestSealNamesTheLog(t *testing.T) {
 
 func TestDamagedFileDoesNotReplaceItsBackup(t *testing.T) {
 	fsys := memfs.New()
-	write(t, fsys, "/s/"+Name, []byte("{"))
-	write(t, fsys, "/s/"+Name+".bak", []byte(unsealed))
+	write(t, fsys, "/s/"+statefile.Removals.Rel(), []byte("{"))
+	write(t, fsys, "/s/"+statefile.Removals.Rel()+".bak", []byte(unsealed))
 	if err := Save(fsys, "/s", logDirs, Table{"T": 1100}); err != nil {
 		t.Fatal(err)
 	}
 	for suffix, want := range map[string]string{".bak": unsealed, ".damaged": "{"} {
-		if got, err := vfs.ReadFile(fsys, "/s/"+Name+suffix, 1000); string(got) != want {
+		if got, err := vfs.ReadFile(fsys, "/s/"+statefile.Removals.Rel()+suffix, 1000); string(got) != want {
 			t.Errorf("%s holds %q, %v", suffix, got, err)
 		}
 	}
@@ -84,7 +85,7 @@ func FuzzLoad(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		fsys := memfs.New()
 		writeLog(t, fsys, 1)
-		write(t, fsys, "/s/"+Name, []byte(text))
+		write(t, fsys, "/s/"+statefile.Removals.Rel(), []byte(text))
 		c, _ := Load(fsys, "/s", logDirs)
 		for topic := range c.Table {
 			if c.Table.Covers(topic, 2000) {

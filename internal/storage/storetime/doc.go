@@ -19,7 +19,7 @@
 // see never fall, although those in the records do.
 //
 // Slaves, restores and recoveries find a correction in the log. The archive outlives the log, so each
-// member also keeps the bounds in [FileName], and a master repeats them when their record has
+// member also keeps the bounds in config/storeTimes.json, and a master repeats them when their record has
 // expired. A member that lacks a bound takes records for younger than they are: it keeps them
 // longer, and a search for the first message of a time may return an earlier one.
 package storetime

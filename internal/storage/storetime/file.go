@@ -11,14 +11,10 @@ import (
 	"syscall"
 
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
-// FileName is the file of the bounds and sightings, within the store. Most stores never have one.
-const FileName = "config/storeTimes.json"
-
-const maxFileSize = 1 << 20
-
-// state is the content of the file.
+// state is the content of statefile.StoreTimes.
 type state struct {
 	Bounds    Bounds    `json:"bounds,omitempty"`
 	Sightings sightings `json:"sightings,omitempty"`
@@ -48,38 +44,30 @@ func decodeState(data []byte) (s state, err error) {
 
 // load reads the file of the store in dir. Without a file the state is empty.
 func load(fsys vfs.FS, dir string) (s state, err error) {
-	data, err := vfs.ReadFile(fsys, filepath.Join(dir, FileName), maxFileSize)
-	if err == nil {
+	err = statefile.StoreTimes.In(fsys, dir).Read(nil, func(data []byte) (err error) {
 		s, err = decodeState(data)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return state{}, fmt.Errorf("read %s: %w", FileName, err)
+		return err
+	})
+	if err != nil {
+		return state{}, fmt.Errorf("read %s: %w", statefile.StoreTimes.Rel(), err)
 	}
 	return s, nil
 }
 
 // save replaces the file. An empty state deletes it, which a full disk allows.
 func save(fsys vfs.FS, dir string, s state) error {
-	name := filepath.Join(dir, FileName)
+	file := statefile.StoreTimes.In(fsys, dir)
 	if len(s.Bounds) == 0 && len(s.Sightings) == 0 {
-		if err := fsys.Remove(name); errors.Is(err, fs.ErrNotExist) {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		return fsys.SyncDir(filepath.Dir(name))
+		return file.Remove()
 	}
-	if err := fsys.MkdirAll(filepath.Dir(name)); err != nil {
-		return err
-	}
-	return vfs.WriteFileAtomic(fsys, name, s.encode())
+	return file.Save(s.encode())
 }
 
 // MayFall reports whether the store times may fall in the log of the store in dir. A record after
 // damage is then no leftover of an older log just because its time is earlier.
 func MayFall(fsys vfs.FS, dir string) bool {
 	// A slave or a restored store has the queue of the corrections before it has written the file.
-	return slices.ContainsFunc([]string{FileName, "consumequeue/" + Topic}, func(name string) bool {
+	return slices.ContainsFunc([]string{statefile.StoreTimes.Rel(), "consumequeue/" + Topic}, func(name string) bool {
 		_, err := fsys.Stat(filepath.Join(dir, name))
 		return !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR)
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -72,7 +73,7 @@ func Open(env Env, warn func(format string, args ...any)) (*Keeper, error) {
 	k.known.Store(&known{s.Bounds, -1})
 	_, end := env.Range()
 	if k.isOfAnotherLog(s.Bounds.before(end)) {
-		warn("%s is left out, because this commit log lacks its corrections; it may be from another broker", FileName)
+		warn("%s is left out, because this commit log lacks its corrections; it may be from another broker", statefile.StoreTimes.Rel())
 		end = 0
 	}
 	return k, k.Cut(end)
@@ -192,7 +193,7 @@ func (k *Keeper) Watch() error {
 func (k *Keeper) saveLocked() error {
 	err := save(k.env.FS, k.env.Dir, state{Bounds: k.known.Load().bounds, Sightings: k.sightings, Ran: k.sight().Ran})
 	if k.unsaved = err != nil; k.unsaved {
-		return fmt.Errorf("save %s: %w", FileName, err)
+		return fmt.Errorf("save %s: %w", statefile.StoreTimes.Rel(), err)
 	}
 	k.savedAt = time.Now()
 	return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -153,7 +154,7 @@ func stopInASlot(t *testing.T, beforeStop func(*rig)) {
 		r.pass(500 * time.Millisecond)
 		beforeStop(r)
 		r.stop()
-		data, err := vfs.ReadFile(r.fs, "/s/"+timer.CheckpointFile, timer.CheckpointSize)
+		data, err := vfs.ReadFile(r.fs, "/s/"+statefile.TimerCheckpoint.Rel(), timer.CheckpointSize)
 		r.must(err)
 		want := timer.Checkpoint{ReadTime: start + 1000, Flushed: 6 * timer.UnitSize, QueueOffset: 4, MasterOffset: 4}
 		if got, _ := timer.DecodeCheckpoint(data); got != want {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -114,7 +115,7 @@ func TestStoresThatDoNotDeliver(t *testing.T) {
 	run(t, func(r *rig) {
 		noFiles := func() {
 			r.stop()
-			for _, name := range []string{timer.WheelFile, timer.LogDir, timer.CheckpointFile} {
+			for _, name := range []string{timer.WheelFile, timer.LogDir, statefile.TimerCheckpoint.Rel()} {
 				if _, err := r.fs.Stat("/s/" + name); err == nil {
 					r.t.Fatalf("%s exists", name)
 				}

@@ -13,13 +13,14 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
 // readProgress returns the checkpoint of the store in dir, or nil if there is none
 // that an Engine wrote.
 func readProgress(fsys vfs.FS, dir string) (*progress, error) {
-	name := filepath.Join(dir, CheckpointFile)
+	name := statefile.TimerCheckpoint.PathIn(dir)
 	if e, err := fsys.Stat(name); errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || err == nil && (e.IsDir() || e.Size > CheckpointSize) {
 		return nil, nil
 	}
@@ -31,7 +32,7 @@ func readProgress(fsys vfs.FS, dir string) (*progress, error) {
 }
 
 func writeCheckpoint(fsys vfs.FS, dir string, data []byte) error {
-	return rewrite(fsys, filepath.Join(dir, CheckpointFile), CheckpointSize, func(f vfs.File) error {
+	return rewrite(fsys, statefile.TimerCheckpoint.PathIn(dir), CheckpointSize, func(f vfs.File) error {
 		_, err := f.WriteAt(append(data, make([]byte, CheckpointSize-len(data))...), 0)
 		return err
 	})
@@ -56,7 +57,7 @@ func invalidateFiles(fsys vfs.FS, dir string) error {
 	if err != nil {
 		return err
 	}
-	names := []string{CheckpointFile, WheelFile}
+	names := []string{statefile.TimerCheckpoint.Rel(), WheelFile}
 	for _, e := range entries {
 		// A Java broker may load a snapshot of the wheel instead, so delete those too.
 		if position, ok := strings.CutPrefix(e.Name, WheelFile+"."); ok {

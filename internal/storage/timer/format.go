@@ -9,10 +9,8 @@ import (
 
 // Names below the root of a store.
 const (
-	WheelFile      = "timerwheel"
-	LogDir         = "timerlog"
-	CheckpointFile = "config/timercheck"
-	MetricsFile    = "config/timermetrics"
+	WheelFile = "timerwheel"
+	LogDir    = "timerlog"
 )
 
 // The disk format. Sizes are in bytes.
@@ -140,7 +138,7 @@ type Checkpoint struct {
 	QueueOffset, MasterOffset message.QueueOffset
 }
 
-// DecodeCheckpoint reads the content of CheckpointFile, if it is long enough.
+// DecodeCheckpoint reads the content of statefile.TimerCheckpoint.Rel(), if it is long enough.
 func DecodeCheckpoint(b []byte) (c Checkpoint, ok bool) {
 	if len(b) < 32 {
 		return Checkpoint{}, false
@@ -185,7 +183,7 @@ func (p progress) encode(now int64) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
 }
 
-// decodeProgress reads the content of CheckpointFile, if an Engine wrote it last.
+// decodeProgress reads the content of statefile.TimerCheckpoint.Rel(), if an Engine wrote it last.
 func decodeProgress(b []byte) (p progress, ok bool) {
 	if len(b) < posCRC+4 || int64At(b, posExtension) != magicExtension || uint32(int32At(b, posCRC)) != crc32.ChecksumIEEE(b[:posCRC]) {
 		return progress{}, false

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -123,9 +124,9 @@ func (e *Engine) caughtUp(ctx context.Context) (*schedule, error) {
 func (s *schedule) restore(ctx context.Context, p *progress) (err error) {
 	switch b := s.env.Log.Bounds(); {
 	case p.precision != s.env.Precision:
-		return base.Corruptf(CheckpointFile, posExtension, "written with a precision of %d ms", p.precision)
+		return base.Corruptf(statefile.TimerCheckpoint.Rel(), posExtension, "written with a precision of %d ms", p.precision)
 	case p.logEnd > b.End || p.QueueOffset > b.Assigned || p.firstUnit < 0 || p.firstUnit > p.Flushed:
-		return base.Corruptf(CheckpointFile, 0, "ahead of the log")
+		return base.Corruptf(statefile.TimerCheckpoint.Rel(), 0, "ahead of the log")
 	}
 	if s.units, err = openUnitLog(s.env, p.Flushed); err != nil {
 		return err

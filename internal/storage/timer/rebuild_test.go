@@ -11,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -75,8 +76,8 @@ func TestFilesAreDerivedFromTheLog(t *testing.T) {
 		"no wheel":         {remove(timer.WheelFile), 0},
 		"garbage in wheel": {func(r *rig) { r.flip(timer.WheelFile, 7) }, 0},
 		"no timer log":     {remove(log), 1},
-		"no checkpoint":    {remove(timer.CheckpointFile), 1},
-		"read time":        {func(r *rig) { r.flip(timer.CheckpointFile, 4) }, 1},
+		"no checkpoint":    {remove(statefile.TimerCheckpoint.Rel()), 1},
+		"read time":        {func(r *rig) { r.flip(statefile.TimerCheckpoint.Rel(), 4) }, 1},
 		"unit's time":      {func(r *rig) { r.flip(log, 19) }, 1},
 		"unit's record":    {func(r *rig) { r.flip(log, 35) }, 1},
 		"other precision":  {func(r *rig) { r.opts.TimerPrecision = 200 * time.Millisecond }, 1},
@@ -129,7 +130,7 @@ func TestRebuildAfterACancellationHasExpired(t *testing.T) {
 			r.t.Fatal("nothing has expired")
 		}
 		r.stop()
-		r.must(r.fs.Remove("/s/" + timer.CheckpointFile))
+		r.must(r.fs.Remove("/s/" + statefile.TimerCheckpoint.Rel()))
 		r.open()
 		r.pass(time.Second)
 		r.want("a")
@@ -151,7 +152,7 @@ func TestRebuildAfterTheLastTimerWasCancelled(t *testing.T) {
 		}
 		end := r.Timers().End
 		r.stop()
-		r.must(r.fs.Remove("/s/" + timer.CheckpointFile))
+		r.must(r.fs.Remove("/s/" + statefile.TimerCheckpoint.Rel()))
 		r.open()
 		r.pass(time.Second)
 		r.want("")
@@ -186,7 +187,7 @@ func TestRebuildAfterAStopWithinTheSlotOfACancelledTimer(t *testing.T) {
 			r.t.Fatal("nothing has expired")
 		}
 		r.stop()
-		r.must(r.fs.Remove("/s/" + timer.CheckpointFile))
+		r.must(r.fs.Remove("/s/" + statefile.TimerCheckpoint.Rel()))
 		r.open()
 		r.pass(time.Second)
 		r.want("a")
@@ -209,7 +210,7 @@ func TestRebuildKeepsARolledTimerBehindAForeignDelivery(t *testing.T) {
 			r.t.Fatal("nothing has expired")
 		}
 		r.stop()
-		r.must(r.fs.Remove("/s/" + timer.CheckpointFile))
+		r.must(r.fs.Remove("/s/" + statefile.TimerCheckpoint.Rel()))
 		r.setClock(due + 2*time.Hour.Milliseconds())
 		r.open()
 		r.pass(time.Second)
@@ -227,7 +228,7 @@ func TestRebuildGoesPastAUnitThatPointsBehindTheLog(t *testing.T) {
 		r.pass(3 * time.Second)
 		r.stop()
 		r.flip("consumequeue/"+message.TimerTopic+"/0/00000000000000000000", 20+3) // the position in the second unit
-		r.must(r.fs.Remove("/s/" + timer.CheckpointFile))
+		r.must(r.fs.Remove("/s/" + statefile.TimerCheckpoint.Rel()))
 		r.open()
 		r.pass(time.Second)
 		if got := len(r.delivered()); got != n {
@@ -251,7 +252,7 @@ func TestRebuildTellsTimersWithOneBodyApart(t *testing.T) {
 				send("b")
 				r.jump(day + time.Minute) // b is rolled, a not yet
 				r.stop()
-				r.must(r.fs.Remove("/s/" + timer.CheckpointFile))
+				r.must(r.fs.Remove("/s/" + statefile.TimerCheckpoint.Rel()))
 				r.open()
 				r.jump(2 * day)
 				var got []string
@@ -282,7 +283,7 @@ func TestRebuildAfterTheRecallOfARepeatedTimerHasExpired(t *testing.T) {
 			r.t.Fatal("nothing has expired")
 		}
 		r.stop()
-		r.must(r.fs.Remove("/s/" + timer.CheckpointFile))
+		r.must(r.fs.Remove("/s/" + statefile.TimerCheckpoint.Rel()))
 		r.open()
 		r.pass(time.Second)
 		r.want("")

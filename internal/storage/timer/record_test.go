@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/timer"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -60,7 +61,7 @@ func TestRecordsOfTheRocksDBEngine(t *testing.T) {
 				each.want(want)
 			}
 			r.stop()
-			r.must(r.fs.Remove("/s/" + timer.CheckpointFile))
+			r.must(r.fs.Remove("/s/" + statefile.TimerCheckpoint.Rel()))
 			r.open()
 			r.jump(day)
 		}
@@ -110,7 +111,7 @@ func TestSentTimersAreNoCopies(t *testing.T) {
 			r.put(m)
 		}
 		r.stop()
-		r.must(r.fs.Remove("/s/" + timer.CheckpointFile))
+		r.must(r.fs.Remove("/s/" + statefile.TimerCheckpoint.Rel()))
 		r.open()
 		r.jump(time.Hour)
 		r.want("a a")

@@ -4,16 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
 const (
 	// idleSave is how far, in ms, the read time may advance without a save when nothing
-	// else changes. It is also the interval between two writes of MetricsFile.
+	// else changes. It is also the interval between two writes of statefile.TimerMetrics.
 	idleSave = 60_000
 	// maxTail bounds the bytes of the timer log that wait in memory.
 	maxTail = 8 << 20
@@ -24,14 +23,14 @@ type snapshot struct {
 	progress
 	units   []byte
 	pages   map[int64][]byte
-	metrics []byte // nil: MetricsFile is not written
+	metrics []byte // nil: statefile.TimerMetrics is not written
 }
 
 // saver writes snapshots on a goroutine of its own, so that no sync delays a timer.
 type saver struct {
 	running   chan error // nil unless a snapshot is being written
 	last      progress   // of the newest snapshot
-	metricsAt int64      // the read time when MetricsFile was last written
+	metricsAt int64      // the read time when statefile.TimerMetrics was last written
 	// keepsTooMuch says that last.keepFrom still counts originals that have been copied forward.
 	keepsTooMuch bool
 }
@@ -179,7 +178,7 @@ func (s *schedule) write(x snapshot) error {
 	if err := s.units.removeBefore(x.firstUnit); err != nil || x.metrics == nil {
 		return err
 	}
-	return javajson.Save(s.env.FS, filepath.Join(s.env.Dir, MetricsFile), x.metrics)
+	return statefile.TimerMetrics.In(s.env.FS, s.env.Dir).Save(x.metrics)
 }
 
 func (s *schedule) writeUnits(ctx context.Context, units []byte) error {

@@ -82,7 +82,7 @@ func (e *Engine) Congestion(due int64) (slot int64, timers int) {
 	return slot, timers
 }
 
-// EncodeMetrics returns the content of MetricsFile at the time now.
+// EncodeMetrics returns the content of statefile.TimerMetrics at the time now.
 func EncodeMetrics(topics []TopicStats, now int64) []byte {
 	counts := make(map[string]any, len(topics))
 	for _, t := range topics {

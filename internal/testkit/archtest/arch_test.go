@@ -200,7 +200,7 @@ func foreign(path string) bool {
 func TestFilesGoThroughVFS(t *testing.T) {
 	direct := regexp.MustCompile(`os\.(Open|Create|Remove|Rename|Mkdir|ReadFile|WriteFile|Stat)|unix\.Mmap`)
 	sources(t, func(pkg, file string) {
-		if !inCore(pkg) || within(pkg, "internal/vfs") && pkg != "internal/vfs/javajson" || pkg == "internal/base/certs" {
+		if !inCore(pkg) || within(pkg, "internal/vfs") && pkg != "internal/vfs/javajson" && pkg != "internal/vfs/statefile" || pkg == "internal/base/certs" {
 			return
 		}
 		text, err := os.ReadFile(file)

@@ -74,7 +74,7 @@ type Point struct {
 
 	Broker   string `json:"broker,omitempty"` // CLUSTER/NAME, if known
 	Epoch    int32  `json:"epoch,omitempty"`
-	Restored string `json:"restored,omitempty"` // the id in the store's restoredFile
+	Restored string `json:"restored,omitempty"` // the id in the store's statefile.Restored
 	// Writer is a random name of one period of a broker as master; a command has none. Final says that the period has ended.
 	Writer string `json:"writer,omitempty"`
 	Final  bool   `json:"final,omitempty"`

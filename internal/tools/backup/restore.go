@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/check"
 	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -149,7 +150,7 @@ func (r *restore) files() logFiles {
 }
 
 func (r *restore) writeTables(ctx context.Context) error {
-	if err := r.fs.MkdirAll(filepath.Join(r.dir, configDir)); err != nil {
+	if err := r.fs.MkdirAll(filepath.Join(r.dir, statefile.Dir)); err != nil {
 		return err
 	}
 	for _, t := range r.Tables.Tables {
@@ -172,7 +173,7 @@ func (r *restore) writeTable(name string, content []byte, private bool) error {
 	if private {
 		fsys = vfs.Private(fsys)
 	}
-	return vfs.WriteFileAtomic(fsys, filepath.Join(r.dir, configDir, name), content)
+	return vfs.WriteFileAtomic(fsys, filepath.Join(r.dir, statefile.Dir, name), content)
 }
 
 // maxKnownClaims keeps the mark small enough for a master to send it to its slaves.
@@ -193,7 +194,7 @@ func (r *restore) mark(context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.writeTable(restoredFile, append(content, '\n'), false)
+	return r.writeTable(statefile.Restored.Name, append(content, '\n'), false)
 }
 
 func (r *restore) storeOptions() store.Options {

@@ -18,6 +18,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -34,7 +35,7 @@ func (r *restore) writeArchive(ctx context.Context) error {
 	r.claims = cat.Claims
 	location, broker := r.archiveOf(r.fs, r.dir), cmp.Or(r.brokerName, cat.Broker)
 	progress := r.meter("restoring archived messages", 0, "bytes")
-	ids, lostTopics := make(map[string]string), r.lostTables[topicsFile]
+	ids, lostTopics := make(map[string]string), r.lostTables[statefile.Topics.Name]
 	departed := make(map[string]map[int32][]archive.Departed)
 	for _, h := range topics {
 		t, listed := cat.Topics[h.Topic]
@@ -69,7 +70,7 @@ func (r *restore) writeArchive(ctx context.Context) error {
 	for _, name := range slices.Sorted(maps.Keys(cat.Topics)) {
 		isKnown := slices.ContainsFunc(topics, func(h archive.Holding) bool { return h.Topic == name && h.IDs != "" })
 		if lostTopics && !isKnown && cat.Topics[name].hasExtents() {
-			r.noteHole(fmt.Sprintf("topic %s: its archived messages are not restored, because its entry in %s is lost", name, topicsFile))
+			r.noteHole(fmt.Sprintf("topic %s: its archived messages are not restored, because its entry in %s is lost", name, statefile.Topics.Name))
 		}
 	}
 	return cmp.Or(r.removeStaleGenerations(filepath.Join(r.dir, archive.DefaultDir), slices.Collect(maps.Values(ids)), 2), r.setArchiveIDs(ids), r.noteShared(cat),
@@ -152,7 +153,7 @@ func (r *restore) setArchiveIDs(ids map[string]string) error {
 		return nil
 	}
 	var file jsonObject
-	if _, _, err := javajson.Load(r.fs, filepath.Join(r.dir, configDir, topicsFile), func(c jsonObject) { file = c }); err != nil {
+	if _, _, err := javajson.Load(r.fs, statefile.Topics.PathIn(r.dir), func(c jsonObject) { file = c }); err != nil {
 		return err
 	}
 	err := file.edit(topicsMember, func(topics jsonObject) (err error) {
@@ -170,14 +171,14 @@ func (r *restore) setArchiveIDs(ids map[string]string) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("%s: %w", topicsFile, err)
+		return fmt.Errorf("%s: %w", statefile.Topics.Name, err)
 	}
 	content, err := json.Marshal(file)
 	if err != nil {
 		return err
 	}
-	old := r.Tables.table(topicsFile)
-	return r.writeTable(topicsFile, content, old == nil || old.Private)
+	old := r.Tables.table(statefile.Topics.Name)
+	return r.writeTable(statefile.Topics.Name, content, old == nil || old.Private)
 }
 
 type jsonObject map[string]json.RawMessage

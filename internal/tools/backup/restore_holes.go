@@ -6,21 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path"
 	"path/filepath"
 	"slices"
 
-	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/tools/repair"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 // This file makes a usable store of what is left in a damaged back-up, and names what is lost.
-
-// definitions are the tables that may be newer than the log. A newer table of offsets or removals would skip messages.
-var definitions = []string{topicsFile, "subscriptionGroup.json", "users.json", "acls.json"}
 
 func (r *restore) noteHole(text string) {
 	switch {
@@ -39,17 +35,17 @@ func (r *restore) readTable(ctx context.Context, c *Point, t Table) (content []b
 	if !isDamage(damage) {
 		return content, damage == nil, damage
 	}
-	if t.Name == endsFile && c.LogStart == 0 { // every queue begins in the log
+	if t.Name == statefile.QueueEnds.Name && c.LogStart == 0 { // every queue begins in the log
 		return nil, false, nil
 	}
 	r.lostTables[t.Name] = true
-	if !slices.Contains(definitions, t.Name) {
+	if statefile.Of(t.Name).Backup != statefile.Definition {
 		later = nil
 	}
 	for _, other := range append([]*Point{earlier}, later...) {
 		version := other.table(t.Name)
 		// The ends of the queues hold only for one start of the log.
-		if version == nil || other.Since != c.Since || t.Name == endsFile && other.LogStart != c.LogStart {
+		if version == nil || other.Since != c.Since || t.Name == statefile.QueueEnds.Name && other.LogStart != c.LogStart {
 			continue
 		}
 		content, err := r.readPart(ctx, version.Frame, version.Length)
@@ -75,7 +71,7 @@ func (r *restore) resealRemovals(ctx context.Context) error {
 		Removed removals.Table `json:"removedTopics"`
 		Purged  removals.Table `json:"purgedTopics"`
 	}
-	err := cmp.Or(r.parseTable(ctx, r.Tables, removalsFile, &tables), r.parseTable(ctx, r.Tables, path.Base(removals.PurgedName), &tables))
+	err := cmp.Or(r.parseTable(ctx, r.Tables, statefile.Removals.Name, &tables), r.parseTable(ctx, r.Tables, statefile.Purges.Name, &tables))
 	if err == nil && len(tables.Removed) > 0 {
 		err = removals.Save(r.fs, r.dir, r.files().dirs, tables.Removed)
 	}
@@ -109,7 +105,7 @@ func (r *restore) repairLog(ctx context.Context) error {
 		r.LogEnd = end
 	}
 	// That mark would keep a controller from electing the only member that has the messages.
-	if err := r.fs.Remove(filepath.Join(out, checkpoint.MayLackName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := r.fs.Remove(statefile.MayLack.PathIn(out)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	entries, err := r.fs.List(out)
@@ -118,7 +114,7 @@ func (r *restore) repairLog(ctx context.Context) error {
 			err = cmp.Or(vfs.RemoveAll(r.fs, to), r.fs.Rename(filepath.Join(out, e.Name), to))
 		}
 	}
-	return cmp.Or(err, r.fs.SyncDir(filepath.Join(r.dir, configDir)))
+	return cmp.Or(err, r.fs.SyncDir(filepath.Join(r.dir, statefile.Dir)))
 }
 
 // appendLost adds lost messages to a list, in which consecutive ones have one element.

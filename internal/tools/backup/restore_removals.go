@@ -6,6 +6,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/storage/queueends"
 	"github.com/gantrymq/gantry/internal/storage/removals"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -40,7 +41,7 @@ func (r *restore) findReplacedRemovals(ctx context.Context, names []string, own 
 	if len(topics) == 0 {
 		return nil, nil
 	}
-	ends, err := queueends.Load(r.fs, r.dir)
+	ends, err := queueends.Load(statefile.QueueEnds.In(r.fs, r.dir))
 	if err != nil {
 		return nil, err
 	}

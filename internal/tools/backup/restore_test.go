@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -228,7 +229,7 @@ func TestRestoreIsInterruptedAtEveryStep(t *testing.T) {
 			must(t, err)
 		}
 		wantLines(t, contentsOn(t, disk, 0), want)
-		if !strings.Contains(tableOn(t, disk, restoredFile), "restoredAt") {
+		if !strings.Contains(tableOn(t, disk, statefile.Restored.Name), "restoredAt") {
 			t.Fatal("the store is not marked")
 		}
 	}

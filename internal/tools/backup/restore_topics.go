@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -21,10 +22,7 @@ import (
 // be of a topic that was created since, or deleted and created again. With the old tables such a
 // topic would mix with the earlier one of its name, and its groups would skip the new messages.
 
-const (
-	topicsFile   = "topics.json"
-	topicsMember = "topicConfigTable"
-)
+const topicsMember = "topicConfigTable"
 
 // laterTopics is what the records after the tables' moment say about their topics.
 type laterTopics struct {
@@ -42,14 +40,14 @@ func (r *restore) followTopics(ctx context.Context) error {
 	}
 	later := r.plan.spans[len(r.plan.spans)-1].point
 	var theirs removals.Content
-	if err := r.parseTable(ctx, later, removalsFile, &theirs); err != nil {
+	if err := r.parseTable(ctx, later, statefile.Removals.Name, &theirs); err != nil {
 		return err
 	}
 	openOffsets := metadata.OpenOffsets
 	if r.Tables.Shape.LightQueues {
 		openOffsets = metadata.OpenLightOffsets
 	}
-	offsets, err := openOffsets(r.fs, filepath.Join(r.dir, configDir), nil)
+	offsets, err := openOffsets(r.fs, filepath.Join(r.dir, statefile.Dir), nil)
 	if err != nil {
 		return err
 	}
@@ -81,7 +79,7 @@ func (r *restore) followTopics(ctx context.Context) error {
 func (r *restore) findLaterTopics(ctx context.Context, theirs removals.Content, offsets *metadata.Offsets) (laterTopics, error) {
 	t := laterTopics{used: make(map[string]bool), renewed: make(map[string]bool), removed: make(removals.Table)}
 	var own removals.Content
-	if err := r.parseTable(ctx, r.Tables, removalsFile, &own); err != nil {
+	if err := r.parseTable(ctx, r.Tables, statefile.Removals.Name, &own); err != nil {
 		return t, err
 	}
 	note := func(topic string, queueID int32, offset message.QueueOffset, at message.PhysicalOffset) {
@@ -136,7 +134,7 @@ func (r *restore) takeTopicEntries(ctx context.Context, later *Point, topics lat
 		from *Point
 		into any
 	}{{r.Tables, &file}, {r.Tables, &own}, {later, &theirs}} {
-		if err := r.parseTable(ctx, read.from, topicsFile, read.into); err != nil {
+		if err := r.parseTable(ctx, read.from, statefile.Topics.Name, read.into); err != nil {
 			return err
 		}
 	}
@@ -169,8 +167,8 @@ func (r *restore) takeTopicEntries(ctx context.Context, later *Point, topics lat
 	if err != nil {
 		return err
 	}
-	old := r.Tables.table(topicsFile)
-	return r.writeTable(topicsFile, content, old != nil && old.Private)
+	old := r.Tables.table(statefile.Topics.Name)
+	return r.writeTable(statefile.Topics.Name, content, old != nil && old.Private)
 }
 
 // parseTable decodes a table of a restore point into v, unless the restore point lacks it. A restore point has a .bak only in place of its file.

@@ -10,21 +10,16 @@ import (
 	"maps"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/storage/archive"
-	"github.com/gantrymq/gantry/internal/storage/checkpoint"
-	"github.com/gantrymq/gantry/internal/storage/queueends"
-	"github.com/gantrymq/gantry/internal/storage/removals"
-	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 const (
-	configDir = "config"
 	bakSuffix = ".bak"
 
 	// After strictSnapshots attempts to find a moment at which no table changes, only the removals must be unchanged.
@@ -32,18 +27,7 @@ const (
 	maxSnapshots    = 20
 )
 
-var (
-	endsFile     = path.Base(queueends.Name)
-	restoredFile = path.Base(checkpoint.RestoredName)
-	removalsFile = path.Base(removals.Name)
-	// excludedTables are the files that are derived anew, or belong to one member of a replica group.
-	excludedTables = []string{
-		endsFile, catalogFile, "archive.json", path.Base(timer.CheckpointFile), "timermetrics",
-		path.Base(checkpoint.GroupName), path.Base(checkpoint.MayLackName), "tablesVersion.json",
-	}
-)
-
-// restoredMark is the content of restoredFile.
+// restoredMark is the content of statefile.Restored.
 type restoredMark struct {
 	archive.Restore
 	LogEnd int64 `json:"logEnd"`
@@ -53,8 +37,8 @@ type restoredMark struct {
 
 // readRestoredMark returns the mark of the store in dir, or the zero value if it was not restored.
 func readRestoredMark(fsys vfs.FS, dir string) (mark restoredMark, err error) {
-	data, err := vfs.ReadFile(fsys, filepath.Join(dir, configDir, restoredFile), 1<<20)
-	if errors.Is(err, fs.ErrNotExist) {
+	data, err := statefile.Restored.In(fsys, dir).Bytes()
+	if data == nil && err == nil {
 		return mark, nil
 	}
 	if json.Unmarshal(data, &mark) != nil || mark.ID == "" {
@@ -75,10 +59,10 @@ func newTable(name string, content []byte) Table {
 // snapshotTables returns the tables of the store in dir as they were at a moment when it called now.
 // Those that head has too keep their frames; the others have their content. head may be nil.
 func snapshotTables(fsys vfs.FS, dir string, head *Point, now func() error) ([]Table, error) {
-	dir = filepath.Join(dir, configDir)
+	dir = filepath.Join(dir, statefile.Dir)
 	for attempt := range maxSnapshots {
 		var before, after []Table
-		removed, err := hashFile(fsys, filepath.Join(dir, removalsFile))
+		removed, err := hashFile(fsys, filepath.Join(dir, statefile.Removals.Name))
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
 			before, err = readTables(fsys, dir, head)
 		}
@@ -92,7 +76,7 @@ func snapshotTables(fsys vfs.FS, dir string, head *Point, now func() error) ([]T
 		case errors.Is(err, fs.ErrNotExist): // a file is being replaced
 		case err != nil:
 			return nil, err
-		case maps.Equal(first, second), attempt >= strictSnapshots && second[removalsFile] == removed && second[removalsFile+bakSuffix] == "":
+		case maps.Equal(first, second), attempt >= strictSnapshots && second[statefile.Removals.Name] == removed && second[statefile.Removals.Name+bakSuffix] == "":
 			return before, nil
 		}
 	}
@@ -118,7 +102,8 @@ func readTables(fsys vfs.FS, dir string, known *Point) (tables []Table, err erro
 	for _, e := range entries {
 		main, isBak := strings.CutSuffix(e.Name, bakSuffix)
 		ext := path.Ext(e.Name)
-		if !isFile(fsys, dir, e) || !isTableName(e.Name) || ext == ".tmp" || ext == ".damaged" || slices.Contains(excludedTables, main) || isBak && usable[main] {
+		isLeft := main == catalogFile || statefile.Of(main).Backup == statefile.Left
+		if !isFile(fsys, dir, e) || !isTableName(e.Name) || ext == ".tmp" || ext == ".damaged" || isLeft || isBak && usable[main] {
 			continue
 		}
 		t, changed, err := readTable(fsys, dir, e.Name, known)

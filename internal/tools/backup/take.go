@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -158,9 +159,9 @@ func (w *taker) draftFromFiles(ctx context.Context, dir string, o store.Options)
 		return nil, err
 	}
 	// Without the broker's settings, the files tell which kinds of queues it writes.
-	m.Shape.LightQueues = m.Shape.LightQueues || s.LightQueueCount() > 0 || m.table("lmqConsumerOffset.json") != nil && m.table("consumerOffset.json") == nil
+	m.Shape.LightQueues = m.Shape.LightQueues || s.LightQueueCount() > 0 || m.table(statefile.LightOffsets.Name) != nil && m.table(statefile.Offsets.Name) == nil
 	m.Shape.QueueExt = m.Shape.QueueExt || hasEntries(m.log.fs, filepath.Join(dir, derive.QueueExtDir))
-	if m.table(topicsFile) == nil {
+	if m.table(statefile.Topics.Name) == nil {
 		for _, q := range s.Queues() {
 			if q.Batch {
 				m.Shape.BatchTopics = slices.Compact(append(m.Shape.BatchTopics, q.Topic))
@@ -200,7 +201,7 @@ func (t *logTail) advance() error {
 
 // isMember reports whether the store in dir belongs to a replica group.
 func isMember(fsys vfs.FS, dir string) bool {
-	return has(fsys, dir, checkpoint.GroupName) || has(fsys, dir, checkpoint.EpochsName) || has(fsys, dir, checkpoint.ReadLimitName)
+	return has(fsys, dir, statefile.Replicas.Rel()) || has(fsys, dir, checkpoint.EpochsName) || has(fsys, dir, checkpoint.ReadLimitName)
 }
 
 func has(fsys vfs.FS, dir, name string) bool {
@@ -273,9 +274,9 @@ func hasEntries(fsys vfs.FS, dir string) bool {
 
 // notesOn says what a restore point of the store in dir leaves out.
 func notesOn(fsys vfs.FS, dir string) (notes []string) {
-	entries, _ := fsys.List(filepath.Join(dir, configDir))
+	entries, _ := fsys.List(filepath.Join(dir, statefile.Dir))
 	for _, e := range entries {
-		if path := filepath.Join(dir, configDir, e.Name); e.Mode&fs.ModeDir != 0 && hasEntries(fsys, path) {
+		if path := filepath.Join(dir, statefile.Dir, e.Name); e.Mode&fs.ModeDir != 0 && hasEntries(fsys, path) {
 			notes = append(notes, fmt.Sprintf("the directory %s is not copied; if it is a RocksDB database, convert the store first", path))
 		}
 	}

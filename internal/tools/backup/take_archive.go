@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/messaging/archived"
@@ -16,13 +15,14 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
 
 // archivedTopics returns the topics of the store in dir that have an archive or are compacted, by name and without queues.
 func archivedTopics(fsys vfs.FS, dir string) (all []archive.Holding, err error) {
-	_, _, err = javajson.Load(fsys, filepath.Join(dir, configDir, topicsFile), func(c derive.TopicAttributes) {
+	_, _, err = javajson.Load(fsys, statefile.Topics.PathIn(dir), func(c derive.TopicAttributes) {
 		for _, name := range slices.Sorted(maps.Keys(c.Topics)) {
 			config := remoting.TopicConfig{Attributes: c.Topics[name].Attributes}
 			h := archive.Holding{Topic: name, IDs: config.Attributes[metadata.AttrArchiveID], Compacts: lifetime.IsCompacted(&config)}

@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -262,7 +263,7 @@ func TestTablesThatNeverStandStillAreCopied(t *testing.T) {
 	if tables, err := snapshotTables(s.disk, "/store", nil, change("topics.json")); err != nil || string(tables[0].content) != fmt.Sprint(changes-1) {
 		t.Errorf("got %v, %v; want the table from before the moment", tables, err)
 	}
-	_, err := snapshotTables(s.disk, "/store", nil, change(removalsFile))
+	_, err := snapshotTables(s.disk, "/store", nil, change(statefile.Removals.Name))
 	wantError(t, err, "change all the time")
 }
 

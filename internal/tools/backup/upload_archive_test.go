@@ -18,6 +18,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -40,7 +41,7 @@ func keep(s *source, policy string) *keptTopic {
 }
 
 func (k *keptTopic) setAttributes(policy, ids string) {
-	k.writeTable(topicsFile, fmt.Sprintf(`{"topicConfigTable":{"K":{"topicName":"K","attributes":{"cleanup.policy":%q,"archive.id":%q}}}}`, policy, ids))
+	k.writeTable(statefile.Topics.Name, fmt.Sprintf(`{"topicConfigTable":{"K":{"topicName":"K","attributes":{"cleanup.policy":%q,"archive.id":%q}}}}`, policy, ids))
 }
 
 func (k *keptTopic) state() archive.State {
@@ -311,8 +312,8 @@ func TestWhatACopyLacksIsNamed(t *testing.T) {
 		if !strings.Contains(fmt.Sprint(taken.Notes), c.note) || c.still != "" && keptOn(t, disk) != c.still {
 			t.Errorf("%s: the notes are %q, or messages are missing", name, taken.Notes)
 		}
-		if c.still == "" && c.note != "" && !strings.Contains(tableOn(t, disk, topicsFile), `":`+k.generation.ID) {
-			t.Errorf("%s: the topic does not just read the original's archive: %s", name, tableOn(t, disk, topicsFile))
+		if c.still == "" && c.note != "" && !strings.Contains(tableOn(t, disk, statefile.Topics.Name), `":`+k.generation.ID) {
+			t.Errorf("%s: the topic does not just read the original's archive: %s", name, tableOn(t, disk, statefile.Topics.Name))
 		}
 	}
 }
@@ -499,7 +500,7 @@ func TestMessagesThatComeBackToTheArchiveAreUploaded(t *testing.T) {
 			return func() { k.first.Store(0) }
 		},
 		"undone deletion": func(k *keptTopic) func() {
-			k.writeTable(topicsFile, `{"topicConfigTable":{}}`)
+			k.writeTable(statefile.Topics.Name, `{"topicConfigTable":{}}`)
 			return func() { k.setAttributes("DELETE", k.generation.ID) }
 		},
 	} {

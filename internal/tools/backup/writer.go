@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/queueends"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -173,7 +174,7 @@ func (w *writer) newDraft(ctx context.Context, s *store.Store, end func() (end, 
 		return nil, fmt.Errorf("the log at %d: %w", m.LogEnd, errExpired)
 	}
 	ends := w.ends
-	if old := w.head.table(endsFile); old != nil && old.SHA256 == ends.SHA256 {
+	if old := w.head.table(statefile.QueueEnds.Name); old != nil && old.SHA256 == ends.SHA256 {
 		ends = *old
 	}
 	m.Tables = append(m.Tables, ends)
@@ -201,7 +202,7 @@ func (w *writer) findEnds(ctx context.Context, s *store.Store, start int64) erro
 	for i, e := range found {
 		ends[i] = queueends.End{Topic: e.Topic, QueueID: e.QueueID, Offset: e.Offset, Batch: e.Batch, Removal: removed[e.Topic]}
 	}
-	w.ends, w.endsAt, w.continued = newTable(endsFile, queueends.Encode(ends)), start, continued
+	w.ends, w.endsAt, w.continued = newTable(statefile.QueueEnds.Name, queueends.Encode(ends)), start, continued
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,11 +14,11 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
-	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/internal/tools/dledger"
 	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 const (
@@ -95,7 +96,7 @@ func (c *conversion) copyFiles(ctx context.Context, dir string) error {
 // name in dir. It follows symbolic links, and leaves out databases and files that are rebuilt.
 func (c *conversion) copyTree(ctx context.Context, dir, rel string, e vfs.Entry) error {
 	from, to := filepath.Join(c.dir, rel), filepath.Join(dir, rel)
-	if name := strings.TrimSuffix(rel, ".bak"); name == timer.CheckpointFile || name == removals.Name {
+	if parent, name := path.Split(rel); parent == statefile.Dir+"/" && statefile.Of(strings.TrimSuffix(name, ".bak")).Reconverted {
 		return nil
 	}
 	if e.IsRegular() {

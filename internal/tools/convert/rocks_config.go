@@ -17,17 +17,13 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/rocksread"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
 const (
 	rocksVersionFamily   = "kvDataVersion"
 	rocksForbiddenFamily = "forbidden"
-
-	rocksTopicsFile       = "topics.json"
-	rocksGroupsFile       = "subscriptionGroup.json"
-	rocksOffsetsFile      = "consumerOffset.json"
-	rocksLightOffsetsFile = "lmqConsumerOffset.json"
 )
 
 // rocksConfig has the files that replace those of the source. They are nil if those stay.
@@ -96,7 +92,7 @@ type rocksLayout struct {
 // leaves the earlier layout behind, and the versions of two layouts cannot be compared.
 // So where there are several, only the settings can decide.
 func (r *rocks) readConfig(ctx context.Context) error {
-	_, err := r.fs.Stat(filepath.Join(r.dir, rocksConfigDir, rocksTopicsFile))
+	_, err := r.fs.Stat(statefile.Topics.PathIn(r.dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -107,7 +103,7 @@ func (r *rocks) readConfig(ctx context.Context) error {
 			func(ctx context.Context) error { return r.readConfigV1(ctx, true) }},
 		{rocksTopics, cmp.Or(r.databases[rocksTopics], r.databases[rocksGroups], r.databases[rocksOffsets]) != nil, inRocks,
 			func(ctx context.Context) error { return r.readConfigV1(ctx, false) }},
-		{rocksConfigDir + "/" + rocksTopicsFile, hasJSON, r.says("storeType", "default"), nil},
+		{statefile.Topics.Rel(), hasJSON, r.says("storeType", "default"), nil},
 	}, func(l rocksLayout) bool { return !l.present })
 	if len(layouts) == 0 {
 		return nil
@@ -150,9 +146,9 @@ func (r *rocks) readConfigV1(ctx context.Context, single bool) error {
 		file                   *rocksFile
 		add                    func(key, value []byte) error
 	}{
-		{rocksTopics, "topic", rocksTopicsFile, c.topics, c.topics.Topics.add},
-		{rocksGroups, "subscriptionGroup", rocksGroupsFile, c.groups, c.groups.Groups.add},
-		{rocksOffsets, "consumerOffset", rocksOffsetsFile, c.offsets, c.offsets.Offsets.addOffsets},
+		{rocksTopics, "topic", statefile.Topics.Name, c.topics, c.topics.Topics.add},
+		{rocksGroups, "subscriptionGroup", statefile.Groups.Name, c.groups, c.groups.Groups.add},
+		{rocksOffsets, "consumerOffset", statefile.Offsets.Name, c.offsets, c.offsets.Offsets.addOffsets},
 	} {
 		database, family, versions := t.database, rocksread.Default, rocksVersionFamily
 		if single {
@@ -208,7 +204,7 @@ func (r *rocks) saveConfig(dir string) error {
 	if err := r.fs.MkdirAll(dir); err != nil {
 		return err
 	}
-	for _, name := range []string{rocksTopicsFile + ".bak", rocksGroupsFile + ".bak", rocksOffsetsFile + ".bak", rocksLightOffsetsFile + ".bak", rocksLightOffsetsFile} {
+	for _, name := range []string{statefile.Topics.Name + ".bak", statefile.Groups.Name + ".bak", statefile.Offsets.Name + ".bak", statefile.LightOffsets.Name + ".bak", statefile.LightOffsets.Name} {
 		if err := r.fs.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -220,12 +216,12 @@ func (r *rocks) saveConfig(dir string) error {
 		}
 		return vfs.WriteFileAtomic(r.fs, filepath.Join(dir, name), data)
 	}
-	if err := cmp.Or(save(rocksTopicsFile, c.topics), save(rocksGroupsFile, c.groups), save(rocksOffsetsFile, c.offsets)); err != nil {
+	if err := cmp.Or(save(statefile.Topics.Name, c.topics), save(statefile.Groups.Name, c.groups), save(statefile.Offsets.Name, c.offsets)); err != nil {
 		return err
 	}
 	// A Java broker with enableLmq reads all its offsets from another file.
 	if hasLight := c.offsets.separateLightGroups(); hasLight || r.hasLightQueues || r.says("enableLmq", "true") {
-		if err := save(rocksLightOffsetsFile, c.offsets); err != nil {
+		if err := save(statefile.LightOffsets.Name, c.offsets); err != nil {
 			return err
 		}
 	}

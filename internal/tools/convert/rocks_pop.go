@@ -5,12 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"path/filepath"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -105,7 +105,7 @@ func (r *rocks) brokerInTopics() (broker string) {
 	if r.config.topics != nil {
 		topics = r.config.topics.Topics
 	} else { // after an error the name is unknown, which the caller reports
-		_, _, _ = javajson.Load(r.fs, filepath.Join(r.dir, rocksConfigDir, rocksTopicsFile), func(f rocksFile) { topics = f.Topics })
+		_, _, _ = javajson.Load(r.fs, statefile.Topics.PathIn(r.dir), func(f rocksFile) { topics = f.Topics })
 	}
 	for topic := range topics {
 		if name, ok := strings.CutPrefix(topic, message.SystemPrefix+"SYNC_BROKER_MEMBER_"); ok && broker != "" {

@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 // Item is a part of a file as it is decoded.
@@ -264,7 +265,7 @@ func (d *dumper) recognise() (kind, foreign string) {
 		return "epoch", ""
 	case name == "brokerIdentity" || name == "brokerIdentity-temp":
 		return "identity", ""
-	case strings.HasSuffix(name, ".json") || name == "timermetrics" || name == "transactionMetrics" || name == "position-checkpoint":
+	case !statefile.Of(name).Opaque || name == "position-checkpoint":
 		return "json", ""
 	case parent == "index" && len(name) == 17:
 		return "index", ""

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"strings"
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 // newDir is a store that is being made. Everything is written below
@@ -61,7 +61,7 @@ func (d *newDir) open(rel string) (vfs.File, error) {
 		}
 		d.dirs[dir] = true
 	}
-	if strings.HasPrefix(rel, "config/users") || strings.HasPrefix(rel, "config/acls") { // passwords and rights
+	if statefile.IsSecret(rel) {
 		return vfs.Private(d.fs).Create(name)
 	}
 	return d.fs.Create(name)

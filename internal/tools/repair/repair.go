@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -137,7 +138,7 @@ func (r *repairer) repair(ctx context.Context) (err error) {
 	}
 	skip := append([]string{"commitlog", "scrub.json"}, derivedParts...)
 	if r.timersLost { // the files refer to the lost records; a broker makes new ones
-		skip = append(skip, timer.WheelFile, timer.LogDir, filepath.FromSlash(timer.CheckpointFile))
+		skip = append(skip, timer.WheelFile, timer.LogDir, filepath.FromSlash(statefile.TimerCheckpoint.Rel()))
 	}
 	if err := r.copyRest(ctx, quarantineDir+"/earlier", skip); err != nil {
 		return err
