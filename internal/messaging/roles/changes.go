@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 
-	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/archived"
@@ -16,9 +15,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
-
-// maxAdded is the largest number of new topics that a response lists one by one.
-const maxAdded = 10_000
 
 // A ChangesRequest is the body of GANTRY_GET_TABLE_CHANGES.
 type ChangesRequest struct {
@@ -110,91 +106,6 @@ type Changes struct {
 	NextOffsets int                  `json:"nextOffsets,omitempty"`
 	// OnlyChanged says that Offsets has what OffsetsSince asked for.
 	OnlyChanged bool `json:"onlyChanged,omitempty"`
-}
-
-// Changes responds to a ChangesRequest of another member.
-func (r *Roles) Changes(ctx context.Context, caller access.Caller, req ChangesRequest) (c Changes, err error) {
-	role := r.Role()
-	if req.OfMaster && !role.Master {
-		return c, replica.ErrNotMaster
-	}
-	c.Topics, c.Groups, c.Static = 1+r.Topics.Changes(), 1+r.Groups.Changes(), 1+r.Static.Changes()
-	c.Resets = r.Offsets.PendingResets()
-	if c.VersionChanges = 1 + r.Versions.Changes(); req.Versions != nil && *req.Versions != c.VersionChanges {
-		c.Versions = r.Versions.Table()
-	}
-	if req.OfMaster {
-		c.KeepFrom = r.Ops.Lifetime().KeepForSlaves()
-		c.RetriesFrom = r.Ops.Lifetime().RetriesForSlaves()
-		if t := req.CopyTimers; t != nil {
-			r.Store.Replication().CopyTimers(t.From, t.To)
-			c.LogStart, _ = r.Store.Range()
-		}
-	}
-	if req.AdoptTimers != nil {
-		if err := r.Store.Replication().AdoptTimers(ctx, *req.AdoptTimers); err != nil {
-			return c, err
-		}
-	}
-	if added, ok := r.Topics.AddedSince(req.Topics - 1); ok && req.Topics > 0 && len(added) <= maxAdded {
-		table := remoting.TopicConfigTable{Topics: make(map[string]remoting.TopicConfig), DataVersion: r.Topics.Version()}
-		for _, t := range added {
-			table.Topics[t.TopicName] = *t
-		}
-		c.Topics, c.Added = req.Topics+uint64(len(added)), remoting.EncodeBody(&table)
-	}
-	if req.Removals {
-		// The caller may have seen a table without a topic whose deletion is still running.
-		// Without the removal, a promotion would create that topic again from its queues.
-		r.Ops.AwaitChanges()
-		c.Removals = r.Store.Replication().Removals()
-		if req.RemovalsFrom != nil {
-			c.Removals, c.NextRemoval = pageOfRemovals(c.Removals, *req.RemovalsFrom)
-		}
-		if formers, changes := r.Store.Replication().FormerEnds(); req.Formers != nil {
-			if c.FormerChanges = 1 + changes; c.FormerChanges != *req.Formers {
-				c.Formers = formers
-			}
-		}
-		if c.Restored, err = r.restoredMark(); err != nil {
-			return c, err
-		}
-		if r.Paused() {
-			c.Handover = r.Clients.Handover()
-		}
-	}
-	if req.Slave != "" && req.OfMaster {
-		r.Ops.ArchiveLedger().NoteSlaveLog(req.Slave, req.LogStart, req.FirstOffsets)
-	}
-	if req.Waiting {
-		c.WaitingFrom = new(r.Ops.Lifetime().WaitingFrom())
-	}
-	if part := req.LeftOut; part != nil {
-		described, err := r.Ops.Lifetime().DescribeLeftOut(ctx, part.From, part.To)
-		if err != nil {
-			return c, err
-		}
-		c.LeftOut = &described
-	}
-	if req.Archive != "" {
-		if c.Archive, c.ArchiveDigest = r.Ops.ArchiveLedger().Ledger(); c.ArchiveDigest == req.Archive {
-			c.Archive = nil
-		}
-	}
-	if req.PurgesFrom != nil {
-		c.Purges, c.NextPurge = pageOfRemovals(r.Store.Replication().Purges(), *req.PurgesFrom)
-	}
-	c.OffsetChanges = 1 + r.Offsets.Changes()
-	if req.OffsetsSince > 0 {
-		c.Offsets, c.OnlyChanged = r.Offsets.ChangedSince(req.OffsetsSince - 1)
-	}
-	if req.Offsets != nil {
-		c.Offsets, c.NextOffsets = r.Offsets.Part(*req.Offsets)
-	}
-	if req.Challenge != "" {
-		c.Users, err = r.Access.SealUsers(caller, req.Challenge, role.Master)
-	}
-	return c, err
 }
 
 func askChanges(ctx context.Context, from replica.Peer, req ChangesRequest) (c Changes, err error) {

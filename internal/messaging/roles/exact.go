@@ -9,7 +9,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
-	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	storeremovals "github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/message"
@@ -51,63 +50,6 @@ func (m *exactMirror) CopyChanges(ctx context.Context) error {
 	return m.copy(ctx, true)
 }
 
-// copy takes over topics, groups, modes and subscriptions, and with all also removals, purges and users.
-func (m *exactMirror) copy(ctx context.Context, all bool) error {
-	req := ChangesRequest{OfMaster: m.ofMaster, Topics: m.theirs.Topics, Versions: new(m.theirs.VersionChanges), Removals: all, Slave: m.Ops.StoreHost().String()}
-	req.LogStart, _ = m.Store.Range()
-	req.FirstOffsets = m.Ops.ArchiveLedger().FirstOffsets()
-	if all {
-		req.Challenge, req.Formers = m.Access.Challenge(), new(m.theirs.FormerChanges)
-		_, req.Archive = m.Ops.ArchiveLedger().Ledger()
-	}
-	if from, to, ok := m.Store.Replication().TakeTimersToCopy(); ok {
-		req.CopyTimers = &LogRange{From: from, To: to}
-	}
-	if part := m.Ops.Lifetime().LeftOut(); part != nil && m.ofMaster && !all && time.Since(m.leftOutAt) >= leftOutInterval {
-		req.LeftOut, m.leftOutAt = &LogRange{From: part.From, To: part.To}, time.Now()
-		if !m.describes && part.Queues == nil {
-			req.LeftOut.From = lifetime.Unknown
-		}
-	}
-	c, err := askWithRemovals(ctx, m.source, req, m.removals)
-	if err != nil {
-		return err
-	}
-	m.resets = c.Resets
-	if m.ofMaster {
-		m.Ops.Lifetime().KeepForMaster(c.KeepFrom)
-		m.Ops.Lifetime().KeepRetriesForMaster(c.RetriesFrom)
-	}
-	if c.Handover != nil {
-		m.handover, m.handedAt = c.Handover, time.Now()
-	}
-	if req.CopyTimers != nil {
-		m.Store.Replication().NoteLeaderStart(c.LogStart)
-	}
-	if m.ofMaster && !all {
-		m.offerStrandedTimers(ctx)
-	}
-	var errs []error
-	if c.LeftOut != nil {
-		m.describes = true
-		errs = append(errs, m.Ops.Lifetime().UpdateLeftOut(*c.LeftOut))
-	}
-	if all {
-		m.removals = c.Removals
-		if c.FormerChanges != m.theirs.FormerChanges {
-			m.formers, m.theirs.FormerChanges = c.Formers, c.FormerChanges
-		}
-		m.purges, err = askPurges(ctx, m.source, m.ofMaster)
-		errs = append(errs, err, m.copyUsers(c.Users, req.Challenge), m.copyLedger(c))
-		if m.ofMaster {
-			errs = append(errs, m.copyRestoredMark(c.Restored))
-		} else {
-			errs = append(errs, m.regainRestoredMark(c.Restored))
-		}
-	}
-	return errors.Join(append(errs, m.copyTopics(ctx, c), m.copyGroupsAndVersions(ctx, c), m.copyModes(ctx, m.source))...)
-}
-
 // offerStrandedTimers asks the master to adopt the timers that lie before its log. A failure must not
 // hold up the copy of the tables, and the next pass of retention finds those timers again.
 func (m *exactMirror) offerStrandedTimers(ctx context.Context) {
@@ -118,13 +60,6 @@ func (m *exactMirror) offerStrandedTimers(ctx context.Context) {
 	if _, err := askChanges(ctx, m.source, ChangesRequest{OfMaster: true, AdoptTimers: timers}); err != nil && ctx.Err() == nil {
 		m.Log.Warn("the master has not copied the timers that only this slave has", "timers", len(timers.Records), "err", err)
 	}
-}
-
-func (m *exactMirror) copyLedger(c Changes) error {
-	if c.ArchiveDigest == "" {
-		return nil
-	}
-	return m.Ops.ArchiveLedger().TakeLedger(c.Archive)
 }
 
 func (m *exactMirror) copyUsers(sealed []byte, challenge string) error {
@@ -228,14 +163,6 @@ func (m *exactMirror) hasExpired(q store.QueueInfo, first message.PhysicalOffset
 	return from >= to
 }
 
-func (m *exactMirror) copyGroupsAndVersions(ctx context.Context, c Changes) error {
-	if err := m.copyGroups(ctx, c); err != nil {
-		return err
-	}
-	m.theirs.VersionChanges = c.VersionChanges
-	return m.Ops.Subscriptions().Take(c.Versions)
-}
-
 func (m *exactMirror) copyGroups(ctx context.Context, c Changes) error {
 	if c.Groups == m.theirs.Groups && m.Groups.Changes() == m.ownGroups {
 		return nil
@@ -263,11 +190,7 @@ func (m *exactMirror) RestoreTopics(ctx context.Context, first message.PhysicalO
 	if err != nil {
 		return err
 	}
-	purges, err := askPurges(ctx, m.source, m.ofMaster)
-	if err != nil || purges == nil {
-		return err
-	}
-	return m.Store.Replication().UndoPurges(ctx, purges, first)
+	return m.undoPurges(ctx, first)
 }
 
 // FetchProgress takes the offsets as they are. A larger local one may be from before a
@@ -312,23 +235,6 @@ func (m *exactMirror) fetchOffsets(ctx context.Context) (c Changes, err error) {
 	}
 	c.Offsets, err = fetchOffsets(ctx, m.source)
 	return c, err
-}
-
-func (m *exactMirror) Save(ctx context.Context) (complete bool, err error) {
-	if err := errors.Join(m.Ops.AddRemovals(ctx, m.removals), m.saveFormers(), m.Store.Replication().AddPurges(ctx, m.purges), m.Ops.ArchiveLedger().ContinueUndone()); err != nil {
-		return false, err
-	}
-	first, _ := m.Store.Range()
-	maps.DeleteFunc(m.removals, func(_ string, at message.PhysicalOffset) bool { return at <= first })
-	return m.progress, m.Offsets.Save()
-}
-
-// saveFormers keeps the local table if the source is of a release that has none.
-func (m *exactMirror) saveFormers() error {
-	if m.theirs.FormerChanges == 0 {
-		return nil
-	}
-	return m.Store.Replication().SetFormerEnds(m.formers)
 }
 
 // TakeTables implements replica.Broker.

@@ -17,8 +17,8 @@ const leftOutInterval = 3 * time.Second
 func (r *Roles) noteLeftOut(ctx context.Context, from replica.QueueSource, first message.PhysicalOffset) error {
 	part := r.Ops.Lifetime().Untold(from.First, first)
 	if first > 0 && !from.Java {
-		c, err := askChanges(ctx, from.Peer, ChangesRequest{LeftOut: &LogRange{From: lifetime.Unknown, To: first}})
-		if err != nil && !replica.IsUnknownRequest(err) {
+		c, err := askIfKnown(ctx, from.Peer, ChangesRequest{LeftOut: &LogRange{From: lifetime.Unknown, To: first}})
+		if err != nil {
 			return err
 		}
 		if c.LeftOut != nil {
@@ -30,12 +30,12 @@ func (r *Roles) noteLeftOut(ctx context.Context, from replica.QueueSource, first
 
 // WaitingFrom implements replica.Broker.
 func (r *Roles) WaitingFrom(ctx context.Context, master replica.Peer) (message.PhysicalOffset, error) {
-	c, err := askChanges(ctx, master, ChangesRequest{OfMaster: true, Waiting: true})
+	c, err := askIfKnown(ctx, master, ChangesRequest{OfMaster: true, Waiting: true})
 	switch {
-	case c.WaitingFrom != nil:
-		return *c.WaitingFrom, nil
-	case err == nil || replica.IsUnknownRequest(err):
+	case err != nil:
+		return 0, err
+	case c.WaitingFrom == nil:
 		return lifetime.Nothing, nil
 	}
-	return 0, err
+	return *c.WaitingFrom, nil
 }

@@ -90,7 +90,7 @@ var mutations = []mutation{
 		edit("cluster/replica/version_copy.go", `if err := n.env.Broker.TakeTables(ctx,`,
 			`ctx := context.WithValue(ctx, "own users", ON && (theirs.Version <= own.Version || unknown || slave.end < endOf(n.env.Log)))
 			if err := n.env.Broker.TakeTables(ctx,`),
-		edit("messaging/roles/exact.go", `m.resets = c.Resets`, `m.resets = c.Resets; if ctx.Value("own users") == true { c.Users = nil }`),
+		edit("messaging/roles/kinds.go", `return x.copyUsers(`, `if ctx.Value("own users") == true { x.c.Users = nil }; return x.copyUsers(`),
 	}},
 	// A SYNC_MASTER without its slave shows every message.
 	{"lone-sync-master-shows-all", "6ba8b919", []seeded.Edit{
