@@ -103,7 +103,6 @@ func TestSubscriptionEndsAfterItsLastMember(t *testing.T) {
 	})
 }
 
-
 func TestSkipsAreCountedAfterAClockWasAhead(t *testing.T) {
 	for name, c := range map[string]struct {
 		lead, sentAfter, readAfter time.Duration
@@ -156,8 +155,6 @@ func TestSkipsAreCountedAgainAfterAVersionHasComeBack(t *testing.T) {
 		r.wantConflicts(0, 1)
 	}, func(o *options) { o.Now = func() int64 { return time.Now().UnixMilli() + ahead.Load() } })
 }
-
-
 
 func TestEachMessageWaitsOnce(t *testing.T) {
 	deploying(t, func(r *rig) {
