@@ -293,3 +293,27 @@ func TestRefusedLocksAreAWarning(t *testing.T) {
 		}
 	})
 }
+
+func TestManyQueuesAreLockedInBatches(t *testing.T) {
+	bubble(t, func(t *testing.T, cl *cluster) {
+		a := cl.brokers["a"]
+		a.topic("T", lockBatch+1)
+		last := a.mq("T", lockBatch)
+		cl.answer(addrA, remoting.ReqPullMessage, always(remoting.CodeSystemBusy)) // the fake cannot hold so many
+		c := cl.client("c1")
+		defer c.Close()
+		cs := startConsumer(t, c, ConsumerOptions{Handler: new(collector).handle, Orderly: true})
+		time.Sleep(time.Second)
+		holder := a.lockedBy("G", last)
+		cs.Close()
+		if holder != "c1" || a.lockedBy("G", last) != "" {
+			t.Errorf("the last queue was locked by %q, and after the end by %q", holder, a.lockedBy("G", last))
+		}
+		for _, req := range slices.Concat(cl.requests(addrA, remoting.ReqLockBatchMQ), cl.requests(addrA, remoting.ReqUnlockBatchMQ)) {
+			var batch remoting.LockBatch
+			if err := remoting.DecodeBody(req.Body, &batch); err != nil || len(batch.Queues) > lockBatch {
+				t.Errorf("a request has %d queues: %v", len(batch.Queues), err)
+			}
+		}
+	})
+}

@@ -120,10 +120,14 @@ func (cs *Consumer) members(ctx context.Context, route *Route) (ids []string, ad
 func (cs *Consumer) take(work, handle context.Context, topic string, share []remoting.MessageQueue) (complete bool) {
 	var gone []*queue
 	var fresh []remoting.MessageQueue
+	inShare := make(map[remoting.MessageQueue]bool, len(share))
+	for _, mq := range share {
+		inShare[mq] = true
+	}
 	complete = true
 	cs.mu.Lock()
 	for mq, q := range cs.mu.queues {
-		if mq.Topic == topic && !slices.Contains(share, mq) {
+		if mq.Topic == topic && !inShare[mq] {
 			gone = append(gone, q)
 		}
 	}
@@ -141,8 +145,9 @@ func (cs *Consumer) take(work, handle context.Context, topic string, share []rem
 	locked := time.Now()
 	if cs.opts.Orderly && len(fresh) > 0 {
 		granted, _ := cs.lock(work, fresh)
-		complete = complete && len(granted) == len(fresh)
-		fresh = granted
+		wanted := len(fresh)
+		fresh = slices.DeleteFunc(fresh, func(mq remoting.MessageQueue) bool { return !granted[mq] })
+		complete = complete && len(fresh) == wanted
 	}
 	var left []remoting.MessageQueue
 	for _, mq := range fresh {
