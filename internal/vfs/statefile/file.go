@@ -46,6 +46,9 @@ func Load[T any](f *File, log *slog.Logger, use func(T)) (err error) {
 // Read is Load for a file that has no .bak, and whose reader checks it more strictly.
 func (f *File) Read(log *slog.Logger, decode func(data []byte) error) error {
 	data, err := f.Bytes()
+	if err != nil && f.row.Damage == Stops {
+		return err // the content may be good, so the row's advice to replace it would do harm
+	}
 	if data != nil {
 		f.Used, err = f.Path, decode(data)
 	}

@@ -75,6 +75,15 @@ func TestReadTakesNoBakAndNoEmptyFileForMissing(t *testing.T) {
 	}
 }
 
+func TestNobodyIsAdvisedToReplaceAFileThatCannotBeRead(t *testing.T) {
+	f := fileOf(t, Users, nil)
+	check(t, f.FS.MkdirAll(f.Path))
+	err := f.Read(nil, func([]byte) error { return nil })
+	if err == nil || !strings.Contains(err.Error(), Users.Name) || strings.Contains(err.Error(), Users.Text) {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestTheRowSaysHowAFileIsReplaced(t *testing.T) {
 	type files = map[string]string
 	for name, c := range map[string]struct {
