@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/release"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -59,6 +61,19 @@ func TestWhatAStrangerMayDo(t *testing.T) {
 				if err != nil || (resp.Code == remoting.CodeNoPermission) != refuses(name) {
 					t.Errorf("namesrvAclEnable=%s: %s: %v, %v", value, name, resp, err)
 				}
+			}
+		}
+	})
+}
+
+func TestReleaseIsHiddenFromStrangers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc := startTest(t, Options{Access: AccessConfig{Authentication: true, InitUser: `{"username":"root","password":"pw"}`}})
+		for user, want := range map[string]string{"": release.Hidden, "root": release.Own()} {
+			req := release.Ask(remoting.NewRequest(remoting.ReqGetBrokerClusterInfo, nil))
+			resp, err := tc.Invoke(t.Context(), tc.addr, access.Credentials{AccessKey: user, SecretKey: "pw"}.Sign(req))
+			if err != nil || resp.Ext.Value(ownfield.Release) != want {
+				t.Errorf("user %q: %v, %v; want %s", user, resp, err, want)
 			}
 		}
 	})

@@ -26,6 +26,11 @@ func (s *Server) getBrokerClusterInfo(_ context.Context, c *remoting.Conn, req *
 	if req.Ext.Value(ownfield.Roster) != "" {
 		resp.Ext.Set(ownfield.Roster, s.describeRoster())
 	}
+	// Anybody may ask, and the exact release would tell a stranger which weaknesses to try.
+	if release.IsAsked(req) && s.access != nil && !s.access.MayReadCluster(c, req) {
+		resp.Ext.Set(ownfield.Release, release.Hidden)
+		return resp, nil
+	}
 	return release.Tell(req, resp), nil
 }
 

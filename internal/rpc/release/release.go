@@ -36,9 +36,15 @@ func Ask(req *remoting.Command) *remoting.Command {
 	return req
 }
 
+// IsAsked reports whether req asks for the release.
+func IsAsked(req *remoting.Command) bool { return req.Ext.Value(ownfield.Release) != "" }
+
+// Hidden is told in place of the release to a peer that may not know it.
+const Hidden = "(hidden)"
+
 // Tell adds the release to resp if req asks for it, and returns resp.
 func Tell(req, resp *remoting.Command) *remoting.Command {
-	if req.Ext.Value(ownfield.Release) != "" {
+	if IsAsked(req) {
 		resp.Ext.Set(ownfield.Release, Own())
 	}
 	return resp
