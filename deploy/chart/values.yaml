@@ -110,9 +110,9 @@ securityContext:
 
 # Created or updated by each install and upgrade, and never deleted. They take the fields of "gantry admin apply".
 topics: []
-#  - {name: Orders, queues: 8, type: FIFO}
+#  - {name: Orders, queues: 8, type: fifo, retention: 7d}
 groups: []
-#  - {name: Billing, ordered: true, retryMaxTimes: 3}
+#  - {name: Billing, ordered: true, retries: 3}
 
 tls:
   secretName: "" # with tls.crt and tls.key; it switches TLS on

@@ -40,7 +40,7 @@ func (c *controlPlane) testRefusedValues(t *testing.T) {
 		"controller: {replicas: 2}":                                     "/controller/replicas.*1, 3, 5",
 		"{mode: replicated, broker: {replicas: 2}}":                     "minInSyncReplicas must be less",
 		"topics: [{name: a b}]":                                         "/topics/0/name",
-		"topics: [{name: T, type: fifo}]":                               "/topics/0/type",
+		"topics: [{name: T, type: fast}]":                               "/topics/0/type",
 		"groups: [{name: G}, {name: G}]":                                "groups: G is listed twice",
 		"auth: {users: [{name: u}]}":                                    "needs auth.secretName",
 		"auth: {secretName: s, users: [{name: root}]}":                  "makes the user root itself",
