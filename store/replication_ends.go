@@ -258,10 +258,40 @@ func (s *Store) saveEnds() error {
 	if !asked && !s.opts.Follower && !s.replication.following.Load() && len(s.ends.content) == 0 {
 		return nil
 	}
+	return s.saveEndsAlways()
+}
+
+// SaveExpiredEnds prepares the removal of topics. A removal that cannot be saved, as on a full disk, still deletes
+// the queues, and after a crash the log rebuilds them. A queue whose messages have all expired would then begin at 0, and
+// its consumers would skip messages. So the end of such a queue is saved first. After an error, do not remove the topics.
+func (r *Replication) SaveExpiredEnds(topics []string) error {
+	s := r.s
+	s.checkpointMu.Lock()
+	defer s.checkpointMu.Unlock()
+	if err := s.mayChange(); err != nil {
+		return err
+	}
+	for _, topic := range topics {
+		for q := range s.queues.Topic(topic) {
+			if hasExpired(q, s.log.Min()) {
+				return s.saveEndsAlways()
+			}
+		}
+	}
+	return nil
+}
+
+// hasExpired reports whether a queue has had messages, but has none in a log that begins at logMin.
+func hasExpired(q *consumequeue.Queue, logMin message.PhysicalOffset) bool {
+	return q.Max() > 0 && q.MaxPhysical() <= logMin
+}
+
+// saveEndsAlways is saveEnds also for a store that has no such file.
+func (s *Store) saveEndsAlways() error {
 	var ends []queueends.End
 	logMin := s.log.Min()
 	for q := range s.queues.All() {
-		if end := q.Max(); end > 0 && q.MaxPhysical() <= logMin {
+		if end := q.Max(); hasExpired(q, logMin) {
 			ends = append(ends, queueends.End{Topic: q.Topic(), QueueID: q.ID(), Offset: end, Batch: q.Kind() == consumequeue.Batch, Removal: s.removed[q.Topic()]})
 		}
 	}

@@ -64,6 +64,9 @@ func (b *Broker) deleteTopics(topics []string, erase bool) error {
 		_, refusal := b.env.Topics.Delete(topics[i])
 		return invalidParameter(refusal)
 	}
+	if err := b.env.Store.Replication().SaveExpiredEnds(topics); err != nil {
+		return err
+	}
 	defer b.deleted.beginDeletion(topics)()
 	err := b.queues.NoteDeletion(topics, erase)
 	if err != nil {

@@ -15,9 +15,11 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // fillT gives the queues 0 and 3 of T five messages each.
@@ -393,4 +395,28 @@ func TestArchiveOfAContinuedTopicHasOnlyItsOwnMessages(t *testing.T) {
 			r.wantDrained(0, numbers(want.from, want.to))
 		}
 	})
+}
+
+// The log cannot rebuild a queue whose messages have all expired. If it began at 0 again, a running consumer would skip messages.
+func TestDeletionThatFailsKeepsTheEndOfAnExpiredQueue(t *testing.T) {
+	for _, refused := range []string{"removedTopics.json*", "*.tmp"} {
+		synctest.Test(t, func(t *testing.T) {
+			disk := memfs.NewCrashable(1)
+			fs := faultfs.New(disk)
+			r := startRig(t, smallLog, func(o *options) { o.FS, o.Reserved = fs, time.Second })
+			r.fillT()
+			r.fillFiles(3)
+			time.Sleep(2 * time.Second)
+			r.clean()
+
+			full := fs.Fail(faultfs.OpWrite, refused, faultfs.ErrNoSpace)
+			topics := fs.Fail(faultfs.OpWrite, "topics.json*", faultfs.ErrNoSpace)
+			r.want(r.DeleteTopic(t.Context(), "T"), store.ErrDiskFull)
+			left := disk.CrashClone(memfs.KeepAll)
+			full.Remove()
+			topics.Remove()
+			r.restart(func(o *options) { o.FS = left })
+			r.wantTFrom(3, 5)
+		})
+	}
 }
