@@ -147,6 +147,33 @@ func TestOperatorUpgrades(t *testing.T) {
 	}
 }
 
+// The role moves between the releases in both directions, also by a crash, before the upgrade ends and is taken back.
+func TestOperatorMixesReleasesAndRollsBack(t *testing.T) {
+	o, earlier := newOperator(t), releasedBinary(t, "6ee19cd3")
+	steps := printedSteps(t, "operating/upgrading.md#A replica group", 4)
+	o.take(earlier)
+	load := o.startLoad(o.setUp("5.4.0", defaultBroker))
+	brokers := o.masterFirst(defaultBroker)
+	upgraded := brokers[1]
+
+	o.take(gantryBinary(t))
+	o.run(inGroup(defaultBroker, []string{upgraded}), steps[0], steps[2])
+	load.electEachMember() // which ends at the upgraded member
+	o.killBroker(upgraded)
+	load.flow(30)
+	o.run("ssh " + upgraded + " systemctl start gantry@broker")
+	o.wantMembers(brokers...)
+
+	for _, binary := range []string{gantryBinary(t), earlier} {
+		o.take(binary)
+		o.run(inGroup(defaultBroker, brokers), strings.Join(steps, ""))
+		o.wantMembers(brokers...)
+		o.wantInstalledProgramsRunning()
+		load.flow(10)
+	}
+	load.finish(promise{})
+}
+
 func (o *operator) wantInstalledProgramsRunning() {
 	o.t.Helper()
 	for s, p := range o.running {
