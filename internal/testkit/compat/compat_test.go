@@ -21,8 +21,8 @@ import (
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
 
-// releases has the commit of each release, the oldest first. a6646012 is 0.1.0.
-var releases = []string{"d561750", "03bff58", "a6646012"}
+// releases has the commit of each release, the oldest first. a6646012 is 0.1.0, and 6ee19cd3 is 0.2.0.
+var releases = []string{"d561750", "03bff58", "a6646012", "6ee19cd3"}
 
 // since runs a test in virtual time with the directories of a release, and of each later one.
 func since(t *testing.T, first string, test func(t *testing.T, r recorded)) {

@@ -15,7 +15,7 @@ commands() {
 	local help sub
 	help=$("$gantry" "$@" --help)
 	echo gantry "$@" : $(sed -n '/^Flags:/,$p' <<<"$help" | grep -oE '^  (-[A-Za-z], |    )--[A-Za-z0-9-]+' | sed 's/, /,/')
-	for sub in $(sed -E '/^(Usage|Examples):/,/^$/d; /^Flags:/,$d' <<<"${help#*Usage:*$'\n\n'}" | awk '/^  [a-z]/ { print $1 }'); do
+	for sub in $(sed -E '/^(Usage|Aliases|Examples):/,/^$/d; /^Flags:/,$d' <<<"${help#*Usage:*$'\n\n'}" | awk '/^  [a-z]/ { print $1 }'); do
 		commands "$@" "$sub"
 	done
 }
