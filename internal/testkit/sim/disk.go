@@ -49,10 +49,18 @@ func (h *host) logEnd() int64 {
 }
 
 // logFrom returns the bytes of the log from a position to the end of its file. A missing file has none.
-func (h *host) logFrom(at int64) []byte {
+func (h *host) logFrom(at int64) []byte { return h.readLog(make([]byte, LogFileSize), at) }
+
+// readLog is logFrom into a buffer of LogFileSize bytes.
+func (h *host) readLog(buffer []byte, at int64) []byte {
 	fsys, dir := h.machine.Disk()
-	data, _ := vfs.ReadFile(fsys, LogFile(dir, at), LogFileSize)
-	return data[min(len(data), int(at%LogFileSize)):]
+	file, err := fsys.Open(LogFile(dir, at), vfs.ReadOnly)
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	n, _ := file.ReadAt(buffer, at%LogFileSize)
+	return buffer[:n]
 }
 
 // flip inverts a byte of the log. A running broker sees that through its mapping.

@@ -43,17 +43,19 @@ const recentFiles, allFiles = 2, math.MaxInt
 
 // recordsOf returns the records in the last files of all members that have an id somewhere, and match.
 func (g *group) recordsOf(id string, last int, matches func(*message.Ext) bool) (records []message.Ext) {
-	key := []byte(id)
+	// Garbage is collected only while time passes. With a buffer for each file, the confirmations
+	// of one moment could fill the memory with copies of the logs.
+	key, buffer := []byte(id), make([]byte, LogFileSize)
 	for _, h := range g.machines {
 		files := h.logFiles()
 		for _, start := range files[max(0, len(files)-last):] {
-			for data := h.logFrom(start); len(data) >= 4; {
+			for data := h.readLog(buffer, start); len(data) >= 4; {
 				size := int(binary.BigEndian.Uint32(data))
 				if size <= 0 || size > len(data) {
 					break
 				}
 				if bytes.Contains(data[:size], key) {
-					if m, err := message.Decode(data[:size]); err == nil && matches(&m) {
+					if m, err := message.Decode(bytes.Clone(data[:size])); err == nil && matches(&m) {
 						records = append(records, m)
 					}
 				}
