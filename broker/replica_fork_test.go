@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -8,10 +9,13 @@ import (
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 func (m *groupMember) sendAll(texts ...string) {
@@ -82,14 +86,69 @@ var lossyFailOvers = map[string]func(g *replicaGroup) (*groupMember, string){
 		return b, asControlled
 	},
 	"a power cut": func(g *replicaGroup) (*groupMember, string) {
+		return g.start(g.crashedAtFork(""), ""), ""
+	},
+	"a snapshot under SYNC_FLUSH": func(g *replicaGroup) (*groupMember, string) {
+		const settings = "flushDiskType=SYNC_FLUSH"
+		return g.start(g.crashedAtFork(settings), settings), settings
+	},
+	"a Java slave's directory": func(g *replicaGroup) (*groupMember, string) {
 		m := g.start(nil, "")
 		m.storeUpToFork()
-		time.Sleep(20 * time.Second)
-		disk := m.snapshot()
-		m.sendAll("lost", "lost")
-		m.stop()
-		return g.start(disk, ""), ""
+		return g.start(m.stopAsJava(), ""), "" // at another port
 	},
+}
+
+// crashedAtFork returns the disk of a running broker as it was before the broker has stored two more messages.
+func (g *replicaGroup) crashedAtFork(settings string) *memfs.FS {
+	m := g.start(nil, settings)
+	m.storeUpToFork()
+	time.Sleep(20 * time.Second)
+	disk := m.snapshot()
+	m.sendAll("lost", "lost")
+	m.stop()
+	return disk
+}
+
+// stopAsJava is stop, and leaves a checkpoint such as a Java broker writes.
+func (m *groupMember) stopAsJava() *memfs.FS {
+	disk := m.stop()
+	f, err := checkpoint.Open(disk, "/store/checkpoint", time.Now().UnixMilli)
+	m.must(err)
+	times, _ := f.Load()
+	m.must(errors.Join(f.Save(times, nil), f.Close()))
+	return disk
+}
+
+func TestTakeoverOfAJavaMasterIsNoFork(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		const settings = "listenPort=10911"
+		m := g.start(nil, settings)
+		m.storeUpToFork()
+		m = g.start(m.stopAsJava(), settings)
+		m.sendAll("c", "d", "e")
+		wantTexts(t, consumeFrom(m.Peer, 4), "e")
+	})
+}
+
+func TestToolThatWritesAfterACrashHidesNoFork(t *testing.T) {
+	for name, settings := range map[string]string{"alone": "", "a master": asAsyncMaster} {
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			o := g.options(g.crashedAtFork(settings), settings)
+			tool := o.Store
+			tool.FS = o.FS
+			s, err := store.Open(t.Context(), o.Dir, &tool)
+			for _, text := range []string{"c", "d", "e"} {
+				if err == nil {
+					_, err = s.Put(t.Context(), &message.Message{Topic: "T", Body: []byte(text)})
+				}
+			}
+			if err != nil || s.Close() != nil {
+				t.Fatal("the tool has failed:", err)
+			}
+			wantTexts(t, consumeFrom(g.startWith(o).Peer, 4), "b", "c", "d", "e")
+		})
+	}
 }
 
 func TestConsumerThatIsAheadSkipsNothing(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
+	"github.com/gantrymq/gantry/message"
 )
 
 const (
@@ -73,7 +74,7 @@ func (n *Node) beginForks(mayHaveLost, hasMissedMaster bool) {
 		n.publishForks(time.Time{})
 		return
 	}
-	f := Fork{At: end, MayBeEarlier: hasMissedMaster}
+	f := Fork{At: end, MayBeEarlier: hasMissedMaster || n.openedSinceCrash && n.MayLack()}
 	if err := n.version.setForks(withFork(n.version.current().Forks, f)); err != nil {
 		n.env.Logger.Warn("cannot save where the log may have lost its end", "err", err)
 	}
@@ -147,12 +148,27 @@ func (l epochs) hasMissedEpoch(next int32) bool {
 }
 
 // mayHaveLostAsClassic reports whether a classic master may begin without messages that consumers have
-// read. Nothing tells a former slave whether its master was ahead. A new broker counts as crashed,
-// because it cannot know whether it has lost its disk, but its log is empty.
+// read. Nothing tells a former slave whether its master was ahead. A crash counts also under SYNC_FLUSH,
+// because a snapshot of a running broker that is put back looks the same. A new broker may lack
+// messages, because it cannot know whether it has lost its disk, but its log is empty.
 func (n *Node) mayHaveLostAsClassic() bool {
 	wasSlave := n.version.wasReplaced() || n.version.isShared() && !n.version.isPromoted()
-	readsUnflushed := n.env.Crashed && n.env.ReadUnflushed
-	return wasSlave || readsUnflushed || n.MayLack() && (n.env.Crashed || !isEmpty(n.env.Log))
+	return wasSlave || n.env.Crashed || n.MayLack() && !isEmpty(n.env.Log) || n.mayHaveBeenJavaSlave()
+}
+
+// mayHaveBeenJavaSlave reports whether a Java broker has left the store with a last record from another
+// address. Nothing else in its directory tells a slave from a master.
+func (n *Node) mayHaveBeenJavaSlave() bool {
+	if !n.env.FromJava {
+		return false
+	}
+	first, _ := n.env.Log.Range()
+	last, err := lastRecord(n.env.Log, first, n.env.OpenedAt, func(record) (bool, error) { return true, nil })
+	if err != nil || last.bytes == nil {
+		return err != nil
+	}
+	m, err := message.Decode(last.bytes)
+	return err != nil || m.StoreHost != n.env.StoreHost
 }
 
 // mayHaveLostInElection is mayHaveLostAsClassic for a broker that is elected with an in-sync set. A

@@ -75,7 +75,7 @@ type Node struct {
 	diverged        atomic.Int64 // bytes moved to diverged/
 	confirmed       atomic.Int64 // see lastConfirmed
 	forks           atomic.Pointer[Forks]
-	// openedSinceCrash says that a tool or a failed start has had the store of a lone broker since it lost
+	// openedSinceCrash says that a tool or a failed start has had the store since it lost
 	// its end. Either may have added messages.
 	openedSinceCrash bool
 	// openCut is a cut of the log that the broker's state and the epoch file have not followed yet, or nil.
@@ -189,7 +189,7 @@ func (n *Node) StartMaster(ctx context.Context, askGroup bool) error {
 
 func (n *Node) becomeClassicMaster(ctx context.Context) error {
 	n.limitFile.set(n.firstReadLimit)
-	n.beginForks(n.mayHaveLostAsClassic(), n.version.wasReplaced() || n.openedSinceCrash)
+	n.beginForks(n.mayHaveLostAsClassic(), n.version.wasReplaced())
 	if err := n.env.Broker.Promote(ctx); err != nil {
 		n.env.Broker.Demote()
 		return err

@@ -200,14 +200,14 @@ type Env struct {
 	Crashed bool // the store's last stop was not clean
 	Shrunk  bool // the log has lost bytes that were on the disk
 	// OpenedAt is where the log ended when the store was opened.
-	OpenedAt offset
-	// ReadUnflushed says that consumers may read what SYNC_FLUSH has not flushed yet.
-	ReadUnflushed bool
-	InGroup       bool // there may be other replicas
-	FS            vfs.FS
-	Network       vnet.Network // resolves the hosts of members; nil: the operating system's
-	Dir           string       // of the store
-	Broker        Broker
+	OpenedAt  offset
+	FromJava  bool           // a Java broker was the last to write the store
+	StoreHost netip.AddrPort // the address in the records that this broker stores
+	InGroup   bool           // there may be other replicas
+	FS        vfs.FS
+	Network   vnet.Network // resolves the hosts of members; nil: the operating system's
+	Dir       string       // of the store
+	Broker    Broker
 	// Addr and HAAddr are this broker's remoting address and replication address at the
 	// start. Use own and isOwn, since they may change.
 	Addr, HAAddr string
