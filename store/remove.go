@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
@@ -224,7 +225,7 @@ func (s *Store) loadRemovals(plan *recoveryPlan, end message.PhysicalOffset) {
 	}
 	s.removed = c.Table
 	s.setFormers(c.Formers)
-	for _, topic := range slices.Sorted(maps.Keys(s.removed)) {
+	for _, topic := range base.SortedKeys(s.removed) {
 		at := s.removed[topic]
 		_, sealed := c.Seals[topic]
 		// Without a seal, queues are removed only if a crash can have left them.
@@ -243,7 +244,7 @@ func (s *Store) loadRemovals(plan *recoveryPlan, end message.PhysicalOffset) {
 // recoverRemovals finishes the removals that a crash has interrupted; all
 // records are then compared with the queues.
 func (s *Store) recoverRemovals(plan *recoveryPlan) error {
-	left := slices.DeleteFunc(slices.Sorted(maps.Keys(s.removed)), func(topic string) bool { return !s.holdsRemoved(topic) })
+	left := slices.DeleteFunc(base.SortedKeys(s.removed), func(topic string) bool { return !s.holdsRemoved(topic) })
 	if len(left) > 0 {
 		s.repaired("topic %s was removed, its queues were not", describeTopics(left))
 		if err := s.queues.RemoveTopic(left...); err != nil {

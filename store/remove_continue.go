@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/queueends"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/message"
@@ -182,13 +183,13 @@ func (s *Store) applyFormers(next removals.Formers) error {
 	old := s.formers()
 	s.gate.Lock()
 	s.setFormers(next)
-	for _, topic := range slices.Sorted(maps.Keys(old)) {
+	for _, topic := range base.SortedKeys(old) {
 		was := old[topic]
 		now, isKept := next[topic]
 		if !isKept || now.Equal(was) { // the queues outlast an entry that is pruned
 			continue
 		}
-		for _, id := range slices.Sorted(maps.Keys(was.Ends)) {
+		for _, id := range base.SortedKeys(was.Ends) {
 			if q := s.dispatcher.Table.Find(topic, id); q != nil && q.Next() == was.Ends[id] {
 				q.SetNext(now.Ends[id])
 			}
@@ -222,7 +223,7 @@ func (s *Store) queuesToContinue() (ends []queueends.End) {
 			}
 		}
 	}
-	slices.SortFunc(ends, queueends.Compare)
+	base.SortFunc(ends, queueends.Compare)
 	return ends
 }
 

@@ -67,7 +67,7 @@ func (r *Replication) QueueEnds(ctx context.Context, first, end message.Physical
 			ends[name] = QueueEnd{q.Topic(), q.ID(), off, q.Kind() == consumequeue.Batch}
 		}
 	}
-	return slices.SortedFunc(maps.Values(ends), func(a, b QueueEnd) int { return queueends.Compare(a.entry(), b.entry()) }), nil
+	return base.SortedFunc(maps.Values(ends), func(a, b QueueEnd) int { return queueends.Compare(a.entry(), b.entry()) }), nil
 }
 
 // undispatchedEnds returns the ends that follow from the records before a position which the
@@ -225,7 +225,7 @@ func (s *Store) changeEnds(ends []queueends.End) error {
 	maps.DeleteFunc(cleared, func(topic string, _ bool) bool {
 		return slices.ContainsFunc(s.TopicQueues(topic), func(q QueueInfo) bool { return q.MaxOffset > 0 })
 	})
-	return s.queues.RemoveTopic(slices.Sorted(maps.Keys(cleared))...)
+	return s.queues.RemoveTopic(base.SortedKeys(cleared)...)
 }
 
 func (s *Store) kindOfEnd(e queueends.End) consumequeue.Kind {

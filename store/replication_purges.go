@@ -3,8 +3,8 @@ package store
 import (
 	"context"
 	"maps"
-	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/message"
 )
@@ -36,7 +36,7 @@ func (r *Replication) UndoPurges(ctx context.Context, theirs map[string]message.
 				moved[topic] = to
 			}
 		}
-		undone = slices.Sorted(maps.Keys(moved))
+		undone = base.SortedKeys(moved)
 	})
 	if err == nil && len(undone) > 0 {
 		r.s.opts.Logger.Warn("a purge never reached the present master, so its messages are back", "topic", describeTopics(undone))

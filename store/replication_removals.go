@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
@@ -38,7 +39,7 @@ func (r *Replication) AddRemovals(ctx context.Context, theirs map[string]message
 		return nil, err
 	}
 	lacking := r.s.lackingRemovals(theirs, maps.Keys(theirs))
-	for batch := range slices.Chunk(slices.Sorted(maps.Keys(lacking)), removalBatch) {
+	for batch := range slices.Chunk(base.SortedKeys(lacking), removalBatch) {
 		if err := r.s.awaitCheckpoint(); err != nil {
 			return topics, err
 		}
@@ -75,7 +76,7 @@ func (r *Replication) addRemovals(ctx context.Context, theirs removals.Table, ba
 	defer r.mu.Unlock()
 	s := r.s
 	moved := s.lackingRemovals(theirs, slices.Values(batch))
-	topics = slices.Sorted(maps.Keys(moved))
+	topics = base.SortedKeys(moved)
 	mixed := make(removals.Table) // it outlasts an attempt that has removed queues and not filled them
 	// The file comes first, as in removeRetired.
 	return topics, r.moveRemovalsLocked(ctx, moved, s.saveRemovals, func() error {
@@ -102,7 +103,7 @@ func (s *Store) rebuildAfterRemovals(removed removals.Table) error {
 			return err
 		}
 	}
-	topics := slices.Sorted(maps.Keys(removed))
+	topics := base.SortedKeys(removed)
 	if err := s.removeQueues(topics); err != nil {
 		return err
 	}
@@ -294,7 +295,7 @@ func (s *Store) topicsWithRecords(ctx context.Context, starts, ends removals.Tab
 	} else if err != nil && err != errEnough {
 		return nil, err
 	}
-	return slices.Sorted(maps.Keys(found)), nil
+	return base.SortedKeys(found), nil
 }
 
 // hasRecordOf reports whether the log has a record of a topic between two positions.

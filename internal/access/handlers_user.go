@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
@@ -187,5 +188,5 @@ func (c *Control) listUsers(r request) (*remoting.Command, error) {
 }
 
 func (all users) sorted() []user {
-	return slices.SortedFunc(maps.Values(all), func(a, b user) int { return strings.Compare(a.Name, b.Name) })
+	return base.SortedFunc(maps.Values(all), func(a, b user) int { return strings.Compare(a.Name, b.Name) })
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/release"
 	"github.com/gantrymq/gantry/remoting"
@@ -62,7 +63,7 @@ func brokersOf(sets []remoting.BrokerData) []Broker {
 			all = append(all, Broker{set.Cluster, set.BrokerName, id, addr})
 		}
 	}
-	slices.SortFunc(all, func(a, b Broker) int {
+	base.SortFunc(all, func(a, b Broker) int {
 		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
 	return all

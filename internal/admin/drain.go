@@ -145,7 +145,7 @@ func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain
 			return Drain{}, err
 		}
 	}
-	slices.SortStableFunc(d.Items, func(a, b DrainItem) int {
+	base.SortStableFunc(d.Items, func(a, b DrainItem) int {
 		return cmp.Compare(slices.Index(drainKinds, a.Kind), slices.Index(drainKinds, b.Kind))
 	})
 	return d, nil
@@ -195,7 +195,7 @@ func (a *Admin) unstartedAt(ctx context.Context, b Broker, others []Broker, else
 		return nil, err
 	}
 	here, _ := a.readersAmong(ctx, []Broker{b}) // a group about which the user may not ask is named too
-	groups := slices.DeleteFunc(slices.Sorted(maps.Keys(table.Groups)), func(group string) bool {
+	groups := slices.DeleteFunc(base.SortedKeys(table.Groups), func(group string) bool {
 		return metadata.IsBuiltInGroup(group) || !slices.ContainsFunc(topics, func(topic string) bool {
 			return !slices.Contains(here[topic], group) && !slices.Contains(elsewhere[topic], group)
 		})
@@ -215,7 +215,7 @@ func (a *Admin) applicationsTopics(ctx context.Context, b Broker, table remoting
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(table.Topics)), func(name string) bool {
+	return slices.DeleteFunc(base.SortedKeys(table.Topics), func(name string) bool {
 		return isSystem(name) || isOfGroup(name) || name == metadata.TransCheckMaxTimeTopic
 	}), nil
 }
@@ -244,7 +244,7 @@ func (a *Admin) neededFor(ctx context.Context, b Broker, others []Broker) (neede
 	if len(open) == 0 {
 		needed = append(needed, drainwire.Item{Kind: drainwire.LastBroker})
 	}
-	for _, name := range slices.Sorted(maps.Keys(sealed)) {
+	for _, name := range base.SortedKeys(sealed) {
 		needed = append(needed, drainwire.Item{Kind: drainwire.SealedPart, Topic: name})
 	}
 	topics, err := a.applicationsTopics(ctx, b, tables[len(others)])
@@ -304,7 +304,7 @@ func (a *Admin) readersAmong(ctx context.Context, brokers []Broker) (drainwire.R
 	})
 	readers := make(drainwire.Readers)
 	for _, byGroup := range topics {
-		for _, group := range slices.Sorted(maps.Keys(byGroup)) {
+		for _, group := range base.SortedKeys(byGroup) {
 			for _, topic := range byGroup[group] {
 				if !slices.Contains(readers[topic], group) {
 					readers[topic] = append(readers[topic], group)

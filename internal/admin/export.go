@@ -3,9 +3,8 @@ package admin
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
@@ -59,7 +58,7 @@ func (a *Admin) ExportAt(ctx context.Context, b Broker) (Export, error) {
 			}
 		}
 	}
-	for _, topic := range slices.Sorted(maps.Keys(h.modes)) {
+	for _, topic := range base.SortedKeys(h.modes) {
 		for group, mode := range h.modes[topic] {
 			if entry, ok := e.Groups[group]; ok {
 				entry.Modes = append(entry.Modes, mode)

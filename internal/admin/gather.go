@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // maxParallel bounds the concurrent calls of one Gather.
@@ -73,7 +75,7 @@ func fromBrokers[T any](brokers []Broker, ask func(Broker) ([]T, error)) ([]T, e
 // runs sorts items, keeping the order of equal ones, and splits them into runs of
 // equal items.
 func runs[T any](items []T, compare func(a, b T) int) [][]T {
-	slices.SortStableFunc(items, compare)
+	base.SortStableFunc(items, compare)
 	var all [][]T
 	for len(items) > 0 {
 		n := 1

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -110,7 +111,7 @@ func mergeConsumers(parts []Consumers) []Consumers {
 
 // distinct sorts items and keeps the first of equal ones.
 func distinct[T any](items []T, compare func(a, b T) int) []T {
-	slices.SortStableFunc(items, compare)
+	base.SortStableFunc(items, compare)
 	return slices.CompactFunc(items, func(a, b T) bool { return compare(a, b) == 0 })
 }
 

@@ -65,7 +65,7 @@ func (a *Admin) Lag(ctx context.Context) ([]Progress, error) {
 	}
 	s := a.survey(ctx, brokers, vanished, true, func(sh *share) error { return a.askAllGroups(ctx, sh) })
 	all := s.progress()
-	slices.SortFunc(all, WorstFirst)
+	base.SortFunc(all, WorstFirst)
 	return all, cmp.Or(s.err, unsaid(all, vanished))
 }
 
@@ -100,7 +100,7 @@ func (a *Admin) OffsetsAt(ctx context.Context, addr string, orderedTopicsOnly bo
 	for _, g := range stats.Groups {
 		groups = append(groups, progressOf(g.Group, addr, g.Stats...))
 	}
-	slices.SortFunc(groups, func(a, b Progress) int { return cmp.Compare(a.Group, b.Group) })
+	base.SortFunc(groups, func(a, b Progress) int { return cmp.Compare(a.Group, b.Group) })
 	return groups, err
 }
 
@@ -131,7 +131,7 @@ func (a *Admin) TopicProgress(ctx context.Context, topic string) ([]Progress, er
 		}
 		return []Progress{p}, err
 	})
-	slices.SortFunc(groups, WorstFirst)
+	base.SortFunc(groups, WorstFirst)
 	return groups, joinDistinct(listErr, err, unsaid(groups, vanished))
 }
 
@@ -170,7 +170,7 @@ func sum(group string, parts []Progress) Progress {
 		p.Queues = append(p.Queues, part.Queues...)
 		p.TPS += part.TPS
 	}
-	slices.SortFunc(p.Queues, func(a, b QueueProgress) int { return a.Compare(b.QueueRef) })
+	base.SortFunc(p.Queues, func(a, b QueueProgress) int { return a.Compare(b.QueueRef) })
 	for _, q := range p.Queues {
 		p.Lag += q.Lag
 		p.Age = max(p.Age, q.Age)

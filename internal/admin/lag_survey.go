@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -110,7 +109,7 @@ func (a *Admin) askByName(ctx context.Context, sh *share, topics map[string][]st
 	type pair struct{ group, topic string }
 	var missing []pair
 	listed := sh.topics()
-	for _, group := range slices.Sorted(maps.Keys(topics)) {
+	for _, group := range base.SortedKeys(topics) {
 		for _, topic := range topics[group] {
 			if !slices.Contains(listed[group], topic) {
 				missing = append(missing, pair{group, topic})
@@ -191,7 +190,7 @@ func (a *Admin) askAllGroups(ctx context.Context, sh *share) error {
 	if err != nil && call.Code(err) != remoting.CodeNoPermission && !remoting.IsTimeout(err) { // the response may be too large for a frame
 		var table remoting.GroupConfigTable
 		if table, err = a.GroupConfigs(ctx, sh.Addr); err == nil {
-			names := slices.Sorted(maps.Keys(table.Groups))
+			names := base.SortedKeys(table.Groups)
 			parts := make([]Progress, len(names))
 			err = base.Parallel(ctx, maxParallel, len(names), func(_, i int) (err error) {
 				parts[i], _, err = a.groupShareAt(ctx, sh.Addr, names[i], "")

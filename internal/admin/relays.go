@@ -2,10 +2,9 @@ package admin
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -27,7 +26,7 @@ func (a *Admin) Relays(ctx context.Context, addr string) ([]Relay, error) {
 }
 
 func relaysIn(r Runtime) (all []Relay) {
-	for _, key := range slices.Sorted(maps.Keys(r)) {
+	for _, key := range base.SortedKeys(r) {
 		if addr, ok := strings.CutPrefix(key, ownfield.Relayed); ok {
 			all = append(all, Relay{addr, int(r.Number(key)), int(r.Number(ownfield.RelayedUnnamed + addr))})
 		}

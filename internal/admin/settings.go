@@ -2,9 +2,8 @@ package admin
 
 import (
 	"cmp"
-	"maps"
-	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
 
@@ -29,7 +28,7 @@ func SettingsOf[T Config](config T) (all []Setting) {
 	}
 	others := k.AttributesOf(config, func(p *Property[T]) bool { return p.listed != listedAsAttribute })
 	delete(others, attrKeepUnreadTopics) // keep-unread shows them
-	for _, name := range slices.Sorted(maps.Keys(others)) {
+	for _, name := range base.SortedKeys(others) {
 		all = append(all, Setting{name, cmp.Or(others[name], `""`), true})
 	}
 	return all

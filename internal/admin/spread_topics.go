@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/remoting"
@@ -69,7 +70,7 @@ func (a *Admin) planTopics(ctx context.Context, plan *SpreadPlan, target *holdin
 			groups = append(groups, sharing...)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(target.topics)) {
+	for _, name := range base.SortedKeys(target.topics) {
 		if IsUnopened(target.topics[name]) && p.modelOf(name) == nil {
 			p.Notes = append(p.Notes, phrase.Of("Topic %s stays closed for writing, because no other broker has it any more.", name))
 		}
@@ -265,7 +266,7 @@ func (p topicPlanner) planGroupRules(t *topicSpread) {
 				t.forbidden = append(t.forbidden, group)
 			}
 		}
-		for _, group := range slices.Sorted(maps.Keys(h.modes[name])) {
+		for _, group := range base.SortedKeys(h.modes[name]) {
 			if _, has := p.target.modes[name][group]; !has && !seen[group] && p.hasGroup(group) {
 				m := h.modes[name][group]
 				seen[group] = true

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -86,9 +87,9 @@ func (a *Admin) principalsAt(ctx context.Context, addr string) (map[string]princ
 	bySubject := make(map[string][]access.PolicyInfo)
 	for _, acl := range acls {
 		policies := slices.DeleteFunc(acl.Policies, func(p access.PolicyInfo) bool { return len(p.Entries) == 0 })
-		slices.SortFunc(policies, func(x, y access.PolicyInfo) int { return cmp.Compare(x.Type, y.Type) })
+		base.SortFunc(policies, func(x, y access.PolicyInfo) int { return cmp.Compare(x.Type, y.Type) })
 		for _, p := range policies {
-			slices.SortStableFunc(p.Entries, func(x, y access.EntryInfo) int { return cmp.Compare(x.Resource, y.Resource) })
+			base.SortStableFunc(p.Entries, func(x, y access.EntryInfo) int { return cmp.Compare(x.Resource, y.Resource) })
 			for i := range p.Entries {
 				p.Entries[i].SourceIPs = nilIfEmpty(p.Entries[i].SourceIPs)
 			}
@@ -129,7 +130,7 @@ func modelsOf[T any](from []*holdings, read func(addr string) (map[string]T, err
 			all[name] = m
 		}
 	}
-	return slices.SortedFunc(maps.Values(all), func(x, y userModel[T]) int { return cmp.Compare(x.name, y.name) }), nil
+	return base.SortedFunc(maps.Values(all), func(x, y userModel[T]) int { return cmp.Compare(x.name, y.name) }), nil
 }
 
 func errHiddenSecret(name, broker string) error {

@@ -133,7 +133,7 @@ func (a *Admin) nameServerStatus(ctx context.Context) (names []Server, registere
 		}
 	}
 	registered = distinct(registered, func(a, b Broker) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Addr, b.Addr)) })
-	slices.SortStableFunc(registered, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
+	base.SortStableFunc(registered, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
 	for _, v := range views {
 		if v.State == Up {
 			v.Detail = fmt.Sprintf("brokers: %d", len(v.listing.Brokers))

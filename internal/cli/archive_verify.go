@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -140,7 +139,7 @@ func (v *archiveVerifier) checkNamed(location string, f *archiveFlags, all []*ar
 		return
 	}
 	named := v.a.archiveIDs(dir)
-	for _, topic := range slices.Sorted(maps.Keys(named)) {
+	for _, topic := range base.SortedKeys(named) {
 		if only.Topic != "" && only.Topic != topic {
 			continue
 		}

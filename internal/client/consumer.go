@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -290,7 +291,7 @@ func (cs *Consumer) data() remoting.ConsumerData {
 	if cs.opts.Broadcast {
 		d.Model = remoting.Broadcasting
 	}
-	for _, topic := range slices.Sorted(maps.Keys(cs.subs)) {
+	for _, topic := range base.SortedKeys(cs.subs) {
 		d.Subscriptions = append(d.Subscriptions, cs.subs[topic])
 	}
 	return d
@@ -346,7 +347,7 @@ func (cs *Consumer) leaveAll(ctx context.Context) error {
 
 // Queues returns the queues that are the consumer's share now, in order.
 func (cs *Consumer) Queues() []remoting.MessageQueue {
-	return slices.SortedFunc(maps.Keys(cs.queues()), CompareQueues)
+	return base.SortedFunc(maps.Keys(cs.queues()), CompareQueues)
 }
 
 // queues returns a copy of the table of those queues.

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -110,8 +110,8 @@ func (c *Client) heartbeat() (*remoting.Heartbeat, uint64) {
 	for _, cs := range c.mu.consumers {
 		h.Consumers = append(h.Consumers, cs.data())
 	}
-	slices.SortFunc(h.Producers, func(a, b remoting.ProducerData) int { return cmp.Compare(a.GroupName, b.GroupName) })
-	slices.SortFunc(h.Consumers, func(a, b remoting.ConsumerData) int { return cmp.Compare(a.GroupName, b.GroupName) })
+	base.SortFunc(h.Producers, func(a, b remoting.ProducerData) int { return cmp.Compare(a.GroupName, b.GroupName) })
+	base.SortFunc(h.Consumers, func(a, b remoting.ConsumerData) int { return cmp.Compare(a.GroupName, b.GroupName) })
 	return h, c.mu.registration
 }
 

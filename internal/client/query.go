@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -79,7 +79,7 @@ func (c *Client) QueryAt(ctx context.Context, addr, topic, key string, opts Quer
 
 // result orders what was found and cuts it to the number asked for.
 func (q *query) result() QueryResult {
-	slices.SortStableFunc(q.found.Messages, func(a, b message.Ext) int {
+	base.SortStableFunc(q.found.Messages, func(a, b message.Ext) int {
 		return cmp.Or(cmp.Compare(b.StoreTimestamp, a.StoreTimestamp), cmp.Compare(b.PhysicalOffset, a.PhysicalOffset))
 	})
 	if q.opts.Max > 0 && len(q.found.Messages) > q.opts.Max {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/remoting"
@@ -48,7 +49,7 @@ func newRoute(topic string, data remoting.TopicRouteData, next *atomic.Uint32) (
 		r.brokers[b.BrokerName] = b.BrokerAddrs
 	}
 	queues := slices.Clone(data.QueueDatas)
-	slices.SortStableFunc(queues, func(a, b remoting.QueueData) int { return compareJava(a.BrokerName, b.BrokerName) })
+	base.SortStableFunc(queues, func(a, b remoting.QueueData) int { return compareJava(a.BrokerName, b.BrokerName) })
 	var err error
 	for _, q := range queues {
 		if q.Perm&remoting.PermRead != 0 {
@@ -84,7 +85,7 @@ func (r *Route) logicalQueues(mappings remoting.RawJSON) error {
 	writable := slices.CompactFunc(r.write, func(a, b remoting.MessageQueue) bool { return a.BrokerName == b.BrokerName })
 	r.write = nil
 	for _, q := range writable {
-		for _, q.QueueID = range slices.Sorted(maps.Keys(byBroker[q.BrokerName].Leads)) {
+		for _, q.QueueID = range base.SortedKeys(byBroker[q.BrokerName].Leads) {
 			r.write = append(r.write, q)
 		}
 	}
@@ -139,7 +140,7 @@ func (r *Route) ReadQueues() []remoting.MessageQueue { return slices.Clone(r.rea
 
 // Brokers returns the names of the brokers, in order.
 func (r *Route) Brokers() []string {
-	return slices.SortedFunc(maps.Keys(r.brokers), compareJava)
+	return base.SortedFunc(maps.Keys(r.brokers), compareJava)
 }
 
 // Master returns the address of a broker's master.

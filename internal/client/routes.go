@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -273,7 +272,7 @@ func (t *routeTable) inUse(producers bool) []string {
 	maps.DeleteFunc(t.mu.topics, func(_ string, e *topicRoute) bool {
 		return e.busy == nil && now.Sub(e.used) > routeUse && !(e.sent && producers)
 	})
-	return slices.Sorted(maps.Keys(t.mu.topics))
+	return base.SortedKeys(t.mu.topics)
 }
 
 // addrs returns the addresses of all brokers in the table: the masters, or all
@@ -294,5 +293,5 @@ func (t *routeTable) addrs(all bool) []string {
 			}
 		}
 	}
-	return slices.Sorted(maps.Keys(set))
+	return base.SortedKeys(set)
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -140,7 +141,7 @@ func (t Target) Show() remoting.Fields {
 			all.Set(s.name, cmp.Or(t.Other[s.name], s.value))
 		}
 	}
-	slices.SortFunc(all, func(a, b remoting.Field) int { return strings.Compare(a.Name, b.Name) })
+	base.SortFunc(all, func(a, b remoting.Field) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }
 

@@ -1,8 +1,9 @@
 package settings
 
 import (
-	"slices"
 	"strings"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // The reasons for refusing a feature of a Java broker. Each names the way to do without it.
@@ -36,7 +37,7 @@ func (t Target) SetAll(values map[string]string) (rejected []Rejected) {
 			rejected = append(rejected, Rejected{f.name, err, f.mode == fixed, f.value})
 		}
 	}
-	slices.SortFunc(rejected, func(a, b Rejected) int { return strings.Compare(a.Name, b.Name) })
+	base.SortFunc(rejected, func(a, b Rejected) int { return strings.Compare(a.Name, b.Name) })
 	return rejected
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -36,7 +37,7 @@ func configRowOf(config map[string]string, name string) configRow {
 }
 
 func configRows(config map[string]string) (rows []configRow) {
-	for _, name := range slices.SortedFunc(maps.Keys(config), compareNames) {
+	for _, name := range base.SortedFunc(maps.Keys(config), compareNames) {
 		rows = append(rows, configRowOf(config, name))
 	}
 	return rows

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -51,7 +52,7 @@ func (v *visit) topics() {
 		topics = slices.DeleteFunc(topics, isInternal)
 	}
 	topics = matching(v, topics, func(t admin.Topic) string { return t.Name })
-	slices.SortFunc(topics, func(a, b admin.Topic) int { return compareNames(a.Name, b.Name) })
+	base.SortFunc(topics, func(a, b admin.Topic) int { return compareNames(a.Name, b.Name) })
 	rows := make([]topicRow, len(topics))
 	for i, t := range topics {
 		rows[i] = topicRow{Name: t.Name, Perm: t.Perm, Brokers: namesOf(t.Brokers), Queues: t.ReadQueues, on: t.Brokers}

@@ -1,9 +1,9 @@
 package doctor
 
 import (
-	"maps"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 )
 
@@ -15,7 +15,7 @@ func consumerDenied(e *exam) {
 	for _, r := range only(e.refusals, func(r refusal) bool { return r.Kind == refused.LeftOut && e.goesOn(r) }) {
 		byGroup[r.Group] = append(byGroup[r.Group], r)
 	}
-	for _, name := range slices.Sorted(maps.Keys(byGroup)) {
+	for _, name := range base.SortedKeys(byGroup) {
 		all := byGroup[name]
 		f := Finding{
 			Severity: Critical, Group: name, Broker: all[0].broker,

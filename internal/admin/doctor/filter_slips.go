@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -51,7 +50,7 @@ func (s sample) add(name, value string) {
 	}
 }
 
-func (s sample) values(name string) []string { return slices.Sorted(maps.Keys(s[name])) }
+func (s sample) values(name string) []string { return base.SortedKeys(s[name]) }
 
 // sqlWords matches the quoted texts and the names in a condition.
 var sqlWords = regexp.MustCompile(`'[^']*'|[A-Za-z_][\w.]*`)
@@ -61,7 +60,7 @@ func (s sample) slipIn(filter client.Expression) Text {
 	if filter.Type != remoting.ExpressionSQL92 {
 		return s.slipInTags(filter.Text)
 	}
-	names := slices.Sorted(maps.Keys(s))
+	names := base.SortedKeys(s)
 	var name string
 	for _, word := range sqlWords.FindAllString(filter.Text, -1) {
 		if text, quoted := strings.CutPrefix(word, "'"); quoted {

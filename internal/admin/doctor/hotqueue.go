@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // HotQueue is a queue that gets far more messages than the others of its topic.
@@ -48,7 +49,7 @@ func hotQueue(e *exam) {
 			uneven = append(uneven, t)
 		}
 	}
-	slices.SortFunc(uneven, func(a, b unevenTopic) int { return cmp.Compare(b.spread, a.spread) })
+	base.SortFunc(uneven, func(a, b unevenTopic) int { return cmp.Compare(b.spread, a.spread) })
 	if len(uneven) > maxUneven {
 		e.cannotTell("", textf("Of %d topics with uneven queues, only the %d most uneven were examined.", len(uneven), maxUneven), HotQueue)
 	}

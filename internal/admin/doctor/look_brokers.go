@@ -113,7 +113,7 @@ func (e *exam) lookAtNameServers() ([]admin.Broker, error) {
 	for _, l := range listings {
 		all = append(all, l.Brokers...)
 	}
-	slices.SortStableFunc(all, func(a, b admin.Broker) int {
+	base.SortStableFunc(all, func(a, b admin.Broker) int {
 		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
 	return slices.CompactFunc(all, func(a, b admin.Broker) bool { return a.Name == b.Name && a.ID == b.ID }), nil

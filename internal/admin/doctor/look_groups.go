@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/message"
@@ -66,7 +67,7 @@ func (q *queue) waiting() int64 {
 
 // topics returns in order the topics that the group subscribes to, without its retries.
 func (g *group) topics() []string {
-	return only(slices.Sorted(maps.Keys(g.subscriptions)), func(topic string) bool { return !isRetry(topic) })
+	return only(base.SortedKeys(g.subscriptions), func(topic string) bool { return !isRetry(topic) })
 }
 
 // allTopics adds to topics those in which the group only has offsets.
@@ -130,7 +131,7 @@ func (e *exam) lookAtGroups() {
 			byName[name] = &group{name: name, lite: lite}
 		}
 	}
-	e.groups = slices.SortedFunc(maps.Values(byName), func(a, b *group) int { return cmp.Compare(a.name, b.name) })
+	e.groups = base.SortedFunc(maps.Values(byName), func(a, b *group) int { return cmp.Compare(a.name, b.name) })
 	e.callRolls(e.groups)
 	all, failed := e.admin.Offsets(e.ctx, e.leadingBrokers(), e.absent)
 	all = only(all, func(p admin.Progress) bool { return byName[p.Group] != nil && !byName[p.Group].lite })
@@ -147,7 +148,7 @@ func (e *exam) lookAtGroups() {
 		}
 	})
 	for _, g := range e.groups {
-		slices.SortFunc(g.queues, func(a, b *queue) int { return a.Compare(b.QueueRef) })
+		base.SortFunc(g.queues, func(a, b *queue) int { return a.Compare(b.QueueRef) })
 	}
 	e.askMembers(only(e.groups, func(g *group) bool {
 		return e.isSuspect(g) || g.mayMix() || e.listensToFIFO(g) || g.untold && len(g.members) > 1

@@ -2,12 +2,12 @@ package doctor
 
 import (
 	"cmp"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/remoting"
@@ -40,7 +40,7 @@ func (e *exam) lookAtRefusals() {
 			e.cannotTell(s.Name, textf("The broker does not tell which sends it refuses."), SendsRefused)
 		}
 	}
-	slices.SortStableFunc(e.refusals, func(a, b refusal) int { return cmp.Compare(a.Age, b.Age) })
+	base.SortStableFunc(e.refusals, func(a, b refusal) int { return cmp.Compare(a.Age, b.Age) })
 }
 
 // refusalsByTopic returns the topics of the refusals for which keep is true, in order, and those refusals.
@@ -49,7 +49,7 @@ func (e *exam) refusalsByTopic(keep func(refusal) bool) ([]string, map[string][]
 	for _, r := range only(e.refusals, keep) {
 		byTopic[r.Topic] = append(byTopic[r.Topic], r)
 	}
-	return slices.Sorted(maps.Keys(byTopic)), byTopic
+	return base.SortedKeys(byTopic), byTopic
 }
 
 // goesOn reports whether a client has been turned away so lately that it is probably still trying.

@@ -1,9 +1,9 @@
 package doctor
 
 import (
-	"maps"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 )
 
@@ -19,7 +19,7 @@ func missingGroup(e *exam) {
 		e.judgeGroup(g, turnedAway[g.name])
 		delete(turnedAway, g.name)
 	}
-	for _, name := range slices.Sorted(maps.Keys(turnedAway)) { // no broker has these
+	for _, name := range base.SortedKeys(turnedAway) { // no broker has these
 		e.judgeGroup(&group{name: name}, turnedAway[name])
 	}
 }

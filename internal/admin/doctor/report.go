@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // A Cause names a diagnosis. Scripts and alerts compare it.
@@ -171,7 +172,7 @@ func (e *exam) failed(err error, broker string, causes ...Cause) bool {
 func (r *Report) finish(skip []Cause) {
 	wanted, order := func(c Cause) bool { return !slices.Contains(skip, c) }, Causes()
 	r.Findings = only(r.Findings, func(f Finding) bool { return wanted(f.Cause) })
-	slices.SortStableFunc(r.Findings, func(a, b Finding) int {
+	base.SortStableFunc(r.Findings, func(a, b Finding) int {
 		return cmp.Or(cmp.Compare(a.Severity, b.Severity), cmp.Compare(slices.Index(order, a.Cause), slices.Index(order, b.Cause)),
 			cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Broker, b.Broker))
 	})
@@ -187,5 +188,5 @@ func (r *Report) finish(skip []Cause) {
 		merged[i].Causes = only(order, func(c Cause) bool { return wanted(c) && slices.Contains(both, c) })
 	}
 	r.Unchecked = only(merged, func(u Unchecked) bool { return len(u.Causes) > 0 })
-	slices.SortStableFunc(r.Unchecked, func(a, b Unchecked) int { return cmp.Compare(a.Broker, b.Broker) })
+	base.SortStableFunc(r.Unchecked, func(a, b Unchecked) int { return cmp.Compare(a.Broker, b.Broker) })
 }

@@ -2,7 +2,8 @@ package trace
 
 import (
 	"cmp"
-	"slices"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // Join returns the lines of one message in the order of time, each once. A
@@ -30,6 +31,6 @@ func Join(lines []Line) []Line {
 		}
 		joined = append(joined, l)
 	}
-	slices.SortStableFunc(joined, func(a, b Line) int { return cmp.Compare(a.Timestamp, b.Timestamp) })
+	base.SortStableFunc(joined, func(a, b Line) int { return cmp.Compare(a.Timestamp, b.Timestamp) })
 	return joined
 }

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/remoting"
@@ -76,7 +76,7 @@ func (c *Client) topicsIn(group, topic string) (topics []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.roles.group == group {
-		topics = slices.Sorted(maps.Keys(c.roles.subscriptions))
+		topics = base.SortedKeys(c.roles.subscriptions)
 	}
 	if topic != "" && !slices.Contains(topics, topic) {
 		topics = append(topics, topic)

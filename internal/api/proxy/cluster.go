@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -248,7 +247,7 @@ func (c *Cluster) fetchGroup(ctx context.Context, group string) (found groupAnsw
 	if err != nil {
 		return found, err
 	}
-	names := slices.Sorted(maps.Keys(masters))
+	names := base.SortedKeys(masters)
 	configs, errs := make([]remoting.GroupConfig, len(names)), make([]error, len(names))
 	var asking sync.WaitGroup
 	for i, name := range names {

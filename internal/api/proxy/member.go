@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -136,7 +135,7 @@ func (c *Cluster) brokersOf(ctx context.Context, hb *remoting.Heartbeat) (broker
 			add(producer.GroupName)
 		case len(hb.Producers) == 1:
 			masters, _ := c.masters.get(ctx, "") // the next heartbeat tries again
-			for _, name := range slices.Sorted(maps.Keys(masters)) {
+			for _, name := range base.SortedKeys(masters) {
 				addBroker(name)
 			}
 		}

@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
@@ -111,7 +111,7 @@ func (r *Relay) onlyBroker(ctx context.Context) (string, error) {
 	if err := cmp.Or(err, rosterErr); err != nil {
 		return "", unavailable("the relay knows no broker: %v", err)
 	}
-	names := slices.Sorted(maps.Keys(r.masters()))
+	names := base.SortedKeys(r.masters())
 	if len(names) != 1 || r.cluster.roster.hasOtherThan(names[0]) || slices.ContainsFunc(expected, func(name string) bool { return name != names[0] }) {
 		return "", malformed.In("bname", remoting.Errorf(remoting.CodeSystemError, "the request names no broker, and there are several: use Java's client 4.9.5 to 4.9.8, or 5.1.0 or later, or give the client the name server"))
 	}
@@ -182,7 +182,7 @@ func (r *Relay) toAll(merge func([]*remoting.Command) *remoting.Command) remotin
 		s, passed := client.Value().(*session), detach(req)
 		s.remember(passed)
 		_, err := r.cluster.masters.get(ctx, "")
-		names := slices.Sorted(maps.Keys(r.masters()))
+		names := base.SortedKeys(r.masters())
 		if len(names) == 0 {
 			return nil, unavailable("the relay knows no broker: %v", err)
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/remoting"
@@ -100,7 +101,7 @@ func (c *Cluster) fetchRoute(ctx context.Context, topic string) (grpcapi.Route, 
 	if len(route.Brokers) == 0 {
 		return grpcapi.Route{}, err
 	}
-	slices.SortFunc(route.Brokers, func(a, b remoting.QueueData) int { return cmp.Compare(a.BrokerName, b.BrokerName) })
+	base.SortFunc(route.Brokers, func(a, b remoting.QueueData) int { return cmp.Compare(a.BrokerName, b.BrokerName) })
 	c.describe(ctx, topic, &route)
 	return route, nil
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/remoting"
@@ -47,7 +48,7 @@ func memberObject(m admin.Member) object {
 }
 
 func sortedQueues[V any](m map[remoting.MessageQueue]V) []remoting.MessageQueue {
-	return slices.SortedFunc(maps.Keys(m), client.CompareQueues)
+	return base.SortedFunc(maps.Keys(m), client.CompareQueues)
 }
 
 // saveMembers writes each member's state to a file and compares the members.

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
-	"maps"
 	"slices"
 	"time"
 
@@ -116,7 +115,7 @@ func (s *session) repeat(ctx context.Context, interval time.Duration, show func(
 // sorted yields the entries of a map in the order of their keys.
 func sorted[M ~map[K]V, K cmp.Ordered, V any](m M) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
-		for _, k := range slices.Sorted(maps.Keys(m)) {
+		for _, k := range base.SortedKeys(m) {
 			if !yield(k, m[k]) {
 				return
 			}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -117,7 +118,7 @@ func (s *session) routeTable(route remoting.TopicRouteData) {
 	for _, q := range route.QueueDatas {
 		queues[q.BrokerName] = q
 	}
-	slices.SortFunc(route.BrokerDatas, func(a, b remoting.BrokerData) int { return cmp.Compare(a.BrokerName, b.BrokerName) })
+	base.SortFunc(route.BrokerDatas, func(a, b remoting.BrokerData) int { return cmp.Compare(a.BrokerName, b.BrokerName) })
 	s.text(format, "#ClusterName", "#BrokerName", "#BrokerAddrs", "#ReadQueue", "#WriteQueue", "#Perm")
 	var read, write int32
 	for _, b := range route.BrokerDatas {

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/summarywire"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
@@ -70,7 +70,7 @@ func (s *session) lagRows(ctx context.Context, group, topic string) ([]lagRow, a
 	for _, p := range groups {
 		parts, gaps = append(parts, p.ByTopic()...), append(gaps, p.Gaps...)
 	}
-	slices.SortStableFunc(parts, admin.WorstFirst)
+	base.SortStableFunc(parts, admin.WorstFirst)
 	var rows []lagRow
 	for _, p := range parts {
 		if topic := p.Queues[0].Topic; p.Lag > 0 || !strings.HasPrefix(topic, message.RetryPrefix) {
@@ -89,7 +89,7 @@ func lag(f flags) action {
 			return cmp.Or(err, gaps.Err(), admin.NotFoundf("no such group has offsets in such a topic"))
 		}
 		if *by == "age" {
-			slices.SortStableFunc(rows, func(a, b lagRow) int { return cmp.Compare(b.AgeMillis, a.AgeMillis) })
+			base.SortStableFunc(rows, func(a, b lagRow) int { return cmp.Compare(b.AgeMillis, a.AgeMillis) })
 		}
 		t := s.table("GROUP", "TOPIC", "LAG", "AGE")
 		for _, r := range rows {

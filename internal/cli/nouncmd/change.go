@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/spelling"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
@@ -337,7 +337,7 @@ func (k kind[T]) remove(f flags,
 		if err := s.pass(g, stakes); err != nil {
 			return err
 		}
-		return admin.Each(slices.Sorted(maps.Keys(where)), func(name string) error {
+		return admin.Each(base.SortedKeys(where), func(name string) error {
 			brokers := where[name]
 			if !*g.dryRun {
 				s.announce("delete "+k.Noun+" "+name, brokers)

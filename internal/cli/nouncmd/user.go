@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -60,7 +59,7 @@ func userList(flags) action {
 			same[key] = u
 		}
 		out := s.table("USER", "TYPE", "STATUS", "BROKERS", "RIGHTS")
-		for _, key := range slices.Sorted(maps.Keys(same)) {
+		for _, key := range base.SortedKeys(same) {
 			u, where := same[key], "all"
 			if len(u.Brokers) < len(leaders) {
 				where = joined(u.Brokers)

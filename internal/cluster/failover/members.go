@@ -3,10 +3,10 @@ package failover
 import (
 	"context"
 	"encoding/json"
-	"maps"
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -36,6 +36,6 @@ func (a *Agent) listMembers(ctx context.Context) {
 		addrs[r.BrokerAddress] = true
 	}
 	if len(addrs) > 0 {
-		a.opts.Replica.SetMembers(slices.Sorted(maps.Keys(addrs)))
+		a.opts.Replica.SetMembers(base.SortedKeys(addrs))
 	}
 }

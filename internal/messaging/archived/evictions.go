@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/archive"
@@ -126,7 +127,7 @@ func (t *topic) inheritEvictions() {
 	wasSlave := false
 	t.s.ledger.use(func(c *ledgerContent) { theirs, wasSlave = maps.Clone(c.MasterEvictions[t.name]), c.Member.Followed })
 	logStart, _ := t.s.Store.Range()
-	for _, id := range slices.Sorted(maps.Keys(theirs)) {
+	for _, id := range base.SortedKeys(theirs) {
 		firstInLog, _, err := t.s.Store.QueueRange(t.name, id)
 		if err != nil {
 			continue
@@ -142,7 +143,7 @@ func (t *topic) inheritEvictions() {
 				all = append(all, eviction{From: p.From, To: p.To, AsSlave: d.AsSlave || wasSlave, LogStart: min(d.LogStart, logStart), Oldest: d.Oldest})
 			}
 		}
-		slices.SortStableFunc(all, func(a, b eviction) int { return cmp.Compare(a.From, b.From) })
+		base.SortStableFunc(all, func(a, b eviction) int { return cmp.Compare(a.From, b.From) })
 		q.changeEvictions(func([]eviction) []eviction { return all })
 	}
 }

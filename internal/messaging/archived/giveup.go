@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/message"
@@ -30,7 +31,7 @@ func (l *rangeList) add(q *queue, from, to message.QueueOffset, why string) {
 }
 
 func (l *rangeList) sorted() []archivewire.Range {
-	slices.SortFunc(l.ranges, func(a, b archivewire.Range) int {
+	base.SortFunc(l.ranges, func(a, b archivewire.Range) int {
 		return cmp.Or(cmp.Compare(a.QueueID, b.QueueID), cmp.Compare(a.From, b.From))
 	})
 	return l.ranges

@@ -252,7 +252,7 @@ func (s *Store) chooseGroup(ctx context.Context, restoredAt int64) (group string
 	for _, d := range s.deletions() {
 		all = append(all, s.generationOf(d.Topic, d.ID))
 	}
-	slices.SortFunc(all, func(a, b archive.Generation) int { return strings.Compare(a.ID, b.ID) })
+	base.SortFunc(all, func(a, b archive.Generation) int { return strings.Compare(a.ID, b.ID) })
 	for _, g := range all {
 		d, err := g.Describe(ctx)
 		if archive.IsDamage(err) || err == nil && d.Created < restoredAt {
@@ -389,7 +389,7 @@ func (s *Store) watchClaims(ctx context.Context) {
 func (s *Store) withdrawObsolete(ctx context.Context) error {
 	var obsolete map[string]string
 	s.ledger.use(func(c *ledgerContent) { obsolete = maps.Clone(c.Member.Obsolete) })
-	for _, id := range slices.Sorted(maps.Keys(obsolete)) {
+	for _, id := range base.SortedKeys(obsolete) {
 		if !s.ledger.Has(id) {
 			if err := s.registerOf(obsolete[id]).Withdraw(ctx, id); err != nil {
 				return err

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
 	"github.com/gantrymq/gantry/internal/storage/archive"
@@ -255,7 +256,7 @@ func (s *Store) undoDeletion(ctx context.Context, d deletion, dryRun bool) (arch
 	var back, gaps rangeList
 	d.Ends = maps.Clone(d.Ends)
 	notes, hasPurges := make(map[int32]archive.Notes), false
-	for _, id := range slices.Sorted(maps.Keys(d.Ends)) {
+	for _, id := range base.SortedKeys(d.Ends) {
 		q := t.queue(id)
 		state, err := q.archive.State(ctx)
 		if err != nil {
@@ -281,7 +282,7 @@ func (s *Store) undoDeletion(ctx context.Context, d deletion, dryRun bool) (arch
 	if dryRun {
 		return u, nil
 	}
-	for _, id := range slices.Sorted(maps.Keys(notes)) {
+	for _, id := range base.SortedKeys(notes) {
 		for _, n := range notes[id] {
 			n.Claim, n.Ran = s.ownership().claim, s.runningTime()
 			if err := t.generation.Queue(id).AddNote(ctx, n); err != nil {
@@ -334,7 +335,7 @@ func (s *Store) createAgain(d deletion) error {
 }
 
 func (d deletion) queueEnds() (ends []store.QueueEnd) {
-	for _, id := range slices.Sorted(maps.Keys(d.Ends)) {
+	for _, id := range base.SortedKeys(d.Ends) {
 		if d.Ends[id] > 0 {
 			ends = append(ends, store.QueueEnd{Topic: d.Topic, QueueID: id, Offset: d.Ends[id], Batch: d.Config.Attributes[metadata.AttrQueueType] == metadata.QueueTypeBatch})
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
@@ -87,7 +88,7 @@ func (t *Tracker) Inventory(ctx context.Context, elsewhere drainwire.Readers) (d
 // items returns the items in order, and sums up those of a kind beyond drainwire.MaxItems.
 func (v *inventory) items() (items []drainwire.Item) {
 	listed, rest := make(map[drainwire.Kind]int), make(map[drainwire.Kind]int64)
-	for _, item := range slices.SortedFunc(maps.Keys(v.counts), func(a, b drainwire.Item) int {
+	for _, item := range base.SortedFunc(maps.Keys(v.counts), func(a, b drainwire.Item) int {
 		if a.Kind != b.Kind {
 			return strings.Compare(string(a.Kind), string(b.Kind))
 		}
@@ -101,7 +102,7 @@ func (v *inventory) items() (items []drainwire.Item) {
 			rest[item.Kind] += item.Count
 		}
 	}
-	for _, kind := range slices.Sorted(maps.Keys(rest)) {
+	for _, kind := range base.SortedKeys(rest) {
 		items = append(items, drainwire.Item{Kind: kind, Count: rest[kind]})
 	}
 	return items

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -47,7 +48,7 @@ func (k *Keeper) Holds() []Hold {
 func (k *Keeper) describeHolds() (shown []Hold) {
 	all, timersWaitSince := k.storeHolds()
 	all = append(all, k.componentHolds()...)
-	slices.SortFunc(all, func(a, b Hold) int {
+	base.SortFunc(all, func(a, b Hold) int {
 		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Group, b.Group), cmp.Compare(a.Who, b.Who))
 	})
 	first, end := k.env.Store.Range()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
@@ -112,7 +113,7 @@ func (l *leftOutState) recordLocked() LeftOut {
 		return LeftOut{}
 	}
 	p := *l.part
-	p.Ended = slices.Sorted(maps.Keys(l.ended))
+	p.Ended = base.SortedKeys(l.ended)
 	return p
 }
 
@@ -177,7 +178,7 @@ func (k *Keeper) DescribeLeftOut(ctx context.Context, knownFrom, to message.Phys
 	}
 	if own != nil && to <= own.To {
 		k.leftOut.mu.Lock()
-		p.Stored, p.Ended = own.Stored, slices.Sorted(maps.Keys(k.leftOut.ended))
+		p.Stored, p.Ended = own.Stored, base.SortedKeys(k.leftOut.ended)
 		k.leftOut.mu.Unlock()
 	} else if _, expires := k.env.Store.TimesAt(to - 1); expires > 0 {
 		p.Stored = min(p.Stored, expires-k.env.Store.Tuning().Reserved.Milliseconds())

@@ -3,7 +3,6 @@ package lifetime
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -232,7 +231,7 @@ func (k *Keeper) MissingTopics() (all []base.Incident) {
 		all = append(all, base.Incident{Topic: WaitingTopic, At: k.env.Now(), Error: p.joinKinds(kinds)})
 	}
 	blocked := k.blockedTopics(p)
-	for _, topic := range slices.Sorted(maps.Keys(blocked)) {
+	for _, topic := range base.SortedKeys(blocked) {
 		ranges := k.missingOf(p, topic)
 		if len(ranges) == 0 {
 			continue
@@ -324,7 +323,7 @@ func (k *Keeper) expireLeftOut() error {
 		return k.saveLeftOut()
 	}
 	isOver := k.isSpent(p)
-	for _, topic := range slices.Sorted(maps.Keys(k.blockedTopics(p))) {
+	for _, topic := range base.SortedKeys(k.blockedTopics(p)) {
 		switch {
 		case k.hasEnded(topic):
 		case k.hasExpired(p, topic):

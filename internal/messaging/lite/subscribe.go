@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -83,7 +84,7 @@ func (r *Registry) Replace(c Change) error {
 		return err
 	}
 	r.unlink(s, slices.DeleteFunc(former, func(queue string) bool { return wanted[queue] }))
-	r.link(c, slices.Sorted(maps.Keys(wanted)))
+	r.link(c, base.SortedKeys(wanted))
 	return nil
 }
 

@@ -3,10 +3,11 @@ package membership
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // A roster says which client is in which group over which connection. G is
@@ -246,7 +247,7 @@ func (r *lockedRoster[G]) connClosed(conn Conn) (changes []Change) {
 	if h == nil {
 		return nil
 	}
-	for _, name := range slices.Sorted(maps.Keys(h.members)) {
+	for _, name := range base.SortedKeys(h.members) {
 		changes = r.mu.leave(changes, h.members[name], Left)
 	}
 	return changes
@@ -275,7 +276,7 @@ func (r *lockedRoster[G]) holds(conn Conn) bool {
 func (r *lockedRoster[G]) Groups() []string {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return slices.Sorted(maps.Keys(r.mu.groups))
+	return base.SortedKeys(r.mu.groups)
 }
 
 // Of returns the members of a group, ordered by client id.

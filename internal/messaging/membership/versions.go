@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -230,7 +231,7 @@ func (ms *Members) AllVersions(groupName string) (all []Version) {
 		}
 	}
 	delete(topics, message.RetryPrefix+groupName)
-	for _, topic := range slices.Sorted(maps.Keys(topics)) {
+	for _, topic := range base.SortedKeys(topics) {
 		all = append(all, ms.versionsLocked(groupName, members, topic).All...)
 	}
 	return all

@@ -213,7 +213,7 @@ func (t *Topics) IsSystem(name string) bool {
 
 // System returns the names of the broker's own topics, sorted: the answer to
 // 305. Not all of them exist.
-func (t *Topics) System() []string { return slices.Sorted(maps.Keys(t.system)) }
+func (t *Topics) System() []string { return base.SortedKeys(t.system) }
 
 // ReviveTopics returns the revive topic of a cluster, and those of other cluster names.
 func (t *Topics) ReviveTopics(cluster string) []string {

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -89,7 +87,7 @@ func (s *beginnings) addGroup(group string) {
 	offsets := s.b.env.Offsets
 	for _, topic := range offsets.Topics(group) {
 		s.mu.Lock()
-		for _, id := range slices.Sorted(maps.Keys(offsets.Queues(group, topic))) {
+		for _, id := range base.SortedKeys(offsets.Queues(group, topic)) {
 			s.markLocked(reads.Queue{Group: group, Topic: topic, ID: id})
 		}
 		s.anyWaits.Store(len(s.pending) > 0)
@@ -296,7 +294,7 @@ func (s *beginnings) endLocked(r *round, err error) (release func()) {
 	}
 	s.anyWaits.Store(len(s.pending) > 0)
 	return func() {
-		for _, group := range slices.Sorted(maps.Keys(unsafe)) {
+		for _, group := range base.SortedKeys(unsafe) {
 			s.warn(unsafe[group], err)
 		}
 		for _, done := range waiters {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/message"
@@ -232,7 +233,7 @@ func (b *Broker) continueTopics(isBatch map[string]bool) {
 	if len(isBatch) == 0 {
 		return
 	}
-	names := slices.Sorted(maps.Keys(isBatch))
+	names := base.SortedKeys(isBatch)
 	if err := b.env.Store.Replication().ContinueTopics(context.Background(), isBatch); err != nil {
 		b.env.Log.Error("cannot save that a topic continues the offsets of a deleted one", "topic", names[0], "err", err)
 	} else {

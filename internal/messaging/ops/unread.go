@@ -203,7 +203,7 @@ func sortedCounts(m map[groupTopic]int64) []UnreadCount {
 	for k, n := range m {
 		counts = append(counts, UnreadCount{k.group, k.topic, n})
 	}
-	slices.SortFunc(counts, func(x, y UnreadCount) int {
+	base.SortFunc(counts, func(x, y UnreadCount) int {
 		return cmp.Or(cmp.Compare(y.Messages, x.Messages), cmp.Compare(x.Group, y.Group), cmp.Compare(x.Topic, y.Topic))
 	})
 	return counts

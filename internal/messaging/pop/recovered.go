@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"hash/maphash"
-	"slices"
 	"strconv"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -223,6 +222,6 @@ func (s *recoveredState) checkPoints(order func(a, b *storedCheckPoint) int) (al
 	for _, p := range s.pops {
 		all = append(all, p.checkPoints...)
 	}
-	slices.SortFunc(all, order)
+	base.SortFunc(all, order)
 	return all
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
@@ -49,7 +50,7 @@ func (r *Registrar) OthersHaving(ctx context.Context, topic string) ([]string, e
 		return nil, errNoNameServer
 	}
 	var addrs []string
-	for _, name := range slices.Sorted(maps.Keys(members)) {
+	for _, name := range base.SortedKeys(members) {
 		addrs = append(addrs, members[name][slices.Min(slices.Collect(maps.Keys(members[name])))])
 	}
 	return addrs, nil

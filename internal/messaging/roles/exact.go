@@ -3,11 +3,11 @@ package roles
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	storeremovals "github.com/gantrymq/gantry/internal/storage/removals"
@@ -134,7 +134,7 @@ func (m *exactMirror) replaceTopics(ctx context.Context) error {
 // Only the absence of the topic shows that it counts.
 func (m *exactMirror) dropExpiredTopics(ctx context.Context, theirs remoting.TopicConfigTable) error {
 	first, _ := m.Store.Range()
-	for _, name := range slices.Sorted(maps.Keys(m.removals)) {
+	for _, name := range base.SortedKeys(m.removals) {
 		_, isListed := m.Topics.Get(name)
 		_, stays := theirs.Topics[name]
 		if !m.ofMaster || m.removals[name] > first || !isListed || stays {

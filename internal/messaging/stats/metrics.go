@@ -2,13 +2,13 @@ package stats
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strconv"
 	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
@@ -212,7 +212,7 @@ func (c collector) lag() {
 	c.Ops.Report(context.Background(), func(r *ops.Report) {
 		meter := NewLagMeter(&c.Env, r)
 		sums = make(map[groupTopic]lagSum)
-		for _, group := range slices.Sorted(maps.Keys(topics)) {
+		for _, group := range base.SortedKeys(topics) {
 			for _, name := range slices.DeleteFunc(meter.TopicsOf(group, topics[group]), c.Topics.IsSystem) {
 				key := groupTopic{group, ops.CountedAs(name)}
 				sum := sums[key]

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"log/slog"
-	"maps"
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
@@ -70,7 +70,7 @@ func (t *Tracker) listOf(group string) (versions []metadata.Version) {
 	}
 	all, never := t.env.Members.AllVersions(group), time.Now().Add(24*time.Hour)
 	left := func(v membership.Version) time.Time { return cmp.Or(v.Left, never) }
-	slices.SortStableFunc(all, func(a, b membership.Version) int { return left(b).Compare(left(a)) })
+	base.SortStableFunc(all, func(a, b membership.Version) int { return left(b).Compare(left(a)) })
 	size := 0
 	for _, known := range all {
 		v := metadata.VersionOf(known.Data())
@@ -83,7 +83,7 @@ func (t *Tracker) listOf(group string) (versions []metadata.Version) {
 		}
 		versions = append(versions, v)
 	}
-	slices.SortStableFunc(versions, func(a, b metadata.Version) int {
+	base.SortStableFunc(versions, func(a, b metadata.Version) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Expression, b.Expression))
 	})
 	return versions
@@ -122,7 +122,7 @@ func (t *Tracker) Save() error {
 		for group := range table.Table() {
 			groups[group] = true
 		}
-		for _, group := range slices.Sorted(maps.Keys(groups)) {
+		for _, group := range base.SortedKeys(groups) {
 			t.report(group, t.Write(group))
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -225,7 +224,7 @@ func (r *Record) Recent() (recent []Series) {
 			delete(r.series, k)
 		}
 	}
-	slices.SortFunc(recent, func(a, b Series) int {
+	base.SortFunc(recent, func(a, b Series) int {
 		return cmp.Or(cmp.Compare(a.Age, b.Age), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group), a.Remote.Compare(b.Remote), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Namespace, b.Namespace))
 	})
 	return recent

@@ -1,6 +1,6 @@
 package waitwire
 
-import "slices"
+import "github.com/gantrymq/gantry/internal/base"
 
 type ordered[T any] interface{ Compare(T) int }
 
@@ -27,7 +27,7 @@ func (t *Top[T]) Sorted() []T {
 	if t.items == nil {
 		return []T{}
 	}
-	slices.SortFunc(t.items, T.Compare)
+	base.SortFunc(t.items, T.Compare)
 	return t.items[:min(len(t.items), t.N)]
 }
 

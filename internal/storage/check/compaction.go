@@ -2,12 +2,11 @@ package check
 
 import (
 	"cmp"
-	"maps"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
@@ -27,7 +26,7 @@ func (c *checker) checkCompaction() error {
 			queues[q.Topic+"/"+itoa(int64(q.ID))] = true
 		}
 	}
-	for _, n := range slices.Sorted(maps.Keys(queues)) {
+	for _, n := range base.SortedKeys(queues) {
 		if c.ctx.Err() != nil {
 			return c.ctx.Err()
 		}

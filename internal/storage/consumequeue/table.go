@@ -149,7 +149,7 @@ func (t *Table) Len() int {
 func (t *Table) All() iter.Seq[*Queue] {
 	return func(yield func(*Queue) bool) {
 		qs := t.snapshot()
-		slices.SortFunc(qs, func(a, b *Queue) int {
+		base.SortFunc(qs, func(a, b *Queue) int {
 			return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id))
 		})
 		for _, q := range qs {

@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"maps"
 	"path/filepath"
-	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/message"
 )
@@ -178,7 +177,7 @@ func (q *Queues) RemoveAll() error {
 	for queue := range q.All() {
 		topics[queue.Topic()] = true
 	}
-	return q.RemoveTopic(slices.Sorted(maps.Keys(topics))...)
+	return q.RemoveTopic(base.SortedKeys(topics)...)
 }
 
 // Discard closes the tables without writing anything.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -179,7 +180,7 @@ func (o *opener) list() error {
 				c.geo.Slots, c.geo.Entries, x.opt.Slots, x.opt.Entries)
 		}
 	}
-	slices.SortStableFunc(o.all, compare)
+	base.SortStableFunc(o.all, compare)
 	o.placeUnordered()
 	return nil
 }
@@ -237,7 +238,7 @@ func (o *opener) placeUnordered() {
 			good = append(good, c)
 		}
 	}
-	slices.SortFunc(bad, func(a, b *candidate) int { return cmp.Compare(a.name, b.name) })
+	base.SortFunc(bad, func(a, b *candidate) int { return cmp.Compare(a.name, b.name) })
 	for _, c := range bad {
 		i := len(good)
 		for i > 0 && good[i-1].name > c.name {

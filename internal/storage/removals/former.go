@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -83,7 +84,7 @@ func (t Formers) Valid() Formers {
 func (t Formers) Prune(now int64, first message.PhysicalOffset) {
 	newestFirst := func(a, b string) int { return cmp.Or(cmp.Compare(t[b].Time, t[a].Time), cmp.Compare(a, b)) }
 	cost := 0
-	for _, topic := range slices.SortedFunc(maps.Keys(t), newestFirst) {
+	for _, topic := range base.SortedFunc(maps.Keys(t), newestFirst) {
 		f := t[topic]
 		needed := f.IsRecent(now) || (f.Continued || len(f.Earlier) > 0) && f.At > first
 		if needed {

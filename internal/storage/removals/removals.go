@@ -18,8 +18,8 @@ import (
 	"fmt"
 	"hash/crc32"
 	"maps"
-	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
@@ -54,7 +54,7 @@ func (t Table) WithoutExpired(first message.PhysicalOffset, n int) Table {
 			expired = append(expired, topic)
 		}
 	}
-	slices.SortFunc(expired, func(a, b string) int { return cmp.Or(cmp.Compare(t[b], t[a]), cmp.Compare(a, b)) })
+	base.SortFunc(expired, func(a, b string) int { return cmp.Or(cmp.Compare(t[b], t[a]), cmp.Compare(a, b)) })
 	for _, topic := range expired[min(n, len(expired)):] {
 		delete(kept, topic)
 	}
@@ -111,7 +111,7 @@ func load[F Content | purgedContent](file *statefile.File, logDirs []string) (c 
 		return Content{Formers: c.Formers}, err
 	}
 	log := listLog(file.FS, logDirs)
-	for _, topic := range slices.Sorted(maps.Keys(c.Table)) {
+	for _, topic := range base.SortedKeys(c.Table) {
 		end := int64(c.Table[topic])
 		stated, sealed := c.Seals[topic]
 		actual, known := log.seal(topic, end)

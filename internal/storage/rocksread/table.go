@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -159,7 +160,7 @@ func (t *table) readRanges(h handle) (ranges entries, err error) {
 		ranges = append(ranges, e)
 		return err
 	})
-	slices.SortFunc(ranges, compare)
+	base.SortFunc(ranges, compare)
 	return ranges, err
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -52,7 +53,7 @@ func (w *wheel) topicStats() []TopicStats {
 			list = append(list, *t)
 		}
 	}
-	slices.SortFunc(list, func(a, b TopicStats) int { return strings.Compare(a.Topic, b.Topic) })
+	base.SortFunc(list, func(a, b TopicStats) int { return strings.Compare(a.Topic, b.Topic) })
 	return list
 }
 

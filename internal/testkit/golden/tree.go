@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"path"
 	"path/filepath"
 	"slices"
@@ -117,7 +116,7 @@ func DiffTrees(want, got []File) []string {
 		at(got[i].Path).got = &got[i]
 	}
 	var lines []string
-	for _, p := range slices.Sorted(maps.Keys(byPath)) {
+	for _, p := range base.SortedKeys(byPath) {
 		w, g := byPath[p].want, byPath[p].got
 		switch {
 		case g == nil:

@@ -4,10 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -68,7 +67,7 @@ func (g *group) checkQueues() {
 // may take some seconds to learn of a message or a purge.
 func (g *group) checkTopics(topics map[string]int) {
 	for _, b := range g.brokers {
-		for _, topic := range slices.Sorted(maps.Keys(topics)) {
+		for _, topic := range base.SortedKeys(topics) {
 			for q := range topics[topic] {
 				g.eventually(reading, func() error {
 					err := g.checkQueue(b, topic, q)

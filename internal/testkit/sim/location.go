@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"math"
 	"path/filepath"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -85,7 +85,7 @@ func (g *group) checkGenerations() error {
 	var table remoting.TopicConfigTable
 	err := g.operator.ask(g.master.Addr, remoting.ReqGetAllTopicConfig, nil, "", &table)
 	fsys, _ := g.world.Share()
-	for _, name := range slices.Sorted(maps.Keys(table.Topics)) {
+	for _, name := range base.SortedKeys(table.Topics) {
 		if id, _, _ := strings.Cut(table.Topics[name].Attributes["archive.id"], ":"); id != "" && err == nil {
 			if _, err = fsys.Stat(filepath.Join(archiveOfBroker(g)[0], objects.Escape(name), id, "topic.json")); err != nil {
 				err = fmt.Errorf("%s exists, and its archive does not: %w", name, err)

@@ -3,13 +3,13 @@ package sim
 import (
 	"fmt"
 	"log/slog"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 )
 
@@ -168,7 +168,7 @@ func (t Tally) Sum() (all int) {
 
 func (t Tally) String() string {
 	var parts []string
-	for _, name := range slices.Sorted(maps.Keys(t)) {
+	for _, name := range base.SortedKeys(t) {
 		parts = append(parts, fmt.Sprint(name, " ", t[name]))
 	}
 	return "(" + strings.Join(parts, ", ") + ")"

@@ -183,7 +183,7 @@ func (g *group) checkTables() error {
 		if err != nil {
 			return err
 		}
-		for _, row := range slices.Sorted(maps.Keys(comparisons)) {
+		for _, row := range base.SortedKeys(comparisons) {
 			compare := comparisons[row]
 			if compare == nil {
 				continue
@@ -197,7 +197,7 @@ func (g *group) checkTables() error {
 }
 
 func firstDifference[K cmp.Ordered, V any](slave, master map[K]V) error {
-	for _, key := range slices.Concat(slices.Sorted(maps.Keys(master)), slices.Sorted(maps.Keys(slave))) {
+	for _, key := range slices.Concat(base.SortedKeys(master), base.SortedKeys(slave)) {
 		if !reflect.DeepEqual(slave[key], master[key]) {
 			at := reflect.ValueOf(key)
 			text := describeDifference(fmt.Sprint(key), reflect.ValueOf(slave).MapIndex(at), reflect.ValueOf(master).MapIndex(at))

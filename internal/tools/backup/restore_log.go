@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"sync"
 
@@ -112,7 +111,7 @@ func journalChecksum(content []byte) string {
 
 // nameLogHoles names each run of adjacent holes once.
 func (r *restore) nameLogHoles() {
-	slices.SortFunc(r.logHoles, func(a, b logHole) int { return cmp.Compare(a.from, b.from) })
+	base.SortFunc(r.logHoles, func(a, b logHole) int { return cmp.Compare(a.from, b.from) })
 	for i := 0; i < len(r.logHoles); {
 		h := r.logHoles[i]
 		for i++; i < len(r.logHoles) && r.logHoles[i].from == h.to; i++ {

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -109,7 +110,7 @@ func (s *Store) planQueues(ctx context.Context, o *ScanOptions, to, best int64) 
 	if !found {
 		return nil, false
 	}
-	slices.SortFunc(list, func(a, b pointer) int { return cmp.Compare(a.phy, b.phy) })
+	base.SortFunc(list, func(a, b pointer) int { return cmp.Compare(a.phy, b.phy) })
 	if list == nil {
 		list = []pointer{}
 	}

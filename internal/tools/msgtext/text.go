@@ -2,8 +2,6 @@ package msgtext
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -36,7 +34,7 @@ func Text(m message.Ext, raw bool, loc *time.Location) string {
 	}
 	b.WriteByte('\n')
 	props := m.Properties.Map()
-	for _, name := range slices.Sorted(maps.Keys(props)) {
+	for _, name := range base.SortedKeys(props) {
 		fmt.Fprintf(&b, "  %s: %s\n", Printable(name), Printable(props[name]))
 	}
 	body, size := m.Body, base.Plural(len(m.Body), "byte")

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"path/filepath"
 	"slices"
 
@@ -105,7 +104,7 @@ func (r *repairer) home(ctx context.Context, path string, named int64) (start in
 
 // orderFiles sets r.files to the given files and those missing between them.
 func (r *repairer) orderFiles(byStart map[int64]*logFile) error {
-	starts := slices.Sorted(maps.Keys(byStart))
+	starts := base.SortedKeys(byStart)
 	for i, start := range starts {
 		f := byStart[start]
 		if filepath.Base(f.path) != mappedfile.FileName(start) {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -178,7 +177,7 @@ func (f *FS) forgetLocked(c *content) {
 // nextPage returns the first page >= idx of the overlay, or -1.
 func (c *content) nextPage(idx int64) int64 {
 	if c.order == nil {
-		c.order = slices.Sorted(maps.Keys(c.pages))
+		c.order = base.SortedKeys(c.pages)
 	}
 	i, _ := slices.BinarySearch(c.order, idx)
 	if i == len(c.order) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 )
 
@@ -49,7 +50,7 @@ func (b *bucket) list(ctx context.Context, prefix, after string, yield func(obje
 				pending = append(pending, info)
 			}
 		}
-		slices.SortFunc(pending, func(a, b objects.Info) int { return strings.Compare(a.Name, b.Name) })
+		base.SortFunc(pending, func(a, b objects.Info) int { return strings.Compare(a.Name, b.Name) })
 		pending = slices.Compact(pending)
 		for ; len(pending) > 0 && (pending[0].Name <= settled || !page.IsTruncated); pending = pending[1:] {
 			empty, err := b.isEmptyFolder(ctx, prefix+pending[0].Name)

@@ -2,8 +2,8 @@ package model
 
 import (
 	"cmp"
-	"maps"
-	"slices"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // An Excuse names a case in which a check accepts a loss or a failure that nobody has asked for. What ends by age,
@@ -101,7 +101,7 @@ func (l *Ledger) Use(e Excuse) {
 func (l *Ledger) Used() []Excuse {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Sorted(maps.Keys(l.used))
+	return base.SortedKeys(l.used)
 }
 
 // excuseLocked returns an excuse by which a member or a reader may lack a message, or "".

@@ -12,11 +12,12 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // The bucket that a Server has, and the credentials that it accepts.
@@ -151,7 +152,7 @@ func (s *Server) list(w io.Writer, query url.Values) {
 		}
 		return name
 	}
-	names := slices.SortedFunc(maps.Keys(found), func(a, b string) int { return strings.Compare(rank(a), rank(b)) })
+	names := base.SortedFunc(maps.Keys(found), func(a, b string) int { return strings.Compare(rank(a), rank(b)) })
 	asked, _ := strconv.Atoi(query.Get("max-keys"))
 	to := min(skip+min(s.PageSize, cmp.Or(asked, 1000)), len(names))
 	token := strconv.Itoa(to)
