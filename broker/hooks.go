@@ -1,10 +1,10 @@
 package broker
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -21,7 +21,7 @@ type storeHooks struct {
 	// isBatchTopic is the store's IsBatchTopic, for the operations.
 	isBatchTopic func(topic string) bool
 	// deliveredTo has the names of the topics that got delayed messages since the last save.
-	deliveredTo sync.Map
+	deliveredTo base.Map
 }
 
 // install adds the hooks to so. Those that the program has set are called too.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -16,7 +17,7 @@ const replicaValidity = 2 * time.Minute
 // peers remembers callers for the traffic that has no signature: the server's own
 // requests to clients, and the replication stream.
 type peers struct {
-	clients sync.Map // *remoting.Conn → Caller of its last heartbeat
+	clients base.Map // *remoting.Conn → Caller of its last heartbeat
 
 	mu       sync.Mutex
 	replicas map[netip.Addr]time.Time // the last request that slaves make

@@ -4,11 +4,11 @@ import (
 	"context"
 	"io"
 	"slices"
-	"sync"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/tools/inspect"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
@@ -125,7 +125,7 @@ type exporter struct {
 	bytes    int64
 	removed  removals.Table
 	archived map[string]string // the archive ids of topics
-	deleted  sync.Map          // its keys are the topics of which removed messages were exported
+	deleted  base.Map          // its keys are the topics of which removed messages were exported
 }
 
 func (e *exporter) run(ctx context.Context, s *inspect.Store, filter inspect.Filter, logOnly bool) error {

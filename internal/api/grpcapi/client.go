@@ -42,7 +42,7 @@ type Client struct {
 	receiving  atomic.Bool                // it has made a receive on a topic that exists
 	produces   atomic.Bool                // it has said that it is a producer
 	order      atomic.Pointer[groupOrder] // of its group
-	asked      sync.Map                   // channels for the answers to commands, by nonce
+	asked      base.Map                   // channels for the answers to commands, by nonce
 
 	// announcing is held across Announce and Withdraw, and taken before mu.
 	announcing  base.Mutex

@@ -55,16 +55,16 @@ type Cluster struct {
 	roster      roster
 	routes      cache[grpcapi.Route]
 	groups      cache[groupAnswer]
-	members     sync.Map // *grpcapi.Client to *member
-	liteClients sync.Map // liteClient to *grpcapi.Client
+	members     base.Map // *grpcapi.Client to *member
+	liteClients base.Map // liteClient to *grpcapi.Client
 
 	creations creations
 	lost      lostPops
 
-	noRenewals sync.Map // address to the time.Time at which it refused GANTRY_RENEW_POP
-	gantries   sync.Map // has the addresses whose last notification came from a Gantry broker
+	noRenewals base.Map // address to the time.Time at which it refused GANTRY_RENEW_POP
+	gantries   base.Map // has the addresses whose last notification came from a Gantry broker
 
-	links    sync.Map      // *remoting.Conn to *link
+	links    base.Map      // *remoting.Conn to *link
 	linked   atomic.Uint64 // how many links there have been
 	watching sync.Once
 

@@ -74,7 +74,7 @@ type Relay struct {
 	checks         checks
 	surveys        cache[survey]   // under the key ""
 	expected       cache[[]string] // under the key "": see fetchExpected
-	takesPreamble  sync.Map        // the addresses of the brokers that took one last time
+	takesPreamble  base.Map        // the addresses of the brokers that took one last time
 	failures       base.RefusalLog
 
 	polls    context.Context // ends at shutdown

@@ -96,8 +96,8 @@ type API struct {
 	relays     base.Semaphore // clients that are asked on behalf of others
 	large      base.Semaphore // large bodies
 	largeAdmin base.Semaphore // large bodies of administrators
-	popScopes  sync.Map       // *remoting.Conn to *popScope
-	relayed    sync.Map       // *remoting.Conn to the address of its relay
+	popScopes  base.Map       // *remoting.Conn to *popScope
+	relayed    base.Map       // *remoting.Conn to the address of its relay
 	polls      sync.WaitGroup // pops that wait
 
 	heartbeats base.RefusalLog // of the parts of heartbeats that are left out

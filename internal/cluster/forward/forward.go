@@ -78,8 +78,8 @@ type Forwarder struct {
 	env Env
 	// turns counts the requests whose order is being kept, so that a master usually need not look for them.
 	turns     atomic.Int64
-	clients   sync.Map // *remoting.Conn to *client
-	consumers sync.Map // *remoting.Conn of a tunnel to this broker, to its client id
+	clients   base.Map // *remoting.Conn to *client
+	consumers base.Map // *remoting.Conn of a tunnel to this broker, to its client id
 	outage    outage
 	running   sync.WaitGroup
 

@@ -68,7 +68,7 @@ type Store struct {
 	fs    vfs.FS
 	cache *archive.Cache
 
-	topics     sync.Map      // *topic by name
+	topics     base.Map      // *topic by name
 	promotions atomic.Uint64 // how often this broker has become the master
 	viewEpoch  atomic.Uint64 // raised when all views have to be read again, as after a promotion
 	wake       chan struct{}

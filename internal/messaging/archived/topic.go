@@ -24,7 +24,7 @@ type topic struct {
 	generation     archive.Generation
 	oldGenerations archive.Lineage // the oldest first
 
-	queues          sync.Map                            // *queue by id
+	queues          base.Map                            // *queue by id
 	description     atomic.Pointer[archive.Description] // of generation, once that was found
 	writable        atomic.Bool                         // the last call of prepare has succeeded
 	needsGeneration atomic.Bool                         // a queue has diverged from generation

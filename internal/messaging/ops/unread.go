@@ -29,7 +29,7 @@ const (
 type unreadState struct {
 	incidents base.Incidents
 	ofMissing base.Incidents // of groups that have only their offsets here
-	purging   sync.Map       // has the topics that PurgeTopic is at, whose losses are no incidents
+	purging   base.Map       // has the topics that PurgeTopic is at, whose losses are no incidents
 
 	removedAsSlave atomic.Int64
 

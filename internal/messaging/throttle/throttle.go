@@ -123,7 +123,7 @@ func (l *Limits) Topics() (all []TopicStatus) {
 // An index is a map by name whose reads take no lock. Limits.mu serialises its writers.
 type index[T any] struct {
 	count   atomic.Int64
-	entries sync.Map
+	entries base.Map
 }
 
 func (x *index[T]) get(name string) *T {
