@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/netip"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -120,8 +119,8 @@ type Broker struct {
 	opts   Options
 	log    *slog.Logger
 	now    func() int64
-	cfg    atomic.Pointer[Config]
-	values atomic.Pointer[settings.Values] // cfg as the parts read it
+	cfg    base.Atomic[*Config]
+	values base.Atomic[*settings.Values] // cfg as the parts read it
 	// configuring is held while the configuration is changed.
 	configuring base.Mutex
 	keeper      settings.Keeper
@@ -152,9 +151,9 @@ type Broker struct {
 	roles      *roles.Roles
 	agent      *failover.Agent // nil without controllers
 	forwarder  *forward.Forwarder
-	replicaCfg atomic.Pointer[replica.Config] // values as the node reads them
-	peers      *remoting.Client               // for requests to other brokers, and look-ups at name servers
-	members    *memberaddr.Book               // the addresses at which peers reaches other members
+	replicaCfg base.Atomic[*replica.Config] // values as the node reads them
+	peers      *remoting.Client             // for requests to other brokers, and look-ups at name servers
+	members    *memberaddr.Book             // the addresses at which peers reaches other members
 	haPort     int
 	malformed  malformed.Record
 	inGroup    bool // the settings or the directory say that there may be other replicas
@@ -169,8 +168,8 @@ type Broker struct {
 	reporter  *stats.Reporter
 	metrics   *exporter.Source
 
-	grpcListens  atomic.Pointer[net.TCPAddr] // nil: gRPC has no port of its own
-	relayListens atomic.Pointer[net.TCPAddr] // nil: the process has no relay
+	grpcListens  base.Atomic[*net.TCPAddr] // nil: gRPC has no port of its own
+	relayListens base.Atomic[*net.TCPAddr] // nil: the process has no relay
 
 	stop    context.CancelFunc // of the loops
 	loops   sync.WaitGroup

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -16,8 +15,8 @@ import (
 // storeHooks connects the store's events to parts that are opened after the store.
 // Each pointer is nil until its part exists.
 type storeHooks struct {
-	topics atomic.Pointer[metadata.Topics]
-	ops    atomic.Pointer[ops.Broker]
+	topics base.Atomic[*metadata.Topics]
+	ops    base.Atomic[*ops.Broker]
 	// isBatchTopic is the store's IsBatchTopic, for the operations.
 	isBatchTopic func(topic string) bool
 	// deliveredTo has the names of the topics that got delayed messages since the last save.

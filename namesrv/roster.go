@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -34,7 +33,7 @@ type rosterFile struct {
 	path     string // "": no file
 	began    int64  // see rosterwire.Roster
 	unread   string // why the file was not read at the start
-	unsaved  atomic.Pointer[string]
+	unsaved  base.Atomic[*string]
 	failures base.RefusalLog
 
 	mu struct {

@@ -34,7 +34,7 @@ type Server struct {
 	addr    netip.AddrPort
 
 	// options are replaced as a whole by 318, holding configMu.
-	options  atomic.Pointer[Options]
+	options  base.Atomic[*Options]
 	configMu sync.Mutex
 	keeper   settings.Keeper
 

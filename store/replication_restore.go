@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/message"
@@ -33,7 +34,7 @@ var restoreCheck = message.CheckOptions{BodyCRC: true, PropertyCRC: true}
 
 // restorer is the state with which a store replaces damaged records by those of other replicas.
 type restorer struct {
-	sources  atomic.Pointer[func(context.Context) []RecordSource]
+	sources  base.Atomic[*func(context.Context) []RecordSource]
 	suspects chan message.PhysicalOffset // at most one waits; more are dropped
 
 	opening bool // the log has not been started; see restoreAtOpen

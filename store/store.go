@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/delay"
@@ -58,17 +59,17 @@ type Store struct {
 	removalsUnsaved bool // likewise; the last saveRemovals has failed
 
 	// former changes under checkpointMu; see formers.
-	former         atomic.Pointer[formerEnds]
+	former         base.Atomic[*formerEnds]
 	formersUnsaved atomic.Bool // the last changeFormers has failed
 
 	// purged changes under the cleaner's lock; see purges.
-	purged atomic.Pointer[removals.Table]
+	purged base.Atomic[*removals.Table]
 
 	ends endsFile
 
 	// batchTopics are those that had batch queues when the store was opened, and
 	// were not removed since.
-	batchTopics atomic.Pointer[map[string]bool]
+	batchTopics base.Atomic[*map[string]bool]
 
 	indexFull atomic.Int64 // end time of the newest full index file that is on disk
 

@@ -37,13 +37,13 @@ type Control struct {
 	// self is the administrator that own stands for; nil if that is a stored user.
 	self *principal
 
-	rules    atomic.Pointer[rules]
+	rules    base.Atomic[*rules]
 	changing sync.Mutex  // held from reading the files to replacing rules
 	stale    atomic.Bool // the last reload failed
 
-	group      atomic.Pointer[ReplicaGroup] // nil: the server has no replicas
-	lineage    lineage                      // guarded by changing
-	configured users                        // those that the settings create; guarded by changing
+	group      base.Atomic[*ReplicaGroup] // nil: the server has no replicas
+	lineage    lineage                    // guarded by changing
+	configured users                      // those that the settings create; guarded by changing
 
 	refusals refusals
 	peers    peers

@@ -20,6 +20,7 @@ import (
 
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/admin/doctor"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/stats/exporter"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/store"
@@ -47,9 +48,9 @@ func (p phase) String() string { return [...]string{"starting", "ready", "stoppi
 type Process struct {
 	opts    Options
 	phase   atomic.Int32
-	servers atomic.Pointer[Servers] // an immutable snapshot, replaced when a server has started
-	http    *httpServer             // nil: no HTTP port
-	users   *userCopier             // nil unless a proxy has the users of the brokers
+	servers base.Atomic[*Servers] // an immutable snapshot, replaced when a server has started
+	http    *httpServer           // nil: no HTTP port
+	users   *userCopier           // nil unless a proxy has the users of the brokers
 	metrics *exporter.Source
 	doctor  atomic.Pointer[doctor.Watch] // nil until the servers run, and without a cluster
 	pusher  *exporter.Pusher             // nil: metrics are not pushed

@@ -3,7 +3,6 @@ package doctor
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -25,7 +24,7 @@ const (
 type Watch struct {
 	connect client.Options
 	opts    Options
-	latest  atomic.Pointer[outcome]
+	latest  base.Atomic[*outcome]
 
 	ctx     context.Context
 	stop    context.CancelFunc

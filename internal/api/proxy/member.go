@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/base"
@@ -16,7 +15,7 @@ import (
 // they list it and can ask it about transactions. It has connections of its own,
 // because a broker tells the members of a group apart by their connections.
 type member struct {
-	heartbeat atomic.Pointer[remoting.Heartbeat]
+	heartbeat base.Atomic[*remoting.Heartbeat]
 	due       chan struct{}
 	leave     context.CancelFunc
 }

@@ -16,7 +16,6 @@ import (
 	"log/slog"
 	"net/netip"
 	"sync"
-	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
@@ -91,7 +90,7 @@ type API struct {
 	Env
 
 	nameServers *nameservers.List
-	masters     atomic.Pointer[knownBrokers] // for static topics
+	masters     base.Atomic[*knownBrokers] // for static topics
 
 	relays     base.Semaphore // clients that are asked on behalf of others
 	large      base.Semaphore // large bodies

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -32,7 +31,7 @@ type Files struct {
 type Source struct {
 	files   Files
 	loading sync.Mutex
-	current atomic.Pointer[material]
+	current base.Atomic[*material]
 }
 
 // Load reads the files.

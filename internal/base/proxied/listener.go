@@ -6,7 +6,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"sync/atomic"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // Listener returns a listener whose connections may begin with a PROXY preamble, or must if
@@ -34,7 +35,7 @@ func (l *listener) Accept() (net.Conn, error) {
 type conn struct {
 	net.Conn
 	listener *listener
-	named    atomic.Pointer[net.TCPAddr] // by the preamble
+	named    base.Atomic[*net.TCPAddr] // by the preamble
 
 	// The reading goroutine owns the rest.
 	opened bool

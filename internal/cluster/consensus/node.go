@@ -20,6 +20,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -52,10 +53,10 @@ type Node[V any] struct {
 	opts Options // Members is sorted; a member's raft id is its index plus 1
 	lock vfs.Lock
 
-	state  atomic.Pointer[State[V]]
-	stored atomic.Pointer[image]     // what the file holds; nil until the member has joined
-	leader atomic.Uint64             // raft id; 0: none
-	saving atomic.Pointer[time.Time] // when the running save began, or nil
+	state  base.Atomic[*State[V]]
+	stored base.Atomic[*image]     // what the file holds; nil until the member has joined
+	leader atomic.Uint64           // raft id; 0: none
+	saving base.Atomic[*time.Time] // when the running save began, or nil
 
 	tasks    chan func() // run by the loop
 	outboxes map[uint64]chan *pb.Message

@@ -33,7 +33,6 @@ import (
 	"net"
 	"net/netip"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -47,7 +46,7 @@ import (
 
 // Server is a running controller.
 type Server struct {
-	options  atomic.Pointer[Options]
+	options  base.Atomic[*Options]
 	configMu sync.Mutex // held while options change
 	keeper   settings.Keeper
 	log      *slog.Logger
@@ -58,7 +57,7 @@ type Server struct {
 	updateMu base.Mutex             // held from reading a group until its change is stored
 	beats    *heartbeats
 	// notLeading is when this controller was last seen not to be the leader.
-	notLeading atomic.Pointer[time.Time]
+	notLeading base.Atomic[*time.Time]
 
 	server *remoting.Server
 	client *remoting.Client

@@ -27,7 +27,7 @@ const (
 type turn struct {
 	before  *turn // only the request's goroutine uses it
 	cost    int64
-	in      atomic.Pointer[tunnel]
+	in      base.Atomic[*tunnel]
 	ended   atomic.Bool
 	changed base.Broadcast
 }

@@ -44,7 +44,7 @@ type roleState struct {
 	quorum *Quorum // a slave has one too, because a starting master may fetch from it
 	tasks  *tasks  // the connections of this role, and a slave's replication loop
 	since  time.Time
-	pause  atomic.Pointer[pause] // set while a master hands over
+	pause  base.Atomic[*pause] // set while a master hands over
 }
 
 // A Node is one broker's part in replication.
@@ -73,18 +73,18 @@ type Node struct {
 	claiming        atomic.Bool  // see Claims
 	diverged        atomic.Int64 // bytes moved to diverged/
 	confirmed       atomic.Int64 // see lastConfirmed
-	forks           atomic.Pointer[Forks]
+	forks           base.Atomic[*Forks]
 	// openedSinceCrash says that a tool or a failed start has had the store since it lost
 	// its end. Either may have added messages.
 	openedSinceCrash bool
 	// openCut is a cut of the log that the broker's state and the epoch file have not followed yet, or nil.
-	openCut atomic.Pointer[openCut]
+	openCut base.Atomic[*openCut]
 	// diskCheck is when the running check of the disk began, or nil.
-	diskCheck atomic.Pointer[time.Time]
+	diskCheck base.Atomic[*time.Time]
 	promoting atomic.Bool // BecomeMaster is running
 	// promotionErr is why the last BecomeMaster failed. It is nil once the node has a
 	// role.
-	promotionErr atomic.Pointer[error]
+	promotionErr base.Atomic[*error]
 
 	entered atomic.Int64 // requests between Enter and Leave
 

@@ -84,14 +84,14 @@ type Store struct {
 	mustNotifySlaves atomic.Bool // the next pass sends the ledger to the slaves, which then read their views again
 
 	claiming      base.Semaphore // held while the claims are listed or changed
-	lastOwnership atomic.Pointer[ownership]
+	lastOwnership base.Atomic[*ownership]
 
-	undoing            base.Semaphore            // held while ended messages come back, or a deletion becomes final
-	unsavedRunningTime atomic.Int64              // ms of running time that the ledger lacks
-	waitedAt           atomic.Pointer[time.Time] // when hasRun was last asked; running time counts only while it is
+	undoing            base.Semaphore          // held while ended messages come back, or a deletion becomes final
+	unsavedRunningTime atomic.Int64            // ms of running time that the ledger lacks
+	waitedAt           base.Atomic[*time.Time] // when hasRun was last asked; running time counts only while it is
 	diskIsFull         atomic.Bool
 	idle               idleState
-	refusedAt          atomic.Pointer[time.Time] // when the archive last had no room for a write
+	refusedAt          base.Atomic[*time.Time] // when the archive last had no room for a write
 	deletionWaits      base.RefusalLog
 
 	// ctx ends with Run, and with it the goroutines that readers have started.

@@ -24,10 +24,10 @@ type topic struct {
 	generation     archive.Generation
 	oldGenerations archive.Lineage // the oldest first
 
-	queues          base.Map                            // *queue by id
-	description     atomic.Pointer[archive.Description] // of generation, once that was found
-	writable        atomic.Bool                         // the last call of prepare has succeeded
-	needsGeneration atomic.Bool                         // a queue has diverged from generation
+	queues          base.Map                          // *queue by id
+	description     base.Atomic[*archive.Description] // of generation, once that was found
+	writable        atomic.Bool                       // the last call of prepare has succeeded
+	needsGeneration atomic.Bool                       // a queue has diverged from generation
 	// listedIn is Store.promotions plus 1 when reportUnstoredQueues last succeeded. Only listTopics uses it.
 	listedIn uint64
 }

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -66,11 +66,11 @@ type Keeper struct {
 
 	leftOut   leftOutState
 	report    report
-	forSlaves struct{ unread, inFlight, retries atomic.Pointer[keptForSlaves] }
+	forSlaves struct{ unread, inFlight, retries base.Atomic[*keptForSlaves] }
 	// ofMaster is what KeepForMaster was last given, and nil before its first call.
-	ofMaster atomic.Pointer[message.PhysicalOffset]
+	ofMaster base.Atomic[*message.PhysicalOffset]
 	// retriesOfMaster is the same for KeepRetriesForMaster.
-	retriesOfMaster atomic.Pointer[message.PhysicalOffset]
+	retriesOfMaster base.Atomic[*message.PhysicalOffset]
 
 	warning struct {
 		sync.Mutex

@@ -2,7 +2,6 @@ package membership
 
 import (
 	"log/slog"
-	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -35,8 +34,8 @@ type consumerGroup struct {
 	cost        int64                    // of subs
 	payer       *holder[consumerGroup]   // the connection charged with cost; nil: the account only
 
-	ids     atomic.Pointer[[]string] // client ids of the members, cached; nil after a change
-	differs bool                     // that its members subscribe differently has been logged
+	ids     base.Atomic[*[]string] // client ids of the members, cached; nil after a change
+	differs bool                   // that its members subscribe differently has been logged
 }
 
 func newMembers(opts *Options) *Members {

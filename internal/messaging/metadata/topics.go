@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -42,7 +41,7 @@ type Topics struct {
 
 	beforeCreate func(t NewTopic, bySend bool) // see BeforeCreate
 
-	drain atomic.Pointer[Drain] // follows the table; replaced under mu
+	drain base.Atomic[*Drain] // follows the table; replaced under mu
 
 	servesLight        bool // see ServeLight
 	honoursReserveTime func(*remoting.TopicConfig) bool

@@ -169,7 +169,7 @@ type Broker struct {
 	memory     int64 // of the machine, in bytes
 	light      bool  // the store has LMQs
 	uniqKeys   *message.UniqKeys
-	properties atomic.Pointer[brokerProperties]
+	properties base.Atomic[*brokerProperties]
 
 	timerPrecision int64 // ms
 	timerMaxDelay  time.Duration

@@ -75,12 +75,12 @@ type Registrar struct {
 	env    Env
 	client *remoting.Client
 	invoke call.Invoker
-	stop   context.CancelFunc            // ends ctx
-	list   atomic.Pointer[[]*nameServer] // replaced under mu
-	ctx    context.Context               // ends when the broker stops registering
-	wg     sync.WaitGroup                // the loop, and the rounds that run
-	lost   chan struct{}                 // of capacity 1: a connection has closed
-	failed chan struct{}                 // of capacity 1: a registration has failed
+	stop   context.CancelFunc          // ends ctx
+	list   base.Atomic[*[]*nameServer] // replaced under mu
+	ctx    context.Context             // ends when the broker stops registering
+	wg     sync.WaitGroup              // the loop, and the rounds that run
+	lost   chan struct{}               // of capacity 1: a connection has closed
+	failed chan struct{}               // of capacity 1: a registration has failed
 	// brokerChanges counts the changes of the broker's permission, role and address, which are part
 	// of what is registered but no change of a topic.
 	brokerChanges atomic.Uint64

@@ -11,10 +11,10 @@ import (
 	"log/slog"
 	"net/netip"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -65,7 +65,7 @@ type Roles struct {
 	handedAt time.Time
 	// usersFrom is the address of the master whose users this slave has, "" if its master gives
 	// out none, and nil before the first copy.
-	usersFrom atomic.Pointer[string]
+	usersFrom base.Atomic[*string]
 }
 
 // Promote implements replica.Broker.

@@ -75,7 +75,7 @@ type Cleaner struct {
 	mu                    sync.Mutex
 	diskFull, reserveUsed atomic.Bool
 	// timers is what the last pass that looked at the timers has asked of CopyForward, or nil.
-	timers atomic.Pointer[timerWait]
+	timers base.Atomic[*timerWait]
 }
 
 // New returns a cleaner that has not looked at the disks yet.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -44,7 +43,7 @@ type Env struct {
 // A Keeper has the bounds and sightings of one store. Its methods may be called concurrently.
 type Keeper struct {
 	env   Env
-	known atomic.Pointer[known] // replaced under mu
+	known base.Atomic[*known] // replaced under mu
 
 	mu        base.Mutex // held while the file is written
 	sightings sightings

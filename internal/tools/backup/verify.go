@@ -42,7 +42,7 @@ type verifier struct {
 	checkRole func() error
 	failures  *atomic.Int64
 
-	head atomic.Pointer[ownPoint]
+	head base.Atomic[*ownPoint]
 
 	mu      sync.Mutex // guards the map, and point and inHead of its values
 	defects map[part]*defect
