@@ -37,7 +37,7 @@ func hashWants(subs map[string]*Subscription) uint64 {
 }
 
 // dissenter returns a member of m's group that is known to subscribe differently from m, or nil.
-func dissenter(m *member[consumerGroup]) *member[consumerGroup] {
+func dissenter(m *member) *member {
 	for _, other := range m.group.members {
 		if other.wants != 0 && other.wants != m.wants {
 			return other
@@ -48,7 +48,7 @@ func dissenter(m *member[consumerGroup]) *member[consumerGroup] {
 
 // compareLocked records what m subscribes to. It logs when the members of the group begin to
 // differ, and not again until they have agreed.
-func (ms *Members) compareLocked(m *member[consumerGroup], wants uint64) {
+func (ms *Members) compareLocked(m *member, wants uint64) {
 	info := &m.group.info
 	if m.wants == wants && !info.differs {
 		return
@@ -104,6 +104,6 @@ func isDirect(conn Conn) bool {
 }
 
 // hasTwin reports whether the connection that m has displaced is still in use.
-func (m *member[G]) hasTwin(now time.Time) bool {
+func (m *member) hasTwin(now time.Time) bool {
 	return m.twin != nil && !closed(m.twin.Conn) && now.Sub(m.twin.LastSeen) < twinExpiry
 }

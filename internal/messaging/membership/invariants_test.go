@@ -12,7 +12,7 @@ const maxDisorder = 10 * time.Second
 // broken returns which invariant of the registry does not hold, or "". Nothing
 // else may use the registry meanwhile.
 func broken(r *Registry) string {
-	paid := make(map[*holder[consumerGroup]]int64)
+	paid := make(map[*holder]int64)
 	var unpaid int64
 	for name, g := range r.Members.mu.groups {
 		i := &g.info
@@ -26,7 +26,7 @@ func broken(r *Registry) string {
 		if cost != i.cost {
 			return fmt.Sprintf("subscriptions of %s cost %d, not %d", name, cost, i.cost)
 		}
-		if ids := i.ids.Load(); ids != nil && !slices.EqualFunc(*ids, g.members, func(id string, m *member[consumerGroup]) bool { return id == m.ID }) {
+		if ids := i.ids.Load(); ids != nil && !slices.EqualFunc(*ids, g.members, func(id string, m *member) bool { return id == m.ID }) {
 			return fmt.Sprintf("%s has other members than %v", name, *ids)
 		}
 		if i.payer == nil {
@@ -52,7 +52,7 @@ func broken(r *Registry) string {
 	return ""
 }
 
-func brokenRoster[G any](r *roster[G], paid map[*holder[G]]int64, unpaid int64) string {
+func brokenRoster(r *roster, paid map[*holder]int64, unpaid int64) string {
 	total := unpaid
 	members := 0
 	for conn, h := range r.holders {
@@ -88,7 +88,7 @@ func brokenRoster[G any](r *roster[G], paid map[*holder[G]]int64, unpaid int64) 
 		inGroups += len(g.members)
 	}
 	linked := 0
-	var last *member[G]
+	var last *member
 	for m := r.oldest; m != nil; m = m.newer {
 		if m.older != last || last != nil && m.LastSeen.Before(last.LastSeen) && last.LastSeen.Sub(m.LastSeen) > maxDisorder {
 			return fmt.Sprintf("%s is not in order of time", m.ID)

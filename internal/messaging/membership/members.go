@@ -11,7 +11,7 @@ import (
 
 // Members are the consumer groups (upstream: ConsumerManager).
 type Members struct {
-	lockedRoster[consumerGroup]
+	lockedRoster
 	log       *slog.Logger
 	conflicts base.RefusalLog
 	now       func() time.Time
@@ -32,7 +32,7 @@ type consumerGroup struct {
 	subs        map[string]*Subscription // by topic
 	fingerprint int32                    // of the heartbeat that subs are from; 0: none that has one
 	cost        int64                    // of subs
-	payer       *holder[consumerGroup]   // the connection charged with cost; nil: the account only
+	payer       *holder                  // the connection charged with cost; nil: the account only
 
 	ids     base.Atomic[*[]string] // client ids of the members, cached; nil after a change
 	differs bool                   // that its members subscribe differently has been logged
@@ -40,14 +40,14 @@ type consumerGroup struct {
 
 func newMembers(opts *Options) *Members {
 	ms := &Members{log: opts.Logger, now: opts.now, waitOf: func(string) time.Duration { return 0 }, former: make(map[string]*formerVersions)}
-	ms.mu.roster = newRoster[consumerGroup](Consumer, opts.maxBytes, opts.maxConnBytes)
+	ms.mu.roster = newRoster(Consumer, opts.maxBytes, opts.maxConnBytes)
 	ms.mu.left = ms.leftLocked
-	ms.mu.gone = func(g *group[consumerGroup]) { ms.payLocked(g, nil, 0) }
+	ms.mu.gone = func(g *group) { ms.payLocked(g, nil, 0) }
 	return ms
 }
 
 // leftLocked clears the group's references to a member that left.
-func (ms *Members) leftLocked(m *member[consumerGroup]) {
+func (ms *Members) leftLocked(m *member) {
 	ms.leaveVersionsLocked(m)
 	i := &m.group.info
 	i.ids.Store(nil)
@@ -113,7 +113,7 @@ func (ms *Members) checkLocked(conn Conn, c *Client, bs []consumerBeat) error {
 
 // moreFor returns how many bytes the subscriptions that a heartbeat adds, or
 // replaces by longer ones, take. Others that it drops do not count.
-func moreFor(g *group[consumerGroup], subs map[string]*Subscription) (more int64) {
+func moreFor(g *group, subs map[string]*Subscription) (more int64) {
 	for topic, sub := range subs {
 		var old *Subscription
 		if g != nil {
@@ -189,7 +189,7 @@ func (ms *Members) heartbeat(conn Conn, c Client, hb *remoting.Heartbeat, now ti
 
 // describeLocked takes over what a heartbeat says of its group and reports
 // whether it said something else before.
-func (ms *Members) describeLocked(g *group[consumerGroup], b *consumerBeat) (conflict bool) {
+func (ms *Members) describeLocked(g *group, b *consumerBeat) (conflict bool) {
 	i := &g.info
 	if i.subs == nil { // the group is new
 		i.subs = make(map[string]*Subscription)
@@ -214,7 +214,7 @@ func replace[E ~int8](p *E, v E) bool {
 
 // subscribeLocked makes subs the group's. It reports whether the set of topics
 // has changed, and whether an expression has.
-func (ms *Members) subscribeLocked(g *group[consumerGroup], h *holder[consumerGroup], subs map[string]*Subscription) (topics, words bool) {
+func (ms *Members) subscribeLocked(g *group, h *holder, subs map[string]*Subscription) (topics, words bool) {
 	have := g.info.subs
 	var stored bool
 	cost := g.info.cost
@@ -250,7 +250,7 @@ func (ms *Members) subscribeLocked(g *group[consumerGroup], h *holder[consumerGr
 }
 
 // payLocked charges the subscriptions of g to h.
-func (ms *Members) payLocked(g *group[consumerGroup], h *holder[consumerGroup], cost int64) {
+func (ms *Members) payLocked(g *group, h *holder, cost int64) {
 	ms.mu.charge(g.info.payer, -g.info.cost)
 	ms.mu.charge(h, cost)
 	g.info.payer, g.info.cost = h, cost

@@ -2,7 +2,6 @@ package membership
 
 import (
 	"net/netip"
-	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -11,31 +10,27 @@ import (
 
 // Producers are the producer groups (upstream: ProducerManager).
 type Producers struct {
-	lockedRoster[producerGroup]
+	lockedRoster
 
 	// byClient has the connection over which a client last sent a
 	// heartbeat with producers. mu guards it.
-	byClient map[string]*holder[producerGroup]
+	byClient map[string]*holder
 
 	now     func() time.Time
 	awaited awaitedSenders // its lock is taken after mu
 }
 
-type producerGroup struct {
-	next atomic.Uint32 // the counter for Pick's round robin
-}
-
 func newProducers(opts *Options) *Producers {
 	ps := &Producers{now: opts.now}
 	ps.awaited.dropped, ps.awaited.nameless = make(map[string]time.Time), make(map[netip.AddrPort]namelessConn)
-	ps.mu.roster = newRoster[producerGroup](Producer, opts.maxBytes, opts.maxConnBytes)
-	ps.byClient = make(map[string]*holder[producerGroup])
+	ps.mu.roster = newRoster(Producer, opts.maxBytes, opts.maxConnBytes)
+	ps.byClient = make(map[string]*holder)
 	ps.mu.left = ps.leftLocked
 	return ps
 }
 
 // leftLocked forgets where a client is when its last membership ends there.
-func (ps *Producers) leftLocked(m *member[producerGroup]) {
+func (ps *Producers) leftLocked(m *member) {
 	h := m.holder
 	if len(h.members) == 0 && ps.byClient[h.client.ID] == h {
 		delete(ps.byClient, h.client.ID)
@@ -116,7 +111,7 @@ func (ps *Producers) Pick(groupName string, fits func(Conn) bool) (Member, bool)
 		return Member{}, false
 	}
 	n := uint32(len(g.members))
-	first := g.info.next.Add(1) - 1
+	first := g.next.Add(1) - 1
 	for i := range n {
 		if m := g.members[(first%n+i)%n]; !closed(m.Conn) && (fits == nil || fits(m.Conn)) {
 			return m.Member, true

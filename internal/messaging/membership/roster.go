@@ -5,48 +5,50 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
 )
 
-// A roster says which client is in which group over which connection. G is
-// what its owner keeps with a group. Its methods need the lock of its lockedRoster.
-type roster[G any] struct {
+// A roster says which client is in which group over which connection.
+// Its methods need the lock of its lockedRoster.
+type roster struct {
 	role    Role
-	groups  map[string]*group[G]
-	holders map[Conn]*holder[G]
+	groups  map[string]*group
+	holders map[Conn]*holder
 	members int
 	account account
 
 	// The members by when they were last seen, the longest silent one first.
-	oldest, newest *member[G]
+	oldest, newest *member
 
 	// left, if set, is told of each member that is no longer in its group,
 	// and gone of each group that has ended.
-	left func(m *member[G])
-	gone func(g *group[G])
+	left func(m *member)
+	gone func(g *group)
 }
 
-type group[G any] struct {
+type group struct {
 	name    string
-	members []*member[G] // by client id, each once; never empty outside of roster's methods
-	info    G
+	members []*member     // by client id, each once; never empty outside of roster's methods
+	info    consumerGroup // only a group of consumers has it
+	next    atomic.Uint32 // the counter for the round robin of Producers.Pick
 }
 
 // A holder is a connection with memberships.
-type holder[G any] struct {
+type holder struct {
 	conn    Conn
-	client  Client                // of its last heartbeat
-	members map[string]*member[G] // by group; never empty outside of roster's methods
-	used    int64                 // of the account
+	client  Client             // of its last heartbeat
+	members map[string]*member // by group; never empty outside of roster's methods
+	used    int64              // of the account
 }
 
-type member[G any] struct {
+type member struct {
 	Member
 	tags   ownTags // of a consumer
-	group  *group[G]
-	holder *holder[G]
+	group  *group
+	holder *holder
 	cost   int64
 
 	// Only consumers have these.
@@ -54,20 +56,20 @@ type member[G any] struct {
 	twin  *Member  // of the same client id on another connection; see hasTwin
 	own   *ownSubs // see Members.TrackVersions; nil: not known
 
-	older, newer *member[G]
+	older, newer *member
 }
 
-func newRoster[G any](role Role, maxBytes, maxConnBytes int64) roster[G] {
-	return roster[G]{
+func newRoster(role Role, maxBytes, maxConnBytes int64) roster {
+	return roster{
 		role:    role,
-		groups:  make(map[string]*group[G]),
-		holders: make(map[Conn]*holder[G]),
+		groups:  make(map[string]*group),
+		holders: make(map[Conn]*holder),
 		account: account{max: maxBytes, maxOfOne: maxConnBytes},
 	}
 }
 
 // charge adds to, or with a negative n takes from, the account and h's part.
-func (r *roster[G]) charge(h *holder[G], n int64) {
+func (r *roster) charge(h *holder, n int64) {
 	r.account.used += n
 	if h != nil {
 		h.used += n
@@ -80,7 +82,7 @@ func costOfMember(c *Client, group string) int64 {
 
 // newcomer returns what it costs to make c a member of a group over conn, and
 // false if it is one already.
-func (r *roster[G]) newcomer(conn Conn, c *Client, group string) (int64, bool) {
+func (r *roster) newcomer(conn Conn, c *Client, group string) (int64, bool) {
 	if h := r.holders[conn]; h != nil {
 		if m := h.members[group]; m != nil && m.ID == c.ID {
 			return 0, false
@@ -90,7 +92,7 @@ func (r *roster[G]) newcomer(conn Conn, c *Client, group string) (int64, bool) {
 }
 
 // room checks that conn may have so many groups and bytes more.
-func (r *roster[G]) room(conn Conn, field string, groups int, bytes int64) error {
+func (r *roster) room(conn Conn, field string, groups int, bytes int64) error {
 	var used int64
 	if h := r.holders[conn]; h != nil {
 		groups += len(h.members)
@@ -107,10 +109,10 @@ func (r *roster[G]) room(conn Conn, field string, groups int, bytes int64) error
 // join makes c a member of a group over conn, or refreshes that it is one. It
 // returns whether anything is new, and the client that conn stood for in the
 // group before, if it was another.
-func (r *roster[G]) join(conn Conn, c Client, name string, now time.Time) (m *member[G], isNew bool, before string) {
+func (r *roster) join(conn Conn, c Client, name string, now time.Time) (m *member, isNew bool, before string) {
 	h := r.holders[conn]
 	if h == nil {
-		h = &holder[G]{conn: conn, members: make(map[string]*member[G])}
+		h = &holder{conn: conn, members: make(map[string]*member)}
 		r.holders[conn] = h
 		r.charge(h, connCost)
 	}
@@ -124,7 +126,7 @@ func (r *roster[G]) join(conn Conn, c Client, name string, now time.Time) (m *me
 
 	g := r.groups[name]
 	if g == nil {
-		g = &group[G]{name: name}
+		g = &group{name: name}
 		r.groups[name] = g
 	}
 	if m != nil {
@@ -137,7 +139,7 @@ func (r *roster[G]) join(conn Conn, c Client, name string, now time.Time) (m *me
 		r.remove(old)
 		r.release(old.holder)
 	}
-	m = &member[G]{
+	m = &member{
 		Member: Member{Client: c, Conn: conn, LastSeen: now},
 		group:  g, holder: h, cost: costOfMember(&c, name),
 	}
@@ -149,12 +151,12 @@ func (r *roster[G]) join(conn Conn, c Client, name string, now time.Time) (m *me
 	return m, true, before
 }
 
-func (g *group[G]) find(clientID string) (int, bool) {
-	return slices.BinarySearchFunc(g.members, clientID, func(m *member[G], id string) int { return cmp.Compare(m.ID, id) })
+func (g *group) find(clientID string) (int, bool) {
+	return slices.BinarySearchFunc(g.members, clientID, func(m *member, id string) int { return cmp.Compare(m.ID, id) })
 }
 
 // remove takes m out of group and holder, which may be left empty.
-func (r *roster[G]) remove(m *member[G]) {
+func (r *roster) remove(m *member) {
 	i, _ := m.group.find(m.ID)
 	m.group.members = slices.Delete(m.group.members, i, i+1)
 	delete(m.holder.members, m.group.name)
@@ -167,7 +169,7 @@ func (r *roster[G]) remove(m *member[G]) {
 }
 
 // release forgets h if it has no memberships.
-func (r *roster[G]) release(h *holder[G]) {
+func (r *roster) release(h *holder) {
 	if len(h.members) == 0 {
 		r.charge(h, -connCost)
 		delete(r.holders, h.conn)
@@ -175,7 +177,7 @@ func (r *roster[G]) release(h *holder[G]) {
 }
 
 // leave removes m for good, and its group if that was the last member.
-func (r *roster[G]) leave(changes []Change, m *member[G], kind ChangeKind) []Change {
+func (r *roster) leave(changes []Change, m *member, kind ChangeKind) []Change {
 	g := m.group
 	r.remove(m)
 	r.release(m.holder)
@@ -191,7 +193,7 @@ func (r *roster[G]) leave(changes []Change, m *member[G], kind ChangeKind) []Cha
 }
 
 // link makes m the one that was seen last.
-func (r *roster[G]) link(m *member[G]) {
+func (r *roster) link(m *member) {
 	m.older, m.newer = r.newest, nil
 	if r.newest != nil {
 		r.newest.newer = m
@@ -201,7 +203,7 @@ func (r *roster[G]) link(m *member[G]) {
 	r.newest = m
 }
 
-func (r *roster[G]) unlink(m *member[G]) {
+func (r *roster) unlink(m *member) {
 	if m.older != nil {
 		m.older.newer = m.newer
 	} else {
@@ -217,15 +219,15 @@ func (r *roster[G]) unlink(m *member[G]) {
 
 // A lockedRoster is a roster with its lock, and the operations that are the same
 // for consumers and producers.
-type lockedRoster[G any] struct {
+type lockedRoster struct {
 	mu struct {
 		sync.RWMutex
-		roster[G]
+		roster
 	}
 }
 
 // unregister removes a client from a group if it is in it over conn.
-func (r *lockedRoster[G]) unregister(conn Conn, clientID, name string) []Change {
+func (r *lockedRoster) unregister(conn Conn, clientID, name string) []Change {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h := r.mu.holders[conn]
@@ -240,7 +242,7 @@ func (r *lockedRoster[G]) unregister(conn Conn, clientID, name string) []Change 
 }
 
 // connClosed removes conn from all groups, in the order of their names.
-func (r *lockedRoster[G]) connClosed(conn Conn) (changes []Change) {
+func (r *lockedRoster) connClosed(conn Conn) (changes []Change) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h := r.mu.holders[conn]
@@ -255,7 +257,7 @@ func (r *lockedRoster[G]) connClosed(conn Conn) (changes []Change) {
 
 // expire removes the members not seen since a time, and returns their
 // connections, once for each membership. It looks at no others.
-func (r *lockedRoster[G]) expire(since time.Time) (changes []Change, conns []Conn) {
+func (r *lockedRoster) expire(since time.Time) (changes []Change, conns []Conn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for m := r.mu.oldest; m != nil && m.LastSeen.Before(since); m = r.mu.oldest {
@@ -266,21 +268,21 @@ func (r *lockedRoster[G]) expire(since time.Time) (changes []Change, conns []Con
 }
 
 // holds reports whether conn has memberships.
-func (r *lockedRoster[G]) holds(conn Conn) bool {
+func (r *lockedRoster) holds(conn Conn) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.mu.holders[conn] != nil
 }
 
 // Groups returns the groups that have members, in order.
-func (r *lockedRoster[G]) Groups() []string {
+func (r *lockedRoster) Groups() []string {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return base.SortedKeys(r.mu.groups)
 }
 
 // Of returns the members of a group, ordered by client id.
-func (r *lockedRoster[G]) Of(groupName string) (members []Member) {
+func (r *lockedRoster) Of(groupName string) (members []Member) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	if g := r.mu.groups[groupName]; g != nil {

@@ -59,7 +59,7 @@ func plain(a netip.AddrPort) netip.AddrPort {
 // Without an id it returns the member at addr. If that connection has closed, a member on the same
 // host is the best guess.
 func (ps *Producers) Sender(groupName, id string, addr netip.AddrPort, fits func(Conn) bool) (Member, bool) {
-	isUsable := func(m *member[producerGroup]) bool { return !closed(m.Conn) && fits(m.Conn) }
+	isUsable := func(m *member) bool { return !closed(m.Conn) && fits(m.Conn) }
 	mayGuess := id == "" && !ps.Expects(groupName, id, addr)
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
@@ -86,7 +86,7 @@ func (ps *Producers) Sender(groupName, id string, addr netip.AddrPort, fits func
 	if len(onHost) == 0 {
 		return Member{}, false
 	}
-	return onHost[g.info.next.Add(1)%uint32(len(onHost))], true
+	return onHost[g.next.Add(1)%uint32(len(onHost))], true
 }
 
 // Expects reports whether a sender that is not in its group is likely to join it soon.
@@ -110,7 +110,7 @@ func (ps *Producers) Expects(groupName, id string, addr netip.AddrPort) bool {
 func (ps *Producers) isInTransit(groupName, id string) bool {
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
-	find := func(name string) *member[producerGroup] {
+	find := func(name string) *member {
 		if g := ps.mu.groups[name]; g != nil {
 			if i, ok := g.find(id); ok {
 				return g.members[i]

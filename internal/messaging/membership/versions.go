@@ -72,7 +72,7 @@ func indexOfVersion(all []Version, sub *Subscription) int {
 // onlyNames reports whether a member's subscription names a topic without saying what the member
 // wants of it. Java's pull consumer, and a proxy that has not seen a receive yet, send "*" with
 // subVersion 0. Their requests have the real expression.
-func onlyNames(m *member[consumerGroup], sub *Subscription) bool {
+func onlyNames(m *member, sub *Subscription) bool {
 	return sub.all && sub.Version() == 0 && (m.GRPC || m.group.info.kind == remoting.ConsumeActively)
 }
 
@@ -97,7 +97,7 @@ func (ms *Members) moreForOwnLocked(conn Conn, b *consumerBeat) int64 {
 
 // trackLocked takes the subscriptions of a heartbeat, which are nil if it has none, as those of m.
 // It is called before they change the group's. It reports whether m has to send them again.
-func (ms *Members) trackLocked(m *member[consumerGroup], subs map[string]*Subscription) (unknown bool) {
+func (ms *Members) trackLocked(m *member, subs map[string]*Subscription) (unknown bool) {
 	if ms.waitOf(m.group.name) == 0 {
 		ms.setOwnLocked(m, nil)
 		return false
@@ -124,7 +124,7 @@ func (ms *Members) trackLocked(m *member[consumerGroup], subs map[string]*Subscr
 	return false
 }
 
-func (ms *Members) setOwnLocked(m *member[consumerGroup], own *ownSubs) {
+func (ms *Members) setOwnLocked(m *member, own *ownSubs) {
 	var more int64
 	if m.own != nil {
 		more -= m.own.cost
@@ -138,7 +138,7 @@ func (ms *Members) setOwnLocked(m *member[consumerGroup], own *ownSubs) {
 
 // adoptLocked serves a group that has just got the attribute. A member whose last heartbeat
 // selected what the group's subscriptions select gets those, so that it need not wait for its next one.
-func (ms *Members) adoptLocked(g *group[consumerGroup]) {
+func (ms *Members) adoptLocked(g *group) {
 	var shared *ownSubs
 	var wants uint64
 	for _, m := range g.members {
@@ -155,7 +155,7 @@ func (ms *Members) adoptLocked(g *group[consumerGroup]) {
 }
 
 // leaveVersionsLocked remembers the subscriptions of a member that has left its group.
-func (ms *Members) leaveVersionsLocked(m *member[consumerGroup]) {
+func (ms *Members) leaveVersionsLocked(m *member) {
 	if ms.waitOf(m.group.name) == 0 {
 		return
 	}
@@ -170,19 +170,19 @@ func (ms *Members) leaveVersionsLocked(m *member[consumerGroup]) {
 	}
 }
 
-func (ms *Members) leaveVersionLocked(m *member[consumerGroup], sub *Subscription) {
+func (ms *Members) leaveVersionLocked(m *member, sub *Subscription) {
 	if !onlyNames(m, sub) {
 		ms.rememberLocked(m.group.name, Version{sub, ms.now(), NoLogEnd})
 	}
 }
 
 // isNamedLocked reports whether a topic stays with a group although a heartbeat lacks it.
-func (ms *Members) isNamedLocked(g *group[consumerGroup], topic string) bool {
+func (ms *Members) isNamedLocked(g *group, topic string) bool {
 	wait := ms.waitOf(g.name)
 	if wait == 0 {
 		return false
 	}
-	if slices.ContainsFunc(g.members, func(m *member[consumerGroup]) bool { return m.own == nil || m.own.subs[topic] != nil }) {
+	if slices.ContainsFunc(g.members, func(m *member) bool { return m.own == nil || m.own.subs[topic] != nil }) {
 		return true
 	}
 	f := ms.former[g.name]
@@ -191,9 +191,9 @@ func (ms *Members) isNamedLocked(g *group[consumerGroup], topic string) bool {
 
 // rlockAdopted takes the lock for reading, after adoptLocked if that may have work. It returns the
 // members of the group.
-func (ms *Members) rlockAdopted(groupName string) []*member[consumerGroup] {
+func (ms *Members) rlockAdopted(groupName string) []*member {
 	ms.mu.RLock()
-	if g := ms.mu.groups[groupName]; g != nil && slices.ContainsFunc(g.members, func(m *member[consumerGroup]) bool { return m.own == nil }) {
+	if g := ms.mu.groups[groupName]; g != nil && slices.ContainsFunc(g.members, func(m *member) bool { return m.own == nil }) {
 		ms.mu.RUnlock()
 		ms.mu.Lock()
 		ms.adoptLocked(g)
@@ -237,7 +237,7 @@ func (ms *Members) AllVersions(groupName string) (all []Version) {
 	return all
 }
 
-func (ms *Members) versionsLocked(groupName string, members []*member[consumerGroup], topic string) (v Versions) {
+func (ms *Members) versionsLocked(groupName string, members []*member, topic string) (v Versions) {
 	for _, m := range members {
 		if m.own == nil {
 			v.Unknown = true
@@ -308,7 +308,7 @@ type Own struct{ own *ownSubs }
 func (ms *Members) OwnAt(groupName, clientID string, addr netip.AddrPort) (Own, bool) {
 	members := ms.rlockAdopted(groupName)
 	defer ms.mu.RUnlock()
-	var found *member[consumerGroup]
+	var found *member
 	for _, m := range members {
 		switch {
 		case clientID != "" && m.ID != clientID, clientID == "" && m.Conn.RemoteAddr() != addr:
@@ -341,7 +341,7 @@ func (o Own) ForPull(topic string, subVersion int64) (*Subscription, error) {
 }
 
 // handedSubsLocked returns the subscriptions that the next master is to take as those of m.
-func (ms *Members) handedSubsLocked(m *member[consumerGroup]) map[string]*Subscription {
+func (ms *Members) handedSubsLocked(m *member) map[string]*Subscription {
 	switch subs := m.group.info.subs; {
 	case ms.waitOf(m.group.name) == 0:
 		return subs
