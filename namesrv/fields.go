@@ -13,8 +13,8 @@ var _ = settings.Bind(settings.NameServer, (*Options).fields)
 // fields connects the settings of the name server to o.
 func (o *Options) fields() []settings.Field {
 	return append(accessconf.Fields(&o.Access),
-		settings.NamesrvHost.Via(o.host, func(host string) { o.Listen = net.JoinHostPort(host, o.port()) }),
-		settings.NamesrvPort.Via(o.port, func(port string) { o.Listen = net.JoinHostPort(o.host(), port) }),
+		settings.Via(settings.NamesrvHost, o.host, func(host string) { o.Listen = net.JoinHostPort(host, o.port()) }),
+		settings.Via(settings.NamesrvPort, o.port, func(port string) { o.Listen = net.JoinHostPort(o.host(), port) }),
 		settings.NamesrvIdleTimeout.At(&o.Limits.IdleTimeout),
 		settings.ScanInterval.At(&o.ScanNotActiveBrokerInterval),
 		settings.NamesrvBlackList.At(&o.BlackList),

@@ -2,6 +2,7 @@ package settings
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 )
 
@@ -14,18 +15,21 @@ type Field struct {
 }
 
 // At connects s to *p.
-func (s *Setting[T]) At(p *T) Field {
-	return s.Via(func() T { return *p }, func(value T) { *p = value })
+func (s *Setting[T]) At(p *T) Field { return s.row.at(p) }
+
+func (r *row) at(pointer any) Field {
+	place := reflect.ValueOf(pointer).Elem()
+	return Field{r, place.Interface, func(value any) { place.Set(reflect.ValueOf(value)) }}
 }
 
 // Via connects s to a value that get and put convert.
-func (s *Setting[T]) Via(get func() T, put func(T)) Field {
+func Via[T any](s *Setting[T], get func() T, put func(T)) Field {
 	return Field{s.row, func() any { return get() }, func(value any) { put(value.(T)) }}
 }
 
 // Not connects s to a field with the opposite sense, such as NoTimers.
 func Not(s *Setting[bool], p *bool) Field {
-	return s.Via(func() bool { return !*p }, func(on bool) { *p = !on })
+	return Via(s, func() bool { return !*p }, func(on bool) { *p = !on })
 }
 
 // WithRest connects to *rest each setting of the broker that fields lack. Setting

@@ -7,7 +7,7 @@ import "github.com/gantrymq/gantry/remoting"
 
 // DeclareMaxWidgets adds the row that the package comment shows, until remove is called.
 // Nothing else may use the settings meanwhile.
-func DeclareMaxWidgets() (row BrokerSetting[int], remove func()) {
+func DeclareMaxWidgets() (row *BrokerSetting[int], remove func()) {
 	before := table[Broker]
 	return ofBroker("maxWidgets", number[int](1, 100), 8, live, "Most widgets of a topic."), func() { table[Broker] = before }
 }

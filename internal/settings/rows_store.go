@@ -59,9 +59,9 @@ func storeFields(o *store.Options) []Field {
 			"Interval between flushes of the commit log. A flush also starts every 32 MiB.").At(&o.FlushInterval),
 		option("flushCommitLogThoroughInterval", millis(0), atStart,
 			"Interval between flushes that write everything, however few pages are dirty.").At(&o.FlushThoroughInterval),
-		option("flushCommitLogLeastPages", leastPages, atStart,
-			"Dirty pages of 4 KiB that a flush waits for; 0 flushes everything each time.").
-			Via(func() int { return o.FlushLeastPages }, func(n int) {
+		Via(option("flushCommitLogLeastPages", leastPages, atStart,
+			"Dirty pages of 4 KiB that a flush waits for; 0 flushes everything each time."),
+			func() int { return o.FlushLeastPages }, func(n int) {
 				o.FlushLeastPages = max(n, 1)
 				if n == 0 { // overrules the row above
 					o.FlushThoroughInterval = time.Millisecond
@@ -81,9 +81,9 @@ func storeFields(o *store.Options) []Field {
 		option("writeWithoutMmap", boolean, atStart,
 			"Writes the commit log without memory mappings.").At(&o.WriteWithoutMmap),
 		// The name has upstream's spelling.
-		option("warmMapedFileEnable", boolean, atStart,
-			"Touches the pages of a new commit log file and locks them in memory.").
-			Via(func() bool { return o.WarmUpFiles }, func(on bool) { o.WarmUpFiles, o.LockMemory = on, on }),
+		Via(option("warmMapedFileEnable", boolean, atStart,
+			"Touches the pages of a new commit log file and locks them in memory."),
+			func() bool { return o.WarmUpFiles }, func(on bool) { o.WarmUpFiles, o.LockMemory = on, on }),
 		Not(option("dataReadAheadEnable", boolean, atStart,
 			"Reads ahead in the commit log while consumers use what is read ahead."), &o.RandomAccess),
 
@@ -109,8 +109,8 @@ func storeFields(o *store.Options) []Field {
 			"Writes consume queue extension files.").At(&o.QueueExt),
 		option("enableMultiDispatch", boolean, atStart,
 			"Dispatches messages to light message queues (`%LMQ%`).").At(&o.LightQueues),
-		option("enableLmq", boolean, atStart,
-			"Accepted, but has no effect; `enableMultiDispatch` decides.").Via(func() bool { return o.LightQueues }, func(bool) {}),
+		Via(option("enableLmq", boolean, atStart,
+			"Accepted, but has no effect; `enableMultiDispatch` decides."), func() bool { return o.LightQueues }, func(bool) {}),
 
 		option("timerMaxDelaySec", duration(time.Second, 1, maxInt), atStart,
 			"How far in the future the delivery time of a [timer](timers.md) may be.").At(&o.TimerMaxDelay),

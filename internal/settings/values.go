@@ -9,15 +9,15 @@ type Values struct {
 }
 
 // A BrokerSetting is a setting that Values holds.
-type BrokerSetting[T any] struct{ *Setting[T] }
+type BrokerSetting[T any] struct{ Setting[T] }
 
 // ofBroker declares a setting of the broker.
-func ofBroker[T any](name string, k kind[T], fallback T, m mode, meaning string) BrokerSetting[T] {
-	return BrokerSetting[T]{declare(Broker, name, k, fallback, m, meaning)}
+func ofBroker[T any](name string, k kind[T], fallback T, m mode, meaning string) *BrokerSetting[T] {
+	return &BrokerSetting[T]{*declare(Broker, name, k, fallback, m, meaning)}
 }
 
 // Of returns the value of s in v. It does not allocate.
-func (s BrokerSetting[T]) Of(v *Values) T {
+func (s *BrokerSetting[T]) Of(v *Values) T {
 	if i := s.row.index; i < len(v.byIndex) {
 		if value, ok := v.byIndex[i].(T); ok {
 			return value
@@ -27,7 +27,7 @@ func (s BrokerSetting[T]) Of(v *Values) T {
 }
 
 // From takes s from src, for a setting that also applies to a process without a broker.
-func (s BrokerSetting[T]) From(src *Source) (T, error) {
+func (s *BrokerSetting[T]) From(src *Source) (T, error) {
 	text, ok := src.Take(s.row.name)
 	if !ok {
 		return s.fallback, nil
@@ -37,7 +37,7 @@ func (s BrokerSetting[T]) From(src *Source) (T, error) {
 }
 
 // With returns a copy of v in which s has the given value.
-func (s BrokerSetting[T]) With(v *Values, value T) *Values { return new(v.with(s.row, value)) }
+func (s *BrokerSetting[T]) With(v *Values, value T) *Values { return new(v.with(s.row, value)) }
 
 // WithText is With for a name and a value as a broker.conf has them. It returns
 // ErrUnknown unless Values holds the setting.

@@ -26,7 +26,7 @@ var Fields = settings.Bind(settings.Access, func(c *access.Config) []settings.Fi
 		settings.AuthenticationMetadataProvider.At(&c.AuthenticationMetadataProvider),
 		settings.AuthorizationProvider.At(&c.AuthorizationProvider),
 		settings.AuthorizationMetadataProvider.At(&c.AuthorizationMetadataProvider),
-		settings.NamesrvACL.Via(
+		settings.Via(settings.NamesrvACL,
 			func() settings.Switch { return settings.Switch{On: c.NameServer, Off: c.OpenNameServer} },
 			func(s settings.Switch) { c.NameServer, c.OpenNameServer = s.On, s.Off }),
 	}
