@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/message"
@@ -48,9 +47,9 @@ func (t *topic) withoutEarlierTopics(all []eviction) []eviction {
 
 // leftOut returns the offsets that this member has never had. Once the topic has an archive, they are a hole there
 // instead.
-func (q *queue) leftOut() lifetime.Span {
+func (q *queue) leftOut() base.Range[message.QueueOffset] {
 	if q.hasArchive() {
-		return lifetime.Span{}
+		return base.Range[message.QueueOffset]{}
 	}
 	return q.s.env.LeftOut(q.name, q.id)
 }

@@ -54,7 +54,7 @@ type Env struct {
 	// KeptFrom returns the first message of a queue that expiry must wait for.
 	KeptFrom func(topic string, queueID int32) message.QueueOffset
 	// LeftOut returns the offsets of a queue that this member has never had, and that have not ended.
-	LeftOut func(topic string, queueID int32) lifetime.Span
+	LeftOut func(topic string, queueID int32) base.Range[message.QueueOffset]
 	// Expired is told of archived messages that have ended.
 	Expired func([]store.Expiry)
 	// Readable says that a read of the queue which had to wait may be repeated. It must not wait.

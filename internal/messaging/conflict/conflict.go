@@ -27,6 +27,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -53,19 +54,13 @@ type Env struct {
 	// Filter returns the filter of a subscription; nil passes every message.
 	Filter func(topic string, sub *membership.Subscription) (store.Filter, error)
 	// Committed returns the consumer offset of a queue, or 0.
-	Committed func(Queue) message.QueueOffset
+	Committed func(metadata.GroupQueue) message.QueueOffset
 	// End returns the offset of a queue's next message.
-	End func(Queue) message.QueueOffset
+	End func(metadata.GroupQueue) message.QueueOffset
 	// Wake makes the group's long polls read a queue again.
-	Wake func(Queue)
+	Wake func(metadata.GroupQueue)
 	Now  func() int64 // the clock of store times, in ms since 1970
 	Log  *slog.Logger
-}
-
-// A Queue is a queue as one group reads it.
-type Queue struct {
-	Group, Topic string
-	ID           int32
 }
 
 // A Count is a number of messages or queues of one group and topic.
@@ -86,7 +81,7 @@ type Referee struct {
 	graceEnd time.Time
 	graced   map[string]bool          // the groups to which graceEnd applies
 	spread   map[groupTopic]time.Time // the ends of SpreadGrace
-	queues   map[Queue]*queueState
+	queues   map[metadata.GroupQueue]*queueState
 	sweepAt  int // the number of queues at which the forgotten ones are deleted
 	skipped  map[groupTopic]int64
 }
@@ -117,7 +112,7 @@ type progress struct {
 
 // New returns a Referee. The caller then calls Restart.
 func New(env Env) *Referee {
-	return &Referee{env: env, spread: make(map[groupTopic]time.Time), queues: make(map[Queue]*queueState), skipped: make(map[groupTopic]int64)}
+	return &Referee{env: env, spread: make(map[groupTopic]time.Time), queues: make(map[metadata.GroupQueue]*queueState), skipped: make(map[groupTopic]int64)}
 }
 
 // Restart forgets all waits, and lets these groups skip nothing for Grace. A group that begins to
@@ -157,13 +152,13 @@ func (r *Referee) WaitAnew(group string) {
 }
 
 // Forget ends the wait of a queue whose consumer offset an administrator moves.
-func (r *Referee) Forget(q Queue) {
+func (r *Referee) Forget(q metadata.GroupQueue) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.forgetLocked(q)
 }
 
-func (r *Referee) forgetLocked(q Queue) {
+func (r *Referee) forgetLocked(q metadata.GroupQueue) {
 	if s := r.queues[q]; s != nil && s.alarm != nil {
 		s.alarm.Stop()
 	}
@@ -173,7 +168,7 @@ func (r *Referee) forgetLocked(q Queue) {
 func (p *progress) isForgotten(now time.Time) bool { return now.Sub(p.seen) > forgetAfter }
 
 // load returns the progress of a queue, and the end of its grace.
-func (r *Referee) load(q Queue, now time.Time) (p progress, graceEnd time.Time) {
+func (r *Referee) load(q metadata.GroupQueue, now time.Time) (p progress, graceEnd time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s := r.queues[q]; s != nil && !s.isForgotten(now) {
@@ -186,7 +181,7 @@ func (r *Referee) load(q Queue, now time.Time) (p progress, graceEnd time.Time) 
 }
 
 // save replaces the progress of a queue. If a message waits, the queue is woken at due.
-func (r *Referee) save(q Queue, p progress, due time.Time) {
+func (r *Referee) save(q metadata.GroupQueue, p progress, due time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.queues[q]
@@ -220,7 +215,7 @@ func (r *Referee) sweepLocked() {
 	r.sweepAt = 2*len(r.queues) + 64
 }
 
-func (r *Referee) countLocked(q Queue, n int64) {
+func (r *Referee) countLocked(q metadata.GroupQueue, n int64) {
 	key := groupTopic{q.Group, q.Topic}
 	if _, known := r.skipped[key]; !known && len(r.skipped) >= maxCounts {
 		key = groupTopic{}
@@ -229,7 +224,7 @@ func (r *Referee) countLocked(q Queue, n int64) {
 }
 
 // report counts and logs messages that were skipped although a version wanted them.
-func (r *Referee) report(q Queue, s *skips) {
+func (r *Referee) report(q metadata.GroupQueue, s *skips) {
 	r.mu.Lock()
 	r.countLocked(q, s.count)
 	r.mu.Unlock()
@@ -259,7 +254,7 @@ func (r *Referee) Skips() []base.Incident { return r.incidents.All(r.env.Now()) 
 // Waits returns, for each group and topic, how many queues wait for a member of a known version,
 // and when the longest of these waits began.
 func (r *Referee) Waits() []base.Incident {
-	now, waiting := time.Now(), make(map[Queue]progress)
+	now, waiting := time.Now(), make(map[metadata.GroupQueue]progress)
 	r.mu.Lock()
 	for q, s := range r.queues {
 		if s.waits && s.wanted && !s.isForgotten(now) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -19,7 +20,7 @@ import (
 
 const testWait = time.Minute
 
-var queue = Queue{Group: "G", Topic: "T"}
+var queue = metadata.GroupQueueOf("G", "T", 0)
 
 // A rig is a referee for queue, on a store in memory, in virtual time.
 type rig struct {
@@ -50,12 +51,12 @@ func withRig(t *testing.T, test func(*rig)) {
 			Wait:      func(string) time.Duration { return r.wait },
 			Versions:  func(_, _ string) membership.Versions { return r.versions },
 			Filter:    func(_ string, sub *membership.Subscription) (store.Filter, error) { return tagFilter{sub}, nil },
-			Committed: func(Queue) message.QueueOffset { return r.committed },
-			End: func(q Queue) message.QueueOffset {
+			Committed: func(metadata.GroupQueue) message.QueueOffset { return r.committed },
+			End: func(q metadata.GroupQueue) message.QueueOffset {
 				_, end, _ := r.store.QueueRange(q.Topic, q.ID)
 				return end
 			},
-			Wake: func(Queue) { r.wakes.Add(1) },
+			Wake: func(metadata.GroupQueue) { r.wakes.Add(1) },
 			Now:  now, Log: slog.New(slog.DiscardHandler),
 		})
 		r.Restart(nil)

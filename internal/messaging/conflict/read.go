@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/membership"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -43,7 +44,7 @@ const (
 // room for another one, and takes it out of the result afterwards.
 type Read struct {
 	referee *Referee
-	queue   Queue
+	queue   metadata.GroupQueue
 	source  Source
 	asker   *Asker
 	room    store.Room
@@ -95,7 +96,7 @@ type skips struct {
 }
 
 // Begin starts a read of a queue at an offset. room is asked as in store.GetOptions.
-func (r *Referee) Begin(q Queue, from message.QueueOffset, source Source, asker *Asker, room store.Room) *Read {
+func (r *Referee) Begin(q metadata.GroupQueue, from message.QueueOffset, source Source, asker *Asker, room store.Room) *Read {
 	rd := &Read{referee: r, queue: q, source: source, asker: asker, room: room, now: time.Now(), wait: r.env.Wait(q.Group), from: from, end: r.env.End(q)}
 	rd.progress, rd.graceEnd = r.load(q, rd.now)
 	rd.committed, rd.traceless = r.env.Committed(q), asker.Peeks
@@ -349,7 +350,7 @@ func (r *Referee) AnyVersion(group, topic string) (_ store.Filter, byTag, ok boo
 	if wait == 0 {
 		return nil, false, false
 	}
-	rd := Read{referee: r, queue: Queue{Group: group}}
+	rd := Read{referee: r, queue: metadata.GroupQueue{Group: group}}
 	w := rd.wishesOf(topic)
 	var all anyOf
 	byTag = true

@@ -22,7 +22,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
-	"github.com/gantrymq/gantry/internal/messaging/reads"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -35,7 +35,7 @@ type Env struct {
 	// Forks is replica.Node.Forks.
 	Forks func() *replica.Forks
 	// Stored returns the consumer offset of a group.
-	Stored func(reads.Queue) (offset message.QueueOffset, ok bool)
+	Stored func(metadata.GroupQueue) (offset message.QueueOffset, ok bool)
 	// EndAt returns where a queue ended when the log ended at a position. It is not final while
 	// the queue may lack records before that position.
 	EndAt func(topic string, queueID int32, at message.PhysicalOffset) (end message.QueueOffset, isFinal bool)
@@ -43,7 +43,7 @@ type Env struct {
 
 // A Request is a pull or a commit of a clustering group.
 type Request struct {
-	reads.Queue
+	metadata.GroupQueue
 	Offset message.QueueOffset
 	Client netip.AddrPort
 	// MaySeek marks a pull consumer, whose application may choose any offset. It also keeps the
@@ -61,15 +61,14 @@ type Guard struct {
 	mu      sync.Mutex
 	forks   *replica.Forks // to which the following belong
 	ends    map[queueAt]message.QueueOffset
-	served  map[reads.Queue]message.QueueOffset
+	served  map[metadata.GroupQueue]message.QueueOffset
 	lookups lookups
 }
 
 // A queueAt is a queue at a fork.
 type queueAt struct {
-	topic string
-	id    int32
-	at    message.PhysicalOffset
+	base.Queue
+	at message.PhysicalOffset
 }
 
 // New returns a Guard.
@@ -83,7 +82,7 @@ func (g *Guard) lock() {
 	g.mu.Lock()
 	if forks := g.env.Forks(); forks != g.forks {
 		g.forks, g.lookups = forks, lookups{}
-		g.ends, g.served = map[queueAt]message.QueueOffset{}, map[reads.Queue]message.QueueOffset{}
+		g.ends, g.served = map[queueAt]message.QueueOffset{}, map[metadata.GroupQueue]message.QueueOffset{}
 	}
 }
 
@@ -93,8 +92,8 @@ func (g *Guard) lock() {
 // That is the fork, or the stored offset if there is one. A lower one is where the group's unprocessed
 // messages begin, and those whose retries were lost. A higher one was checked when it was committed.
 func (g *Guard) Check(r Request) (to message.QueueOffset, isAhead bool) {
-	stored, hasStored := g.env.Stored(r.Queue)
-	fork, mayBeEarlier, ok := g.forkOf(r.Queue, stored)
+	stored, hasStored := g.env.Stored(r.GroupQueue)
+	fork, mayBeEarlier, ok := g.forkOf(r.GroupQueue, stored)
 	if !ok {
 		return 0, false
 	}
@@ -105,13 +104,13 @@ func (g *Guard) Check(r Request) (to message.QueueOffset, isAhead bool) {
 	defer g.mu.Unlock()
 	maySeek := r.MaySeek && !r.IsCommit
 	switch {
-	case r.Offset <= max(fork, stored, g.served[r.Queue]):
+	case r.Offset <= max(fork, stored, g.served[r.GroupQueue]):
 		if maySeek {
 			g.lookups.add(r.lookup(anyOffset))
 		}
 		return 0, false
 	case g.lookups.has(r.lookup(r.Offset)), maySeek && g.lookups.has(r.lookup(anyOffset)):
-		g.serveLocked(r.Queue, r.Offset)
+		g.serveLocked(r.GroupQueue, r.Offset)
 		return 0, false
 	case !hasStored:
 		return fork, true
@@ -126,11 +125,11 @@ func (g *Guard) Check(r Request) (to message.QueueOffset, isAhead bool) {
 //
 // Commits are checked, so a stored offset after a fork shows that the group has joined the history
 // after it. That holds across restarts and fail-overs, which forget what was served.
-func (g *Guard) forkOf(q reads.Queue, stored message.QueueOffset) (fork message.QueueOffset, mayBeEarlier, ok bool) {
+func (g *Guard) forkOf(q metadata.GroupQueue, stored message.QueueOffset) (fork message.QueueOffset, mayBeEarlier, ok bool) {
 	forks := g.env.Forks()
 	for i, f := range forks.List {
 		overlaps := i == len(forks.List)-1 && time.Since(forks.Began) < overlap
-		if end := g.endAt(queueAt{q.Topic, q.ID, f.At}); stored <= end || overlaps {
+		if end := g.endAt(queueAt{q.Queue, f.At}); stored <= end || overlaps {
 			return end, slices.ContainsFunc(forks.List[i:], func(f replica.Fork) bool { return f.MayBeEarlier }), true
 		}
 	}
@@ -146,9 +145,9 @@ func (g *Guard) endAt(q queueAt) message.QueueOffset {
 	if ok {
 		return end
 	}
-	end, isFinal := g.env.EndAt(q.topic, q.id, q.at)
+	end, isFinal := g.env.EndAt(q.Topic, q.ID, q.at)
 	if isFinal {
-		q.topic = strings.Clone(q.topic) // it may be a part of a request
+		q.Topic = strings.Clone(q.Topic) // it may be a part of a request
 		g.mu.Lock()
 		ends[q] = end
 		g.mu.Unlock()
@@ -158,7 +157,7 @@ func (g *Guard) endAt(q queueAt) message.QueueOffset {
 
 // Served notes that a group may go on at an offset, because of a pull or a seek. It reports whether
 // the group's requests are still checked, so that it should not read at another replica.
-func (g *Guard) Served(q reads.Queue, next message.QueueOffset) (isChecked bool) {
+func (g *Guard) Served(q metadata.GroupQueue, next message.QueueOffset) (isChecked bool) {
 	stored, _ := g.env.Stored(q)
 	if _, _, ok := g.forkOf(q, stored); !ok {
 		return false
@@ -169,7 +168,7 @@ func (g *Guard) Served(q reads.Queue, next message.QueueOffset) (isChecked bool)
 	return true
 }
 
-func (g *Guard) serveLocked(q reads.Queue, next message.QueueOffset) {
+func (g *Guard) serveLocked(q metadata.GroupQueue, next message.QueueOffset) {
 	if next > g.served[q] {
 		q.Group, q.Topic = strings.Clone(q.Group), strings.Clone(q.Topic)
 		g.served[q] = next
@@ -182,8 +181,9 @@ func (g *Guard) LookedUp(client netip.AddrPort, topic string, queueID int32, off
 	if g.IsActive() {
 		g.lock()
 		defer g.mu.Unlock()
-		g.lookups.add(lookup{client, topic, queueID, offset})
-		g.lookups.add(lookup{client, topic, queueID, anyOffset})
+		q := base.Queue{Topic: topic, ID: queueID}
+		g.lookups.add(lookup{client, q, offset})
+		g.lookups.add(lookup{client, q, anyOffset})
 	}
 }
 
@@ -192,6 +192,6 @@ func (g *Guard) DropTopics(topics []string) {
 	dropped := base.SetOf(topics)
 	g.lock()
 	defer g.mu.Unlock()
-	maps.DeleteFunc(g.ends, func(q queueAt, _ message.QueueOffset) bool { return dropped[q.topic] })
-	maps.DeleteFunc(g.served, func(q reads.Queue, _ message.QueueOffset) bool { return dropped[q.Topic] })
+	maps.DeleteFunc(g.ends, func(q queueAt, _ message.QueueOffset) bool { return dropped[q.Topic] })
+	maps.DeleteFunc(g.served, func(q metadata.GroupQueue, _ message.QueueOffset) bool { return dropped[q.Topic] })
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
-	"github.com/gantrymq/gantry/internal/messaging/reads"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -16,7 +16,7 @@ type offset = message.QueueOffset
 const none offset = -1
 
 var (
-	queue    = reads.Queue{Group: "G", Topic: "T"}
+	queue    = metadata.GroupQueueOf("G", "T", 0)
 	consumer = netip.MustParseAddrPort("10.0.0.1:1")
 	stranger = netip.MustParseAddrPort("10.0.0.1:2")
 )
@@ -41,7 +41,7 @@ func run(t *testing.T, name string, test func(*rig)) {
 			r := &rig{t: t, forks: begun(replica.Fork{At: 10}), stored: 7, dispatchedTo: 1000}
 			r.Guard = New(Env{
 				Forks:  func() *replica.Forks { return r.forks },
-				Stored: func(reads.Queue) (offset, bool) { return max(r.stored, 0), r.stored != none },
+				Stored: func(metadata.GroupQueue) (offset, bool) { return max(r.stored, 0), r.stored != none },
 				EndAt: func(_ string, _ int32, at message.PhysicalOffset) (offset, bool) {
 					return offset(min(at, r.dispatchedTo)), at <= r.dispatchedTo
 				},
@@ -64,7 +64,7 @@ func (r *rig) wantOf(req Request, want offset) {
 
 func (r *rig) want(at, want offset) {
 	r.t.Helper()
-	r.wantOf(Request{Queue: queue, Offset: at, Client: consumer}, want)
+	r.wantOf(Request{GroupQueue: queue, Offset: at, Client: consumer}, want)
 }
 
 func TestGuard(t *testing.T) {
@@ -80,7 +80,7 @@ func TestGuard(t *testing.T) {
 		r.Served(queue, 12)
 		r.want(14, 14)
 		r.want(15, 7)
-		r.wantOf(Request{Queue: reads.Queue{Group: "other", Topic: "T"}, Offset: 14}, 7)
+		r.wantOf(Request{GroupQueue: metadata.GroupQueueOf("other", "T", 0), Offset: 14}, 7)
 		r.DropTopics([]string{"T"})
 		r.want(14, 7)
 	})
@@ -121,7 +121,7 @@ func TestGuard(t *testing.T) {
 		r.want(21, 21)
 	})
 	run(t, "a pull consumer goes back to the fork, and may then seek", func(r *rig) {
-		at := func(o offset) Request { return Request{Queue: queue, Offset: o, Client: consumer, MaySeek: true} }
+		at := func(o offset) Request { return Request{GroupQueue: queue, Offset: o, Client: consumer, MaySeek: true} }
 		r.wantOf(at(15), 10)
 		r.wantOf(at(15), 10)
 		r.wantOf(at(10), 10)
@@ -129,8 +129,8 @@ func TestGuard(t *testing.T) {
 		r.want(16, 7)
 	})
 	run(t, "the commit of a pull consumer is no seek", func(r *rig) {
-		pull := Request{Queue: queue, Offset: 15, Client: consumer, MaySeek: true}
-		commit := Request{Queue: queue, Offset: 9, Client: consumer, MaySeek: true, IsCommit: true}
+		pull := Request{GroupQueue: queue, Offset: 15, Client: consumer, MaySeek: true}
+		commit := Request{GroupQueue: queue, Offset: 9, Client: consumer, MaySeek: true, IsCommit: true}
 		r.wantOf(commit, 9)
 		r.wantOf(pull, 10)
 		pull.Offset, commit.Offset = 10, 15

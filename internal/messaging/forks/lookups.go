@@ -4,14 +4,14 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
 // A lookup says that a client knows an offset of a queue in the present history.
 type lookup struct {
 	client netip.AddrPort
-	topic  string
-	id     int32
+	base.Queue
 	offset message.QueueOffset
 }
 
@@ -20,7 +20,7 @@ type lookup struct {
 const anyOffset message.QueueOffset = -1
 
 func (r Request) lookup(offset message.QueueOffset) lookup {
-	return lookup{r.Client, r.Topic, r.ID, offset}
+	return lookup{r.Client, r.Queue, offset}
 }
 
 // maxLookups is how many of the latest lookups are kept at least. A client uses one within moments.
@@ -39,6 +39,6 @@ func (l *lookups) add(key lookup) {
 	if l.newer == nil || len(l.newer) == maxLookups {
 		l.newer, l.older = map[lookup]bool{}, l.newer
 	}
-	key.topic = strings.Clone(key.topic) // it may be a part of a request
+	key.Topic = strings.Clone(key.Topic) // it may be a part of a request
 	l.newer[key] = true
 }

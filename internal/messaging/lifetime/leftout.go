@@ -27,7 +27,7 @@ type LeftOut struct {
 	Stored int64 `json:"storedTimestamp"`
 	// Queues has the offsets in the part by topic and queue id, apart from LMQs. It is nil if the
 	// other broker has not told them. Any offset before a queue's first may then be in the part.
-	Queues map[string]map[int32]Span `json:"queues"`
+	Queues map[string]map[int32]base.Range[message.QueueOffset] `json:"queues"`
 	// Waiting has the kinds of undelivered messages, such as timers, that were in the part when this member last heard of
 	// it.
 	Waiting []Kind `json:"waiting,omitempty"`
@@ -35,12 +35,6 @@ type LeftOut struct {
 	Untold bool `json:"untold,omitempty"`
 	// Ended has the topics, sorted, whose messages in the part have expired or were given up.
 	Ended []string `json:"ended,omitempty"`
-}
-
-// A Span is the offsets of a queue from one to before another.
-type Span struct {
-	From message.QueueOffset `json:"from"`
-	To   message.QueueOffset `json:"to"`
 }
 
 // waitingKinds are the holds of messages that only the log can deliver.
@@ -194,7 +188,7 @@ func (k *Keeper) DescribeLeftOut(ctx context.Context, knownFrom, to message.Phys
 		return p, nil
 	}
 	ends, err := k.env.Store.Replication().QueueEnds(ctx, to, to)
-	p.Queues = make(map[string]map[int32]Span)
+	p.Queues = make(map[string]map[int32]base.Range[message.QueueOffset])
 	for _, e := range ends {
 		from, _, _ := k.env.Store.QueueRange(e.Topic, e.QueueID) // a queue that is not dispatched yet begins at 0
 		if s := k.offsetsIn(own, e.Topic, e.QueueID); s.From < s.To {
@@ -204,9 +198,9 @@ func (k *Keeper) DescribeLeftOut(ctx context.Context, knownFrom, to message.Phys
 			continue
 		}
 		if p.Queues[e.Topic] == nil {
-			p.Queues[e.Topic] = make(map[int32]Span)
+			p.Queues[e.Topic] = make(map[int32]base.Range[message.QueueOffset])
 		}
-		p.Queues[e.Topic][e.QueueID] = Span{from, e.Offset}
+		p.Queues[e.Topic][e.QueueID] = base.Range[message.QueueOffset]{From: from, To: e.Offset}
 	}
 	return p, err
 }

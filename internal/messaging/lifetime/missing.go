@@ -46,7 +46,7 @@ func (k *Keeper) hasEnded(topic string) bool {
 
 // LeftOutOf returns the offsets of a queue that this member has never had, and that have not been
 // ended. An archive that has yet to begin needs them.
-func (k *Keeper) LeftOutOf(topic string, queueID int32) Span {
+func (k *Keeper) LeftOutOf(topic string, queueID int32) base.Range[message.QueueOffset] {
 	return k.offsetsIn(k.LeftOut(), topic, queueID)
 }
 
@@ -59,32 +59,32 @@ func (k *Keeper) awaitsArchive(p *LeftOut) bool {
 }
 
 // missingIn is offsetsIn for a topic without an archive, and empty for any other.
-func (k *Keeper) missingIn(p *LeftOut, topic string, queueID int32) Span {
+func (k *Keeper) missingIn(p *LeftOut, topic string, queueID int32) base.Range[message.QueueOffset] {
 	if p == nil || k.env.HasArchive(parentOf(topic)) {
-		return Span{}
+		return base.Range[message.QueueOffset]{}
 	}
 	return k.offsetsIn(p, topic, queueID)
 }
 
 // offsetsIn returns the offsets of a queue that are in a part, and that have not been ended.
-func (k *Keeper) offsetsIn(p *LeftOut, topic string, queueID int32) Span {
+func (k *Keeper) offsetsIn(p *LeftOut, topic string, queueID int32) base.Range[message.QueueOffset] {
 	parent := parentOf(topic)
 	if p == nil || k.env.Topics.IsSystem(parent) || k.hasEnded(parent) || k.env.Store.IsPurged(parent, p.To-1) {
-		return Span{}
+		return base.Range[message.QueueOffset]{}
 	}
 	first, _, _ := k.env.Store.QueueRange(topic, queueID) // a missing queue is empty
 	if p.Queues == nil || message.IsLight(topic) {
 		// The offsets are not known, so all before the queue's first count. Once retention has passed the part, that offset
 		// does not tell where the part ended.
 		if k.retentionHasPassed(p) {
-			return Span{}
+			return base.Range[message.QueueOffset]{}
 		}
-		return Span{0, first}
+		return base.Range[message.QueueOffset]{To: first}
 	}
 	if s := p.Queues[topic][queueID]; s.To <= first { // otherwise the topic was deleted, and this is a new one
 		return s
 	}
-	return Span{}
+	return base.Range[message.QueueOffset]{}
 }
 
 // retentionHasPassed reports whether retention has removed a later file, and so would have removed the part.

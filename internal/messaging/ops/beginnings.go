@@ -12,7 +12,6 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/messaging/reads"
 )
 
 // UnsafeBeginning is the warning for a first offset that a crash or a fail-over can still lose.
@@ -51,7 +50,7 @@ type beginnings struct {
 // A round is one save and replication of the consumer offsets. beginnings.mu guards it.
 type round struct {
 	serial  uint64
-	queues  []reads.Queue
+	queues  []metadata.GroupQueue
 	waiters []func()
 }
 
@@ -62,7 +61,7 @@ var (
 
 // add stores the first offset of a group in a queue, unless it has one. It reports false if the
 // table refuses the offset. It starts no round, so that the caller can add more, and may hold locks.
-func (s *beginnings) add(q reads.Queue, offset int64) bool {
+func (s *beginnings) add(q metadata.GroupQueue, offset int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	offsets := s.b.env.Offsets
@@ -88,14 +87,14 @@ func (s *beginnings) addGroup(group string) {
 	for _, topic := range offsets.Topics(group) {
 		s.mu.Lock()
 		for _, id := range base.SortedKeys(offsets.Queues(group, topic)) {
-			s.markLocked(reads.Queue{Group: group, Topic: topic, ID: id})
+			s.markLocked(metadata.GroupQueueOf(group, topic, id))
 		}
 		s.anyWaits.Store(len(s.pending) > 0)
 		s.mu.Unlock()
 	}
 }
 
-func (s *beginnings) markLocked(q reads.Queue) {
+func (s *beginnings) markLocked(q metadata.GroupQueue) {
 	if s.next == nil {
 		s.serial++
 		s.next = &round{serial: s.serial}
@@ -108,7 +107,7 @@ func (s *beginnings) markLocked(q reads.Queue) {
 }
 
 // isPending reports whether a request for a queue has to wait. A negative id stands for all queues.
-func (s *beginnings) isPending(q reads.Queue) bool {
+func (s *beginnings) isPending(q metadata.GroupQueue) bool {
 	if !s.anyWaits.Load() {
 		return false
 	}
@@ -118,7 +117,7 @@ func (s *beginnings) isPending(q reads.Queue) bool {
 }
 
 // roundOfLocked returns the last round for which a request has to wait, or nil.
-func (s *beginnings) roundOfLocked(q reads.Queue) (last *round) {
+func (s *beginnings) roundOfLocked(q metadata.GroupQueue) (last *round) {
 	queues := s.pending[groupTopic{q.Group, q.Topic}]
 	if q.ID >= 0 {
 		return queues[q.ID]
@@ -133,7 +132,7 @@ func (s *beginnings) roundOfLocked(q reads.Queue) (last *round) {
 
 // notify reports whether a request for a queue has to wait. If so, it calls done when that wait is
 // over, perhaps before it returns. done must not block.
-func (s *beginnings) notify(q reads.Queue, done func()) (waits bool) {
+func (s *beginnings) notify(q metadata.GroupQueue, done func()) (waits bool) {
 	if !s.anyWaits.Load() {
 		return false
 	}
@@ -153,7 +152,7 @@ func (s *beginnings) notify(q reads.Queue, done func()) (waits bool) {
 }
 
 // await is notify for a caller that may block.
-func (s *beginnings) await(ctx context.Context, q reads.Queue) {
+func (s *beginnings) await(ctx context.Context, q metadata.GroupQueue) {
 	if !s.anyWaits.Load() {
 		return
 	}
@@ -279,7 +278,7 @@ func (s *beginnings) awaitSlaves(change *replica.Change) error {
 func (s *beginnings) endLocked(r *round, err error) (release func()) {
 	queues, waiters := r.queues, r.waiters
 	r.queues, r.waiters = nil, nil
-	unsafe := make(map[string]reads.Queue) // one of each group
+	unsafe := make(map[string]metadata.GroupQueue) // one of each group
 	for _, q := range queues {
 		key := groupTopic{q.Group, q.Topic}
 		if s.pending[key][q.ID] == r { // it may have been deleted, and begun again
@@ -303,6 +302,6 @@ func (s *beginnings) endLocked(r *round, err error) (release func()) {
 	}
 }
 
-func (s *beginnings) warn(q reads.Queue, err error) {
+func (s *beginnings) warn(q metadata.GroupQueue, err error) {
 	s.failures.Note(s.b.env.Log, slog.LevelWarn, q.Group, UnsafeBeginning, "group", q.Group, "topic", q.Topic, "err", err)
 }

@@ -28,11 +28,11 @@ func (b *Broker) Subscriptions() *subscriptions.Tracker { return b.subs }
 func newReferee(b *Broker) *conflict.Referee {
 	r := conflict.New(conflict.Env{
 		Wait: b.subs.Wait, Versions: b.subs.Versions, Filter: b.Filter, Wake: b.wakeGroup, Now: b.env.Now, Log: b.env.Log,
-		Committed: func(q conflict.Queue) message.QueueOffset {
+		Committed: func(q metadata.GroupQueue) message.QueueOffset {
 			offset, _ := b.env.Offsets.Query(q.Group, q.Topic, q.ID)
 			return message.QueueOffset(offset)
 		},
-		End: func(q conflict.Queue) message.QueueOffset {
+		End: func(q metadata.GroupQueue) message.QueueOffset {
 			_, end := b.QueueRange(q.Topic, q.ID)
 			return end
 		},
@@ -47,7 +47,7 @@ func (b *Broker) logEnd() message.PhysicalOffset {
 }
 
 // wakeGroup makes a group's long polls read a queue again.
-func (b *Broker) wakeGroup(q conflict.Queue) {
+func (b *Broker) wakeGroup(q metadata.GroupQueue) {
 	b.holds.wakeQueue(q.Group, q.Topic, q.ID)
 	b.pops.WakeAll(q.Group, q.Topic, q.ID)
 }
@@ -130,7 +130,7 @@ func (p *pull) beginRead(opts *store.GetOptions) *conflict.Read {
 	if p.asker.Member != nil {
 		source = conflict.Retries
 	}
-	read := p.b.referee.Begin(conflict.Queue{Group: p.req.Group, Topic: p.req.Topic, ID: p.req.QueueID}, p.next, source, p.asker, &p.memory)
+	read := p.b.referee.Begin(p.queue(), p.next, source, p.asker, &p.memory)
 	opts.Filter, opts.Room = read, read
 	return read
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/netip"
 
-	"github.com/gantrymq/gantry/internal/messaging/conflict"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/reads"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
@@ -14,18 +13,18 @@ import (
 )
 
 func newReadHistory(b *Broker) *reads.History {
-	return reads.New(b.env.Now, func(q reads.Queue, consumer netip.AddrPort) (string, string) {
+	return reads.New(b.env.Now, func(q metadata.GroupQueue, consumer netip.AddrPort) (string, string) {
 		return b.env.Clients.Members.MemberAt(q.Group, q.Topic, consumer)
 	})
 }
 
 // isRemembered reports whether reads of a queue go into the history. LMQs are too many for it.
-func isRemembered(q reads.Queue) bool {
+func isRemembered(q metadata.GroupQueue) bool {
 	return !message.IsLight(q.Topic) && !message.IsLight(q.Group) && !metadata.IsBuiltInGroup(q.Group)
 }
 
 // noteRead records that a group has read a range of a queue through a filter, which may be nil.
-func (b *Broker) noteRead(q reads.Queue, s reads.Span, filter store.Filter) {
+func (b *Broker) noteRead(q metadata.GroupQueue, s reads.Span, filter store.Filter) {
 	if !isRemembered(q) {
 		return
 	}
@@ -40,17 +39,17 @@ func (b *Broker) noteRead(q reads.Queue, s reads.Span, filter store.Filter) {
 
 // notePopped implements pop.Env.Popped.
 func (b *Broker) notePopped(group, topic string, queueID int32, from, to message.QueueOffset, filter store.Filter) {
-	b.noteRead(reads.Queue{Group: group, Topic: topic, ID: queueID}, reads.Span{From: from, To: to, Read: waitwire.Read{Kind: waitwire.Popped}}, filter)
+	b.noteRead(metadata.GroupQueueOf(group, topic, queueID), reads.Span{From: from, To: to, Read: waitwire.Read{Kind: waitwire.Popped}}, filter)
 }
 
 // BeginReset is called before an administrator moves a group's offset in a queue. The caller then
 // passes the new offset to done, so that the messages in between do not look consumed.
 func (b *Broker) BeginReset(group, topic string, queueID int32) (done func(to int64)) {
-	q := reads.Queue{Group: group, Topic: topic, ID: queueID}
+	q := metadata.GroupQueueOf(group, topic, queueID)
 	from, known := b.env.Offsets.Query(group, topic, queueID)
 	popped := b.InFlight(group, topic, queueID)
 	return func(to int64) {
-		b.referee.Forget(conflict.Queue(q))
+		b.referee.Forget(q)
 		b.forks.Served(q, message.QueueOffset(to))
 		if popped.Count > 0 { // some of this range were acknowledged, and the reset has dropped the others
 			b.noteRead(q, reads.Span{From: popped.First, To: popped.End, Read: waitwire.Read{Kind: waitwire.Unsure}}, nil)
@@ -63,7 +62,7 @@ func (b *Broker) BeginReset(group, topic string, queueID int32) (done func(to in
 
 // Reads returns what the broker knows of a group's reads of one message.
 func (b *Broker) Reads(group, topic string, queueID int32, offset message.QueueOffset) waitwire.Reads {
-	q := reads.Queue{Group: group, Topic: topic, ID: queueID}
+	q := metadata.GroupQueueOf(group, topic, queueID)
 	known := b.reads.Of(q, offset)
 	known.InFlight = b.pops.IsInFlight(group, topic, queueID, offset)
 	if !isRemembered(q) || !b.IsMaster() || settings.SlaveReadEnable.Of(b.env.Settings()) || b.env.Static.Get(topic) != nil {

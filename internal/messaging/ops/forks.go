@@ -7,14 +7,13 @@ import (
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/forks"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/messaging/reads"
 	"github.com/gantrymq/gantry/message"
 )
 
 func newForkGuard(b *Broker) *forks.Guard {
 	env := forks.Env{
 		Forks: b.env.Forks,
-		Stored: func(q reads.Queue) (message.QueueOffset, bool) {
+		Stored: func(q metadata.GroupQueue) (message.QueueOffset, bool) {
 			offset, ok := b.env.Offsets.Query(q.Group, q.Topic, q.ID)
 			return message.QueueOffset(offset), ok
 		},
@@ -60,8 +59,8 @@ func (b *Broker) OffsetToCommit(client netip.AddrPort, group, topic string, queu
 	if queues, err := b.committable(group, topic); err != nil || queueID < 0 || queueID >= queues {
 		return offset // the commit will be refused
 	}
-	q := reads.Queue{Group: group, Topic: topic, ID: queueID}
-	to, isAhead := b.isAhead(forks.Request{Queue: q, Offset: message.QueueOffset(offset), Client: client, IsCommit: true})
+	q := metadata.GroupQueueOf(group, topic, queueID)
+	to, isAhead := b.isAhead(forks.Request{GroupQueue: q, Offset: message.QueueOffset(offset), Client: client, IsCommit: true})
 	if !isAhead {
 		return offset
 	}
@@ -76,8 +75,8 @@ func (b *Broker) LookedUp(client netip.AddrPort, topic string, queueID int32, of
 	b.forks.LookedUp(client, topic, queueID, offset)
 }
 
-func (p *pull) queue() reads.Queue {
-	return reads.Queue{Group: p.req.Group, Topic: p.req.Topic, ID: p.req.QueueID}
+func (p *pull) queue() metadata.GroupQueue {
+	return metadata.GroupQueueOf(p.req.Group, p.req.Topic, p.req.QueueID)
 }
 
 // isAhead reports whether the pull must not read where it is, and where its consumer should go on.
@@ -87,7 +86,7 @@ func (p *pull) isAhead() (to message.QueueOffset, isAhead bool) {
 	}
 	// A pull consumer sends its subscription with each pull, and commits by other requests.
 	maySeek := p.req.OwnSubscription && !p.req.Commit
-	to, isAhead = p.b.isAhead(forks.Request{Queue: p.queue(), Offset: p.next, Client: p.req.Consumer, MaySeek: maySeek})
+	to, isAhead = p.b.isAhead(forks.Request{GroupQueue: p.queue(), Offset: p.next, Client: p.req.Consumer, MaySeek: maySeek})
 	if isAhead && p.req.Commit && p.req.CommitOffset >= 0 { // the group may have lost its stored offset too
 		to = min(to, message.QueueOffset(p.req.CommitOffset))
 	}

@@ -54,7 +54,7 @@ func (b *Broker) rewindFor(m *message.Ext) {
 		return
 	}
 	if from, ok := retries.MovedFrom(&m.Message); ok {
-		b.env.Offsets.Lower(from.Group, from.Topic, from.QueueID, int64(from.Offset))
+		b.env.Offsets.Lower(from.Group, from.Topic, from.ID, int64(from.Offset))
 	}
 	topic := m.Topic
 	if topic == message.ScheduleTopic {

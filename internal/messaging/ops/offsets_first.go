@@ -6,7 +6,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
-	"github.com/gantrymq/gantry/internal/messaging/reads"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -18,7 +17,7 @@ func (b *Broker) begin(group, topic string, queueID int32, offset int64) {
 	if metadata.IsBuiltInGroup(group) {
 		b.env.Offsets.Begin(group, topic, queueID, offset)
 	} else {
-		b.beginnings.add(reads.Queue{Group: group, Topic: topic, ID: queueID}, offset)
+		b.beginnings.add(metadata.GroupQueueOf(group, topic, queueID), offset)
 	}
 }
 
@@ -34,12 +33,12 @@ func (b *Broker) commit(group, topic string, queueID int32, offset int64) metada
 // first offset in the queue. If so, it calls done when that is durable, or cannot become so in time.
 // That may be before it returns. done must not block.
 func (b *Broker) WhenBegun(group, topic string, queueID int32, done func()) (waits bool) {
-	return b.beginnings.notify(reads.Queue{Group: group, Topic: topic, ID: queueID}, done)
+	return b.beginnings.notify(metadata.GroupQueueOf(group, topic, queueID), done)
 }
 
 // AwaitBegun is WhenBegun for a caller that may block.
 func (b *Broker) AwaitBegun(ctx context.Context, group, topic string, queueID int32) {
-	b.beginnings.await(ctx, reads.Queue{Group: group, Topic: topic, ID: queueID})
+	b.beginnings.await(ctx, metadata.GroupQueueOf(group, topic, queueID))
 }
 
 // PullsBegin reports whether the first pull of a group stores an offset. That of a tool does not, nor
@@ -112,11 +111,11 @@ type guessedOffsets struct {
 }
 
 type guessedOffset struct {
-	reads.Queue
+	metadata.GroupQueue
 	offset int64
 }
 
-func (g *guessedOffsets) note(q reads.Queue, offset int64) {
+func (g *guessedOffsets) note(q metadata.GroupQueue, offset int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.byGroup == nil || g.count == maxGuesses {
@@ -151,7 +150,7 @@ func (b *Broker) reviewGuesses(group string) {
 // PopMayWait reports whether a pop may have to wait for its group's first offsets. A negative id
 // stands for all queues.
 func (b *Broker) PopMayWait(group, topic string, queueID int32) bool {
-	return b.lacksOffsets(group, topic, queueID) || b.beginnings.isPending(reads.Queue{Group: group, Topic: topic, ID: queueID})
+	return b.lacksOffsets(group, topic, queueID) || b.beginnings.isPending(metadata.GroupQueueOf(group, topic, queueID))
 }
 
 func (b *Broker) lacksOffsets(group, topic string, queueID int32) bool {

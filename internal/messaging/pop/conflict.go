@@ -2,6 +2,7 @@ package pop
 
 import (
 	"github.com/gantrymq/gantry/internal/messaging/conflict"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -9,7 +10,7 @@ import (
 
 // beginRead makes opts those of a read by a member of a group whose subscriptions may differ.
 func (r *popCall) beginRead(q *queue, from message.QueueOffset, opts *store.GetOptions) *conflict.Read {
-	key := conflict.Queue{Group: r.group, Topic: q.topic, ID: q.id}
+	key := metadata.GroupQueueOf(r.group, q.topic, q.id)
 	if q.retry == popwire.NotRetried {
 		read := r.req.Referee.Begin(key, from, conflict.Fresh, r.req.Asker, r)
 		opts.Filter, opts.Room = read, read
@@ -60,7 +61,7 @@ func (r *popCall) judgeOffered(q *queue, off message.QueueOffset, record []byte)
 	if err != nil {
 		return record, false
 	}
-	read := r.req.Referee.Begin(conflict.Queue{Group: r.group, Topic: q.topic, ID: q.id}, off, conflict.Offered, r.req.Asker, r)
+	read := r.req.Referee.Begin(metadata.GroupQueueOf(r.group, q.topic, q.id), off, conflict.Offered, r.req.Asker, r)
 	got := store.GetResult{Status: store.NoMatchedMessage, NextOffset: off + 1}
 	if read.MatchRecord(&view) {
 		got.Status, got.Records = store.Found, []store.Record{{QueueOffset: off, Bytes: record}}
@@ -75,7 +76,7 @@ func (r *popCall) judgeOffered(q *queue, off message.QueueOffset, record []byte)
 // WakeAll wakes all requests of a group that wait for a queue.
 func (t *Tracker) WakeAll(group, topic string, id int32) {
 	t.polls.visit(topic, id, func(l *waitList) {
-		if l.group == group {
+		if l.Group == group {
 			for _, w := range l.waiters {
 				w.wake()
 			}

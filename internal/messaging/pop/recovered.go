@@ -19,7 +19,7 @@ type recoveredState struct {
 	tracker      *Tracker
 	reviveQueues map[base.Queue]bool
 	pops         map[popID]*storedPop
-	progress     map[groupQueue]progress
+	progress     map[metadata.GroupQueue]progress
 	shortened    []*reviveRecord
 	// keepDone keeps the pops whose messages are all acknowledged, for followCheckPoints. Otherwise
 	// they are dropped as they finish, so that a long history takes little memory.
@@ -41,15 +41,11 @@ func (rec *reviveRecord) digest() uint64 {
 	}{rec.popID, rec.Invisible, rec.Count})
 }
 
-// groupQueue names a consumer group and one queue of a topic.
-type groupQueue struct {
-	group, topic string
-	id           int32
+func (p popID) groupQueue() metadata.GroupQueue {
+	return metadata.GroupQueueOf(p.Group, p.Topic, p.QueueID)
 }
 
-func (p popID) groupQueue() groupQueue { return groupQueue{p.Group, p.Topic, p.QueueID} }
-
-// progress is the consumer offset and the last ordered pop of a groupQueue, according to its newest
+// progress is the consumer offset and the last ordered pop of a GroupQueue, according to its newest
 // revive records.
 type progress struct {
 	next  message.QueueOffset
@@ -65,7 +61,7 @@ type progress struct {
 func (t *Tracker) readRecoveredState(ctx context.Context, keepDone bool) (*recoveredState, error) {
 	s := &recoveredState{
 		tracker: t, reviveQueues: map[base.Queue]bool{t.journal.own: true}, keepDone: keepDone,
-		pops: make(map[popID]*storedPop), progress: make(map[groupQueue]progress), dropped: make(map[uint64]struct{}),
+		pops: make(map[popID]*storedPop), progress: make(map[metadata.GroupQueue]progress), dropped: make(map[uint64]struct{}),
 	}
 	s.readOrders()
 	// Read the timers first. A timer that is delivered meanwhile is then found in its revive queue;
@@ -104,7 +100,7 @@ func (s *recoveredState) readOrders() {
 		for key, pops := range o.Table {
 			topic, group, _ := base.SplitOffsetKey(key)
 			for id, p := range pops {
-				s.progress[groupQueue{group, topic, id}] = progress{order: p}
+				s.progress[metadata.GroupQueueOf(group, topic, id)] = progress{order: p}
 			}
 		}
 	})

@@ -89,22 +89,22 @@ type restorer struct {
 	groupTopics map[groupTopicKey]*groupTopic
 }
 
-func (r restorer) queue(at groupQueue) (*groupTopic, *queue) {
-	topic, retry := popwire.Origin(at.group, at.topic)
-	key := groupTopicKey{at.group, topic}
+func (r restorer) queue(at metadata.GroupQueue) (*groupTopic, *queue) {
+	topic, retry := popwire.Origin(at.Group, at.Topic)
+	key := groupTopicKey{at.Group, topic}
 	g := r.groupTopics[key]
 	if g == nil {
 		g = r.tracker.newGroupTopic(key)
 		g.latestPop, r.groupTopics[key] = g.lastRequest, g
 	}
-	return g, g.queue(source{retry, at.id})
+	return g, g.queue(source{retry, at.ID})
 }
 
 // restoreProgress raises a consumer offset to that of the revive records, or lowers it after a
 // reset, and restores the last ordered pop. A higher offset and an ordered pop count only if they
 // were written after the messages that they cover. Otherwise they belong to a deleted topic of the
 // same name, or to a lost part of the log, and would skip new messages.
-func (r restorer) restoreProgress(at groupQueue, p progress) {
+func (r restorer) restoreProgress(at metadata.GroupQueue, p progress) {
 	g, q := r.queue(at)
 	if off, _ := g.committed(q); off > p.next && p.exact || off < p.next && r.storedBefore(q, p.next-1, p.at) {
 		_ = g.commit(q, p.next) // if the offset table is full, the next pop reports it

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -36,7 +37,7 @@ type longPolls struct {
 	wakeups atomic.Uint64
 
 	mu      sync.Mutex
-	lists   map[groupQueue]*waitList
+	lists   map[metadata.GroupQueue]*waitList
 	watched map[base.Queue]map[uint64]*waitList // those that a queue's new messages wake, by serial
 	opened  uint64                              // how many lists there have been
 }
@@ -44,9 +45,9 @@ type longPolls struct {
 // anyQueue is the id that stands for all queues of a topic.
 const anyQueue = -1
 
-// waitList has the waiting requests of one groupQueue, oldest first.
+// waitList has the waiting requests of one GroupQueue, oldest first.
 type waitList struct {
-	groupQueue
+	metadata.GroupQueue
 	serial  uint64
 	waiters []*waiter
 }
@@ -60,14 +61,14 @@ type waiter struct {
 	notified bool
 }
 
-func (r *Request) groupQueue() groupQueue {
-	return groupQueue{r.Group, r.Topic, max(r.QueueID, anyQueue)}
+func (r *Request) groupQueue() metadata.GroupQueue {
+	return metadata.GroupQueueOf(r.Group, r.Topic, max(r.QueueID, anyQueue))
 }
 
-// watches returns the queues that a pop of p reads: its own and those of its retry topics.
-func (p groupQueue) watches() [3]base.Queue {
-	retry := popwire.RetryTopics(p.group, p.topic)
-	return [...]base.Queue{{Topic: p.topic, ID: p.id}, {Topic: retry[0], ID: anyQueue}, {Topic: retry[1], ID: anyQueue}}
+// watchedBy returns the queues that a pop of p reads: its own and those of its retry topics.
+func watchedBy(p metadata.GroupQueue) [3]base.Queue {
+	retry := popwire.RetryTopics(p.Group, p.Topic)
+	return [...]base.Queue{p.Queue, {Topic: retry[0], ID: anyQueue}, {Topic: retry[1], ID: anyQueue}}
 }
 
 // Await long-polls. It calls try at once, and again whenever req may find messages, until try
@@ -145,7 +146,7 @@ func AlignWait(ctx context.Context, d time.Duration) time.Duration {
 	return now.Add(d + step - 1).Truncate(step).Sub(now)
 }
 
-func (s *longPolls) enter(p groupQueue, w *waiter, wait Wait) (*waitList, error) {
+func (s *longPolls) enter(p metadata.GroupQueue, w *waiter, wait Wait) (*waitList, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.lists[p]
@@ -155,21 +156,21 @@ func (s *longPolls) enter(p groupQueue, w *waiter, wait Wait) (*waitList, error)
 	case l == nil:
 		l = s.openLocked(p)
 	case len(l.waiters) >= wait.MaxInLine:
-		return nil, fmt.Errorf("%w: %d of group %s for topic %s (popPollingSize)", popwire.ErrTooManyWaiting, wait.MaxInLine, p.group, p.topic)
+		return nil, fmt.Errorf("%w: %d of group %s for topic %s (popPollingSize)", popwire.ErrTooManyWaiting, wait.MaxInLine, p.Group, p.Topic)
 	}
 	l.waiters = append(l.waiters, w)
 	s.count.Add(1)
 	return l, nil
 }
 
-func (s *longPolls) openLocked(p groupQueue) *waitList {
+func (s *longPolls) openLocked(p metadata.GroupQueue) *waitList {
 	if s.lists == nil {
-		s.lists, s.watched = make(map[groupQueue]*waitList), make(map[base.Queue]map[uint64]*waitList)
+		s.lists, s.watched = make(map[metadata.GroupQueue]*waitList), make(map[base.Queue]map[uint64]*waitList)
 	}
 	s.opened++
-	l := &waitList{groupQueue: p, serial: s.opened}
+	l := &waitList{GroupQueue: p, serial: s.opened}
 	s.lists[p] = l
-	for _, q := range p.watches() {
+	for _, q := range watchedBy(p) {
 		if s.watched[q] == nil {
 			s.watched[q] = make(map[uint64]*waitList)
 		}
@@ -203,8 +204,8 @@ func (s *longPolls) tidyLocked(l *waitList) {
 	if len(l.waiters) > 0 {
 		return
 	}
-	delete(s.lists, l.groupQueue)
-	for _, q := range l.watches() {
+	delete(s.lists, l.GroupQueue)
+	for _, q := range watchedBy(l.GroupQueue) {
 		delete(s.watched[q], l.serial)
 		if len(s.watched[q]) == 0 {
 			delete(s.watched, q)
@@ -257,7 +258,7 @@ func (t *Tracker) Arrived(m store.Arrival) {
 	topic, tags := m.Topic, m.TagsCode // capturing m would copy it
 	t.polls.visit(topic, m.QueueID, func(l *waitList) {
 		t.polls.wakeups.Add(1)
-		if topic == l.topic {
+		if topic == l.Topic {
 			l.wake(tags)
 		} else {
 			l.wake(store.AnyTags) // filters do not apply to retries
@@ -268,7 +269,7 @@ func (t *Tracker) Arrived(m store.Arrival) {
 // wakeGroup wakes one pop in each of a group's waitLists that watch a queue.
 func (s *longPolls) wakeGroup(group, topic string, id int32) {
 	s.visit(topic, id, func(l *waitList) {
-		if l.group == group {
+		if l.Group == group {
 			l.wake(store.AnyTags)
 		}
 	})
@@ -279,7 +280,7 @@ func (s *longPolls) wakeAll(match func(group, topic string) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, l := range s.lists {
-		if match(l.group, l.topic) {
+		if match(l.Group, l.Topic) {
 			for _, w := range l.waiters {
 				w.wake()
 			}

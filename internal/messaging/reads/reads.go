@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/message"
 )
@@ -26,12 +27,6 @@ const (
 	// maxText bounds the texts of a span. With longer ones it says only that the range was read.
 	maxText = 2 << 10
 )
-
-// A Queue is a queue as one group reads it.
-type Queue struct {
-	Group, Topic string
-	ID           int32
-}
 
 // A Span is a range of offsets that a group has passed in one way.
 type Span struct {
@@ -52,11 +47,11 @@ func (s *Span) continues(last *Span) bool {
 type History struct {
 	now func() int64
 	// identify returns the id and the tags of the member of a group at an address.
-	identify func(q Queue, consumer netip.AddrPort) (clientID, ownTags string)
+	identify func(q metadata.GroupQueue, consumer netip.AddrPort) (clientID, ownTags string)
 
 	mu     sync.RWMutex // held for reading while a queue is locked
 	since  int64        // no queue was dropped after this time
-	queues map[Queue]*queue
+	queues map[metadata.GroupQueue]*queue
 	bytes  int
 }
 
@@ -68,12 +63,12 @@ type queue struct {
 }
 
 // New returns an empty history.
-func New(now func() int64, identify func(q Queue, consumer netip.AddrPort) (clientID, ownTags string)) *History {
-	return &History{now: now, identify: identify, since: now(), queues: make(map[Queue]*queue)}
+func New(now func() int64, identify func(q metadata.GroupQueue, consumer netip.AddrPort) (clientID, ownTags string)) *History {
+	return &History{now: now, identify: identify, since: now(), queues: make(map[metadata.GroupQueue]*queue)}
 }
 
 // Add records a span. Its ClientID and OwnTags are filled in here, and only for a new span.
-func (h *History) Add(key Queue, s Span) {
+func (h *History) Add(key metadata.GroupQueue, s Span) {
 	if s.To <= s.From {
 		return
 	}
@@ -92,7 +87,7 @@ func (h *History) Add(key Queue, s Span) {
 	q := h.queues[key]
 	if q == nil {
 		q = new(queue)
-		h.queues[Queue{strings.Clone(key.Group), strings.Clone(key.Topic), key.ID}] = q
+		h.queues[metadata.GroupQueueOf(strings.Clone(key.Group), strings.Clone(key.Topic), key.ID)] = q
 		h.charge(q, queueCost+len(key.Group)+len(key.Topic))
 	}
 	if len(q.spans) == maxSpans {
@@ -118,7 +113,7 @@ func (h *History) charge(q *queue, n int) {
 }
 
 // extend merges s into the last span of its queue, if it can.
-func (h *History) extend(key Queue, s *Span) bool {
+func (h *History) extend(key metadata.GroupQueue, s *Span) bool {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	q := h.queues[key]
@@ -136,7 +131,7 @@ func (h *History) extend(key Queue, s *Span) bool {
 }
 
 // Of returns what is known of one offset.
-func (h *History) Of(key Queue, offset message.QueueOffset) waitwire.Reads {
+func (h *History) Of(key metadata.GroupQueue, offset message.QueueOffset) waitwire.Reads {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	known := waitwire.Reads{CompleteSince: h.since}
@@ -162,7 +157,7 @@ func (h *History) DropTopics(topics []string) {
 	sorted := slices.Sorted(slices.Values(topics))
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	maps.DeleteFunc(h.queues, func(key Queue, q *queue) bool {
+	maps.DeleteFunc(h.queues, func(key metadata.GroupQueue, q *queue) bool {
 		_, drop := slices.BinarySearch(sorted, key.Topic)
 		if drop {
 			h.bytes -= q.bytes

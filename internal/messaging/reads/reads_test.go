@@ -5,20 +5,21 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/message"
 )
 
 func newHistory() *History {
 	now := int64(0)
-	return New(func() int64 { now++; return now }, func(_ Queue, a netip.AddrPort) (string, string) { return fmt.Sprint("c", a.Port()), "" })
+	return New(func() int64 { now++; return now }, func(_ metadata.GroupQueue, a netip.AddrPort) (string, string) { return fmt.Sprint("c", a.Port()), "" })
 }
 
 func pull(from, to message.QueueOffset, port uint16, expression string) Span {
 	return Span{from, to, netip.AddrPortFrom(netip.IPv6Loopback(), port), waitwire.Read{Kind: waitwire.Pulled, Expression: expression}}
 }
 
-func want(t *testing.T, h *History, q Queue, offset message.QueueOffset, want string) {
+func want(t *testing.T, h *History, q metadata.GroupQueue, offset message.QueueOffset, want string) {
 	t.Helper()
 	known := h.Of(q, offset)
 	got := fmt.Sprint(known.CompleteSince)
@@ -31,7 +32,7 @@ func want(t *testing.T, h *History, q Queue, offset message.QueueOffset, want st
 }
 
 func TestSpans(t *testing.T) {
-	h, q := newHistory(), Queue{"G", "T", 0}
+	h, q := newHistory(), metadata.GroupQueueOf("G", "T", 0)
 	for i := range message.QueueOffset(1000) {
 		h.Add(q, pull(10+i, 11+i, 1, "a"))
 	}
@@ -51,16 +52,16 @@ func TestSpans(t *testing.T) {
 }
 
 func TestWhatIsForgottenIsNotClaimed(t *testing.T) {
-	h, q := newHistory(), Queue{"G", "T", 0}
+	h, q := newHistory(), metadata.GroupQueueOf("G", "T", 0)
 	for i := range message.QueueOffset(maxSpans + 1) {
 		h.Add(q, pull(i, i+1, uint16(i), ""))
 	}
 	want(t, h, q, 0, "0")
 	want(t, h, q, 1, "1 c1:")
 	for id := range int32(maxBytes / queueCost) {
-		h.Add(Queue{"G", "U", id}, pull(0, 1, 1, ""))
+		h.Add(metadata.GroupQueueOf("G", "U", id), pull(0, 1, 1, ""))
 	}
-	if since := h.Of(Queue{}, 0).CompleteSince; h.bytes > maxBytes || since == 1 {
+	if since := h.Of(metadata.GroupQueue{}, 0).CompleteSince; h.bytes > maxBytes || since == 1 {
 		t.Errorf("%d bytes, complete since %d", h.bytes, since)
 	}
 }

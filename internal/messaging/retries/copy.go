@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
@@ -21,13 +22,12 @@ const (
 // A Place is where a group had a retry before it was moved. The copy has it in popwire.PropCopyOf,
 // as the four fields with spaces between them.
 type Place struct {
-	Group, Topic string
-	QueueID      int32
-	Offset       message.QueueOffset
+	metadata.GroupQueue
+	Offset message.QueueOffset
 }
 
 func (p Place) String() string {
-	return fmt.Sprint(p.Group, " ", p.Topic, " ", p.QueueID, " ", int64(p.Offset))
+	return fmt.Sprint(p.Group, " ", p.Topic, " ", p.ID, " ", int64(p.Offset))
 }
 
 // MovedFrom returns the place from which a mover has copied m. A client can send any property, so
@@ -40,7 +40,7 @@ func MovedFrom(m *message.Message) (Place, bool) {
 	}
 	id, idErr := strconv.ParseUint(fields[2], 10, 31)
 	off, offErr := strconv.ParseUint(fields[3], 10, 63)
-	p := Place{fields[0], fields[1], int32(id), message.QueueOffset(off)}
+	p := Place{metadata.GroupQueueOf(fields[0], fields[1], int32(id)), message.QueueOffset(off)}
 	return p, idErr == nil && offErr == nil && popwire.IsRetryTopicOf(p.Group, p.Topic) && popwire.IsRetryTopicOf(p.Group, m.Topic)
 }
 
@@ -51,7 +51,7 @@ func copyOf(group string, old *message.Ext) message.Message {
 	for _, name := range [...]string{message.PropDelay, message.PropRealTopic, message.PropRealQueueID, message.PropInnerMultiDispatch, message.PropInnerMultiQueueOffset} {
 		m.Properties = m.Properties.Delete(name)
 	}
-	m.Properties = m.Properties.Set(popwire.PropCopyOf, Place{group, old.Topic, old.QueueID, old.QueueOffset}.String())
+	m.Properties = m.Properties.Set(popwire.PropCopyOf, Place{metadata.GroupQueueOf(group, old.Topic, old.QueueID), old.QueueOffset}.String())
 	if m.Body == nil {
 		m.Body = []byte{}
 	}

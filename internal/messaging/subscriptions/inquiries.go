@@ -287,6 +287,6 @@ func (in *inquiries) finish(key groupTopic, q inquiry, isDone bool) {
 
 func (in *inquiries) wake(key groupTopic) {
 	for id := range in.t.env.Queues(key.topic) {
-		in.t.env.Wake(conflict.Queue{Group: key.group, Topic: key.topic, ID: id})
+		in.t.env.Wake(metadata.GroupQueueOf(key.group, key.topic, id))
 	}
 }

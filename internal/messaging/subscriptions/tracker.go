@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/messaging/conflict"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
@@ -36,7 +35,7 @@ type Env struct {
 	QueueRange func(topic string, queueID int32) (first, end message.QueueOffset)
 	LogEnd     func() message.PhysicalOffset
 	// Wake makes the group's long polls read a queue again.
-	Wake func(conflict.Queue)
+	Wake func(metadata.GroupQueue)
 	Log  *slog.Logger
 }
 

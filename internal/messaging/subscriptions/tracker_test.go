@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/messaging/conflict"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -58,7 +57,7 @@ func (r *rig) start(others OtherBrokers) {
 		Queues:     func(string) int32 { return 1 },
 		QueueRange: func(string, int32) (first, end message.QueueOffset) { return 0, 10 },
 		LogEnd:     func() message.PhysicalOffset { return message.PhysicalOffset(r.logEnd.Load()) },
-		Wake:       func(conflict.Queue) { r.wakes.Add(1) },
+		Wake:       func(metadata.GroupQueue) { r.wakes.Add(1) },
 		Log:        log,
 	})
 	r.SetMaster(true)

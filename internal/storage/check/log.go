@@ -269,7 +269,7 @@ func (c *checker) findEnd() {
 			rest := span{From: r.seg.Start + r.end, To: r.seg.Start + l.fileSize}
 			r.broken++
 			r.lost = append(r.lost, rest)
-			r.sink.add(cmp.Or(r.stop.rule, ruleLogRecord), r.file, r.end, "the records of this file end here (%s), but the log goes on in the next one; %d bytes are lost", cmp.Or(r.stop.why, "zeros"), rest.Len())
+			r.sink.add(cmp.Or(r.stop.rule, ruleLogRecord), r.file, r.end, "the records of this file end here (%s), but the log goes on in the next one; %d bytes are lost", cmp.Or(r.stop.why, "zeros"), rest.To-rest.From)
 		}
 		if r.records > 0 {
 			if r.firstTime < prevTime && !r.beginsCorrected {
@@ -329,7 +329,7 @@ func (c *checker) lastFile(r *logFile) {
 	switch {
 	case st.StaleRecords > 0 && (st.why == "" || st.Stale.From == st.Data.From):
 	case st.why == "":
-		if st.Data.Len() > 0 {
+		if st.Data.To > st.Data.From {
 			r.sink.addAs(ruleLogTail, c.afterCrash(Warning), r.file, st.Data.From-r.seg.Start, "behind the end of the log at %d stand bytes that are not zero and no record, up to %d", r.end, st.Data.To-r.seg.Start)
 		}
 	case c.live:
@@ -355,7 +355,7 @@ func (c *checker) behindEnd(r *logFile) {
 	case r.stop.StaleRecords > 0:
 		r.sink.put(ruleLogStale, Finding{Severity: Info, File: r.file, Offset: r.stop.Stale.From - r.seg.Start, Count: r.stop.StaleRecords},
 			"a file behind the end of the log with %s, older than the log's last one", plural(r.stop.StaleRecords, "record"))
-	case r.stop.Data.Len() > 0:
+	case r.stop.Data.To > r.stop.Data.From:
 		r.sink.addAs(ruleLogTail, c.afterCrash(Warning), r.file, r.stop.Data.From-r.seg.Start, "a file behind the end of the log with bytes that are not zero")
 	}
 }

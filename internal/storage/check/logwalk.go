@@ -178,11 +178,11 @@ func (w *logWorker) lost(it logwalk.Item, next int64) {
 	pos, found := d.From-r.seg.Start, d.To-r.seg.Start
 	switch st := w.describe(it); {
 	case it.Kind == logwalk.End:
-		r.sink.add(st.rule, r.file, pos, "%d zero bytes, then valid records go on at %d: pages that never reached the disk", d.Len(), found)
-	case st.complete && int64(w.View.Size) == d.Len():
-		r.sink.add(st.rule, r.file, pos, "record of %d bytes: %s", d.Len(), st.why)
+		r.sink.add(st.rule, r.file, pos, "%d zero bytes, then valid records go on at %d: pages that never reached the disk", d.To-d.From, found)
+	case st.complete && int64(w.View.Size) == d.To-d.From:
+		r.sink.add(st.rule, r.file, pos, "record of %d bytes: %s", d.To-d.From, st.why)
 	default:
-		r.sink.add(st.rule, r.file, pos, "%s; the next valid record is at %d, %d bytes are lost", cmp.Or(st.why, "leftovers of an older log"), found, d.Len())
+		r.sink.add(st.rule, r.file, pos, "%s; the next valid record is at %d, %d bytes are lost", cmp.Or(st.why, "leftovers of an older log"), found, d.To-d.From)
 	}
 }
 

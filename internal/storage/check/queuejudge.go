@@ -149,7 +149,7 @@ func (c *checker) judgeOps(s *sink) {
 // judgeGaps reports missing log files, as an error if units point into them.
 func (c *checker) judgeGaps(s *sink) {
 	for _, g := range c.log.gaps {
-		f := Finding{Severity: Warning, File: "commitlog/" + segmentName(g.From), Count: max(g.Len()/max(c.log.fileSize, 1), 1)}
+		f := Finding{Severity: Warning, File: "commitlog/" + segmentName(g.From), Count: max((g.To-g.From)/max(c.log.fileSize, 1), 1)}
 		n := c.queues.inLogGap.Load()
 		if n > 0 {
 			f.Severity = Error

@@ -227,7 +227,7 @@ func (c *checker) checkQueueFiles(s *sink) {
 		q.Files, gaps = c.checkSegments(s, ruleQueueFiles, ruleQueueFiles, []string{q.Dir}, q.Files, size)
 		q.hits = make([]int32, len(q.Files))
 		for _, g := range gaps {
-			s.add(ruleQueueFiles, c.show(q.Dir), 0, "no files for the bytes from %d to %d of the queue: %s lost", g.From, g.To, plural(g.Len()/q.unitSize(), "unit"))
+			s.add(ruleQueueFiles, c.show(q.Dir), 0, "no files for the bytes from %d to %d of the queue: %s lost", g.From, g.To, plural((g.To-g.From)/q.unitSize(), "unit"))
 		}
 		q.start, _ = q.Slots()
 	}

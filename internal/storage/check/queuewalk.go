@@ -199,7 +199,7 @@ func (w *queueWalker) setLast(u consumequeue.BatchUnit) {
 
 // behind reports data, the non-zero bytes of a file behind the end of the queue.
 func (w *queueWalker) behind(file int, data span) {
-	if data.Len() == 0 {
+	if data.From == data.To {
 		return
 	}
 	u, what := w.units.In(w.q.RawQueue, file, data.From/w.q.unitSize()), "bytes that are not zero"

@@ -34,7 +34,7 @@ type input struct {
 	file string // for findings
 }
 
-type span = logwalk.Span
+type span = base.Range[int64]
 
 // open opens a file for reading. A failure is reported and gives nil.
 func (c *checker) open(s *sink, path string) *input {
@@ -74,7 +74,7 @@ func (in *input) close() {
 // nonZero returns the range that holds all non-zero bytes from off on, if any.
 func (in *input) nonZero(off int64) (span, bool) {
 	r := in.NonZero(in.c.ctx, off, in.Size)
-	return r, r.Len() > 0
+	return r, r.To > r.From
 }
 
 // tolerant gives package indexfile and others a file system to read from that

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -22,15 +23,9 @@ const (
 	maxReported = 1000
 )
 
-// Span is the range of offsets [From, To).
-type Span struct{ From, To int64 }
-
-// Len returns the number of bytes in the range.
-func (s Span) Len() int64 { return s.To - s.From }
-
 // extend makes s reach up to to. An empty s then begins at from.
-func (s *Span) extend(from, to int64) {
-	if s.Len() == 0 {
+func extend(s *base.Range[int64], from, to int64) {
+	if s.From == s.To {
 		s.From = from
 	}
 	s.To = max(s.To, to)
@@ -56,7 +51,7 @@ type File struct {
 	opened   vfs.File // nil unless made by Open
 	bufAt    int64    // offset of Buf
 	chunk    []byte   // buffer of Data
-	reported []Span
+	reported []base.Range[int64]
 }
 
 // Open opens a file for reading. bad becomes File.Bad.
@@ -121,12 +116,12 @@ func (f *File) readFull(p []byte, off int64) (int64, error) {
 
 // report passes on the part of an unreadable range that Bad has not seen.
 func (f *File) report(from, to int64, err error) {
-	i := slices.IndexFunc(f.reported, func(s Span) bool { return s.From <= from && from <= s.To })
+	i := slices.IndexFunc(f.reported, func(s base.Range[int64]) bool { return s.From <= from && from <= s.To })
 	if i >= 0 {
 		from = f.reported[i].To
-		f.reported[i].extend(from, to)
+		extend(&f.reported[i], from, to)
 	} else if len(f.reported) < maxReported {
-		f.reported = append(f.reported, Span{from, to})
+		f.reported = append(f.reported, base.Range[int64]{From: from, To: to})
 	}
 	if from < to {
 		f.Bad(from, to-from, err)
@@ -199,9 +194,9 @@ func (f *File) Data(ctx context.Context, from, to int64) iter.Seq2[int64, []byte
 }
 
 // NonZero returns the smallest range that holds all non-zero bytes in [from, to).
-func (f *File) NonZero(ctx context.Context, from, to int64) (s Span) {
+func (f *File) NonZero(ctx context.Context, from, to int64) (s base.Range[int64]) {
 	for off, p := range f.Data(ctx, from, to) {
-		s.extend(off, off+int64(len(p)))
+		extend(&s, off, off+int64(len(p)))
 	}
 	return s
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"testing"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 var errDisk = errors.New("bad sector")
@@ -20,13 +22,13 @@ func (badPage) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func TestUnreadablePage(t *testing.T) {
-	var bad []Span
-	f := &File{Src: badPage{}, Size: 3 * pageSize, Bad: func(off, n int64, _ error) { bad = append(bad, Span{off, off + n}) }}
+	var bad []base.Range[int64]
+	f := &File{Src: badPage{}, Size: 3 * pageSize, Bad: func(off, n int64, _ error) { bad = append(bad, base.Range[int64]{From: off, To: off + n}) }}
 	ones, none := bytes.Repeat([]byte{1}, pageSize), make([]byte, pageSize)
 	for range 2 {
 		got := bytes.Repeat([]byte{9}, 4*pageSize)
 		f.Read(got, 0)
-		if !bytes.Equal(got, slices.Concat(ones, none, ones, none)) || !slices.Equal(bad, []Span{{pageSize, 2 * pageSize}}) {
+		if !bytes.Equal(got, slices.Concat(ones, none, ones, none)) || !slices.Equal(bad, []base.Range[int64]{{From: pageSize, To: 2 * pageSize}}) {
 			t.Fatalf("wrong bytes, or wrong reports %v", bad)
 		}
 	}

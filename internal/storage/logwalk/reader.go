@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"sort"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // Reader is a Walker that moves between the files of a log. It keeps one of
@@ -16,9 +18,9 @@ type Reader struct {
 
 // Close closes the open file. The reader stays usable.
 func (r *Reader) Close() {
-	if r.file.Len() > 0 {
+	if r.file.To > r.file.From {
 		r.File.Close()
-		r.file = Span{}
+		r.file = base.Range[int64]{}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -31,8 +32,8 @@ func (h *History) add(v *message.View, propCRCVerified bool) {
 
 // Passed describes the bytes that a search passed over.
 type Passed struct {
-	Data         Span // holds all that are not zero; exact only after End
-	Stale        Span // holds the valid records that are too old
+	Data         base.Range[int64] // holds all that are not zero; exact only after End
+	Stale        base.Range[int64] // holds the valid records that are too old
 	StaleRecords int64
 	// GaveUp is set when too many bytes only looked like records. Valid records
 	// may follow, and Data reaches to the end of the file.
@@ -44,7 +45,7 @@ type Passed struct {
 // a damaged record is skipped when its end is known.
 func (w *Walker) searchBehind(ctx context.Context, it Item) int64 {
 	if it.Whole {
-		w.Passed.Data.extend(it.From, it.To)
+		extend(&w.Passed.Data, it.From, it.To)
 		return w.search(ctx, it.To, it.To)
 	}
 	claimed := it.From + int64(message.Size(w.window(it.From, FrameSize)))
@@ -76,8 +77,8 @@ func (w *Walker) search(ctx context.Context, from, first int64) int64 {
 		}
 		first = pos + int64(w.View.Size)
 		w.Passed.StaleRecords++
-		w.Passed.Stale.extend(pos, first)
-		w.Passed.Data.extend(pos, first)
+		extend(&w.Passed.Stale, pos, first)
+		extend(&w.Passed.Data, pos, first)
 	}
 	return -1
 }
@@ -100,7 +101,7 @@ func (w *Walker) candidates(ctx context.Context, from int64) iter.Seq2[int64, in
 		start := w.file.From
 		for off, p := range w.File.Data(ctx, from-start, w.Limit-start) {
 			end := start + off + int64(len(p))
-			w.Passed.Data.extend(start+off, end)
+			extend(&w.Passed.Data, start+off, end)
 			for i := bytes.IndexByte(p, firstByte); i >= 0; i = bytes.IndexByte(p, firstByte) {
 				magic := p[i:]
 				p = magic[1:]

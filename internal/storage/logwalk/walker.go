@@ -17,6 +17,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -87,10 +88,10 @@ type Walker struct {
 	History History
 	Passed  Passed // what the search behind the last Damage or End passed over
 
-	file    Span   // the part of the log that File holds
-	ahead   int64  // length of the last read
-	wasted  int64  // bytes that searches have checked in vain
-	outline []byte // a record without its body
+	file    base.Range[int64] // the part of the log that File holds
+	ahead   int64             // length of the last read
+	wasted  int64             // bytes that searches have checked in vain
+	outline []byte            // a record without its body
 }
 
 // Reset puts the walker at the start of f, which holds size bytes of the log
@@ -101,7 +102,7 @@ func (w *Walker) Reset(f *File, start, size int64) {
 		f.Buf, f.chunk, old.Buf, old.chunk = old.Buf[:0], old.chunk, nil, nil
 	}
 	end := start + size
-	*w = Walker{Options: w.Options, File: f, Pos: start, Limit: end, file: Span{start, end}, outline: w.outline}
+	*w = Walker{Options: w.Options, File: f, Pos: start, Limit: end, file: base.Range[int64]{From: start, To: end}, outline: w.outline}
 }
 
 // window returns the n bytes at pos. Reads grow while they are sequential.
@@ -186,7 +187,7 @@ func (w *Walker) resume(ctx context.Context, it Item, found int64) Item {
 func (w *Walker) Run(buf []byte) []byte {
 	buf = buf[:max(min(int64(len(buf)), w.Limit-w.Pos), 0)]
 	w.File.Read(buf, w.Pos-w.file.From)
-	var last [2]Span // the last two records, in buf
+	var last [2]base.Range[int64] // the last two records, in buf
 	n := int64(0)
 	for w.File.Err == nil && n+FrameSize <= int64(len(buf)) {
 		it := Frame(buf[n:], w.Pos+n, w.file.To)
@@ -194,7 +195,7 @@ func (w *Walker) Run(buf []byte) []byte {
 		if it.Kind != Record || end+posMagic > int64(len(buf)) || TrimZeros(buf[end-1:end+posMagic]) == 0 {
 			break // a record that ends in zeros may be torn
 		}
-		last, n = [2]Span{last[1], {n, end}}, end
+		last, n = [2]base.Range[int64]{last[1], {From: n, To: end}}, end
 	}
 	for _, s := range last {
 		if v, err := message.Check(buf[s.From:s.To], message.PhysicalOffset(w.Pos+s.From), message.CheckOptions{}); err == nil {

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/storage/queueends"
 	"github.com/gantrymq/gantry/internal/storage/removals"
@@ -14,17 +15,15 @@ import (
 // tables' moment. Unless removals.Former.Earlier has it, it shows only in a queue that begins again at 0.
 
 // topicSpans has, by queue, where the records of a topic are in the log.
-type topicSpans map[int32]queueSpan
-
-type queueSpan struct{ first, end message.PhysicalOffset }
+type topicSpans map[int32]base.Range[message.PhysicalOffset]
 
 // removeFrom returns the first position from at on that divides no queue, and forgets the queues before it.
 func (t topicSpans) removeFrom(at message.PhysicalOffset) message.PhysicalOffset {
 	for again := true; again; {
 		again = false
 		for id, q := range t {
-			if q.first < at {
-				at, again = max(at, q.end), true
+			if q.From < at {
+				at, again = max(at, q.To), true
 				delete(t, id)
 			}
 		}
@@ -47,7 +46,7 @@ func (r *restore) findReplacedRemovals(ctx context.Context, names []string, own 
 	}
 	for _, e := range ends {
 		if t := topics[e.Topic]; t != nil && e.Offset > 0 && !e.IsVoid(own, message.PhysicalOffset(r.LogStart)) {
-			t[e.QueueID] = queueSpan{first: -1}
+			t[e.QueueID] = base.Range[message.PhysicalOffset]{From: -1}
 		}
 	}
 	return found, walk(ctx, r.files(), r.shape().LogFileSize, r.LogStart, r.LogEnd, func(it logwalk.Item, v *message.View) bool {
@@ -60,12 +59,12 @@ func (r *restore) findReplacedRemovals(ctx context.Context, names []string, own 
 		}
 		q, begun := t[v.QueueID]
 		if begun && v.QueueOffset == 0 && it.From >= r.Tables.LogEnd {
-			found[v.Topic()], begun = t.removeFrom(max(q.end, message.PhysicalOffset(r.Tables.LogEnd))), false
+			found[v.Topic()], begun = t.removeFrom(max(q.To, message.PhysicalOffset(r.Tables.LogEnd))), false
 		}
 		if !begun {
-			q.first = v.PhysicalOffset
+			q.From = v.PhysicalOffset
 		}
-		t[v.QueueID] = queueSpan{q.first, message.PhysicalOffset(it.To)}
+		t[v.QueueID] = base.Range[message.PhysicalOffset]{From: q.From, To: message.PhysicalOffset(it.To)}
 		return true
 	})
 }

@@ -97,7 +97,7 @@ func (d *dumper) damagedRange(w *logwalk.Walker, start, from, to int64) error {
 func (d *dumper) noRecord(from, to int64, reason string) error {
 	length := Field{"bytes", to - from}
 	switch data := d.f.NonZero(d.ctx, from, to); {
-	case data.Len() > 0:
+	case data.To > data.From:
 		return d.item(from, "bytes", cmp.Or(reason, "bytes that are no record"), length, Field{"dataFrom", data.From}, Field{"dataTo", data.To})
 	case to < d.size:
 		return d.item(from, "zeros", "zeros between records", length)

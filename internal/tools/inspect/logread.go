@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
@@ -23,8 +24,8 @@ type Damage struct {
 // logReader reads the log. Files and pages that cannot be read count as zeros.
 type logReader struct {
 	logwalk.Reader
-	bad     error        // the last failure to open or read
-	badSpan logwalk.Span // holds the failures not yet passed
+	bad     error             // the last failure to open or read
+	badSpan base.Range[int64] // holds the failures not yet passed
 }
 
 // reader returns a reader that stands at from, or at the nearer end of the log.

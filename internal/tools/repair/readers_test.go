@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/check"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
@@ -31,7 +32,7 @@ const startTime = 1_700_000_000_000
 type testLog struct {
 	fileSize int64
 	data     []byte
-	records  []logwalk.Span
+	records  []base.Range[int64]
 	missing  int64 // start of a file that is left out, if not 0
 }
 
@@ -56,7 +57,7 @@ func newLog(t *testing.T, fileSize int64, files int64, bodies ...int) *testLog {
 		}
 		enc.Patch(rec, message.QueueOffset(i), message.PhysicalOffset(pos), startTime+int64(i))
 		copy(l.data[pos:], rec)
-		l.records = append(l.records, logwalk.Span{From: pos, To: pos + size})
+		l.records = append(l.records, base.Range[int64]{From: pos, To: pos + size})
 		pos += size
 	}
 	return l
