@@ -13,6 +13,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/memberaddr"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -36,6 +37,11 @@ func (e *Env) peer(addr string) Peer { return Peer{addr, e.Invoke} }
 // response other than success is an error; see call.Code.
 func (p Peer) Ask(ctx context.Context, code int32, h remoting.Header, body remoting.Body) (*remoting.Command, error) {
 	return p.Invoke.Within(requestTimeout).Call(ctx, p.Addr, remoting.NewRequest(code, h), body)
+}
+
+// AskOwn sends one of Gantry's own requests, and decodes the response into what out points to.
+func (p Peer) AskOwn(ctx context.Context, r ownreq.Row, in, out any) error {
+	return r.Exchange(ctx, p.Invoke.Within(requestTimeout), p.Addr, in, out)
 }
 
 // A profile is what a broker says about itself: its settings, its replication address and

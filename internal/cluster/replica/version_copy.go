@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -56,7 +57,7 @@ func (n *Node) beginTableCopy(ctx context.Context, master remoteLog) (tableCopy,
 		announce: func(ctx context.Context) error {
 			first := req
 			first.Announce = true
-			return master.AskJSON(ctx, remoting.ReqGetTablesVersion, first, new(VersionResponse))
+			return master.AskOwn(ctx, ownreq.GetTablesVersion.Row, first, new(VersionResponse))
 		},
 		run: func(ctx context.Context) error { return n.followVersions(ctx, master.Peer, m, req) },
 	}, nil
@@ -68,7 +69,7 @@ func (n *Node) followVersions(ctx context.Context, master Peer, m ExactMirror, r
 	var failures base.RefusalLog
 	for ctx.Err() == nil {
 		var theirs VersionResponse
-		err := master.AskJSON(ctx, remoting.ReqGetTablesVersion, req, &theirs)
+		err := master.AskOwn(ctx, ownreq.GetTablesVersion.Row, req, &theirs)
 		switch {
 		case err == nil && theirs.Period != req.Period:
 			return errors.New("the master has restarted or changed its role")

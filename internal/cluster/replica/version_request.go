@@ -2,11 +2,10 @@ package replica
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -41,22 +40,6 @@ type VersionResponse struct {
 	Unproven bool `json:"unproven,omitempty"`
 }
 
-// AskJSON sends one of Gantry's own requests, whose bodies are plain JSON.
-func (p Peer) AskJSON(ctx context.Context, code int32, request, response any) (err error) {
-	req := remoting.NewRequest(code, nil)
-	if req.Body, err = json.Marshal(request); err != nil {
-		return err
-	}
-	resp, err := p.Invoke.Within(requestTimeout).Call(ctx, p.Addr, req, nil)
-	if err != nil {
-		return err
-	}
-	if err := json.Unmarshal(resp.Body, response); err != nil {
-		return fmt.Errorf("%s to %s: %w", remoting.RequestName(code), p.Addr, err)
-	}
-	return nil
-}
-
 // IsUnknownRequest reports whether err is the response of an earlier release to one of Gantry's
 // own requests. With access control, it refuses an unknown request to all but administrators.
 func IsUnknownRequest(err error) bool {
@@ -70,7 +53,7 @@ func (l remoteLog) version(ctx context.Context) (v VersionResponse, err error) {
 	if l.java {
 		return v, nil
 	}
-	err = l.AskJSON(ctx, remoting.ReqGetTablesVersion, VersionRequest{}, &v)
+	err = l.AskOwn(ctx, ownreq.GetTablesVersion.Row, VersionRequest{}, &v)
 	if IsUnknownRequest(err) {
 		return v, nil
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	storeremovals "github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/message"
-	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -109,6 +109,6 @@ type Changes struct {
 }
 
 func askChanges(ctx context.Context, from replica.Peer, req ChangesRequest) (c Changes, err error) {
-	err = from.AskJSON(ctx, remoting.ReqGetTableChanges, req, &c)
+	err = from.AskOwn(ctx, ownreq.GetTableChanges.Row, req, &c)
 	return c, err
 }

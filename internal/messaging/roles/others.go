@@ -2,7 +2,6 @@ package roles
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/registrar"
 	"github.com/gantrymq/gantry/internal/messaging/subscriptions"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -33,21 +33,16 @@ func (o OtherBrokers) Absent(ctx context.Context) ([]rosterwire.Broker, time.Dur
 	return o.Registrar.OthersAbsent(ctx)
 }
 
-// VersionsAt implements subscriptions.OtherBrokers. RocketMQ and earlier releases have no versions.
+// VersionsAt implements subscriptions.OtherBrokers. A broker that does not know the request has none.
 func (o OtherBrokers) VersionsAt(ctx context.Context, addr string) (metadata.VersionTable, error) {
-	req := remoting.NewRequest(remoting.ReqGetTableChanges, nil)
-	req.Body, _ = json.Marshal(ChangesRequest{Versions: new(uint64)}) // it has only numbers and text
-	resp, err := o.Invoke.Within(otherBrokerTimeout).Call(ctx, addr, req, nil)
+	var c Changes
+	err := ownreq.GetTableChanges.Exchange(ctx, o.Invoke.Within(otherBrokerTimeout), addr, ChangesRequest{Versions: new(uint64)}, &c)
 	switch code := call.Code(err); {
-	case code == remoting.CodeRequestCodeNotSupported:
-		return nil, nil
-	case err == nil:
+	case err == nil, ownreq.IsUnknown(err):
+		return c.Versions, nil
 	case code == call.NoResponse, code == remoting.CodeSystemBusy, code == remoting.CodeServiceNotAvailable, code == remoting.CodeGoAway:
 		return nil, err
 	default:
 		return nil, fmt.Errorf("%w; %w", err, subscriptions.ErrNotTold)
 	}
-	var c Changes
-	err = json.Unmarshal(resp.Body, &c)
-	return c.Versions, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -44,7 +45,7 @@ func fetchQueueEnds(ctx context.Context, from replica.QueueSource, first, end me
 	req := remoting.QueueEndsRequest{First: int64(first), End: int64(end)}
 	for {
 		var page remoting.QueueEnds
-		switch _, err := from.Ask(ctx, remoting.ReqGetQueueEnds, &req, &page); {
+		switch err := from.AskOwn(ctx, ownreq.GetQueueEnds.Row, &req, &page); {
 		case replica.IsUnknownRequest(err):
 			return nil, errNoQueueEnds
 		case err != nil:

@@ -76,7 +76,7 @@ func (r Request[In, Out]) New(in In) *remoting.Command { return r.request(&in) }
 // Call sends in to the server at addr and returns its response. See whenUnknown for a server that
 // does not know the request.
 func (r Request[In, Out]) Call(ctx context.Context, invoke call.Invoker, addr string, in In) (out Out, err error) {
-	err = r.call(ctx, invoke, addr, &in, &out)
+	err = r.Exchange(ctx, invoke, addr, &in, &out)
 	return out, err
 }
 
@@ -129,7 +129,8 @@ func response(out any, err error) (*remoting.Command, error) {
 	return resp, encode(resp, out)
 }
 
-func (r Row) call(ctx context.Context, invoke call.Invoker, addr string, in, out any) error {
+// Exchange is Request.Call for types that this package cannot import. out is a pointer.
+func (r Row) Exchange(ctx context.Context, invoke call.Invoker, addr string, in, out any) error {
 	resp, err := invoke.Call(ctx, addr, r.request(in), nil)
 	if IsUnknown(err) {
 		return whenUnknown(r.Code, addr, err)

@@ -10,8 +10,8 @@ import (
 )
 
 // Requests among replicas, controllers and relays. The JSON bodies of 60110 and 60111 have types of
-// the packages replica and roles, which this package cannot import. The response to 60111 has users
-// only for a super user.
+// the packages replica and roles, which their callers pass to Row.Exchange. The response to 60111 has
+// users only for a super user.
 var (
 	ControllerRaft   = define[Bytes, Bytes](1900, "GANTRY_CONTROLLER_RAFT", Administrator)
 	GetQueueEnds     = define[remoting.QueueEndsRequest, remoting.QueueEnds](60100, "GANTRY_GET_QUEUE_ENDS", GetCluster)
