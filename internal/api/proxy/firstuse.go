@@ -1,11 +1,9 @@
 package proxy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"net/netip"
 	"slices"
 	"sync"
@@ -129,22 +127,6 @@ func (c *Cluster) createAt(ctx context.Context, template remoting.QueueData, top
 		return b.createBySend(ctx, topic, template.WriteQueueNums)
 	}
 	return err
-}
-
-// createBySend has a Java broker or an earlier release create a topic, by a send to a queue
-// that cannot exist. Both create the topic before they check the queue, and store nothing.
-// An administrator's request would need more rights, would ignore autoCreateTopicEnable, and
-// could overwrite a topic that was just created.
-func (b remote) createBySend(ctx context.Context, topic string, queues int32) error {
-	req := remoting.NewRequest(remoting.ReqSendMessage, &remoting.SendMessageRequest{
-		ProducerGroup: topic, Topic: topic, DefaultTopic: metadata.TemplateTopic, DefaultTopicQueueNums: queues, QueueID: math.MaxInt32,
-	})
-	req.Body = []byte{0} // without one, a Java broker fails before it looks at the topic
-	_, refused := b.call(ctx, req)
-	if _, err := b.topicConfig(ctx, topic); err != nil {
-		return cmp.Or(refused, err)
-	}
-	return nil
 }
 
 // awaitRoute fetches the route of a new topic until it lists the brokers that have created it.

@@ -14,9 +14,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// errNoRenewals says that a broker does not know GANTRY_RENEW_POP.
-var errNoRenewals = errors.New("the broker does not renew whole pops")
-
 // Renew takes one request at a Gantry broker, and one for each message at any other.
 func (b remote) Renew(ctx context.Context, held grpcapi.Held, d time.Duration) ([]popwire.Handle, error) {
 	renewed, err := b.renewPop(ctx, held, held.Handles[0], d)
@@ -43,26 +40,6 @@ func (b remote) renewPop(ctx context.Context, held grpcapi.Held, pop popwire.Han
 		return nil, err
 	}
 	return client.DecodeRenewal(resp, pop)
-}
-
-// lacksRenewals reports whether the server at addr has lately refused GANTRY_RENEW_POP. It is
-// asked again after idleLimit, because an upgrade keeps the address.
-func (c *Cluster) lacksRenewals(addr string) bool {
-	refused, ok := c.noRenewals.Load(addr)
-	return ok && time.Since(refused.(time.Time)) < idleLimit
-}
-
-// renewEach changes the invisible time of each message, which gives each a new handle.
-func (b remote) renewEach(ctx context.Context, held grpcapi.Held, d time.Duration) (renewed []popwire.Handle, _ error) {
-	for i, h := range held.Handles {
-		changed, err := b.ChangeInvisible(ctx, grpcapi.Receipt{Group: held.Group, Topic: held.Topic, Lite: held.Lite, Handle: h}, d)
-		if err == nil {
-			renewed = append(renewed, changed)
-		} else if !grpcapi.IsVoid(err) {
-			return append(renewed, held.Handles[i:]...), err
-		}
-	}
-	return renewed, nil
 }
 
 // checkHandle refuses a handle that is known to be stale. If its own time is over, another server

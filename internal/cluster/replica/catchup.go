@@ -226,12 +226,10 @@ func (n *Node) catchUpFrom(ctx context.Context, slave *profile, self int64) erro
 			return err
 		}
 	}
-	if empty && !theirs.java { // before the first record, because the next attempt will not find the log empty
-		if err := n.env.Broker.CatchUpRestoredMark(ctx, slave.Peer); err != nil && !IsUnknownRequest(err) {
+	if empty { // before the first record, because the next attempt will not find the log empty
+		if err := n.catchUpRestoredMark(ctx, theirs); err != nil {
 			return err
 		}
-	}
-	if empty {
 		if err := n.copyQueueEnds(ctx, theirs, theirs.first); err != nil {
 			return err
 		}

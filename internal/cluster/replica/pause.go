@@ -16,9 +16,6 @@ const (
 	electionTime = 2 * time.Second
 	// stragglerTime is how long a master that may choose its successor waits for more than one.
 	stragglerTime = 250 * time.Millisecond
-	// pollingTime is how long a successor without versions of the tables gets to poll them.
-	// That is enough for an earlier release of Gantry, but not for a Java broker.
-	pollingTime = mirrorInterval + 200*time.Millisecond
 )
 
 // ErrNoSuccessor says that no slave could take over from the master.

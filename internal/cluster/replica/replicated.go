@@ -5,9 +5,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"time"
-
-	"github.com/gantrymq/gantry/internal/settings"
 )
 
 // The members share an archive, so no fail-over brings back what was deleted there. A deletion
@@ -73,19 +70,6 @@ func (n *Node) isReplicatedTo(ctx context.Context, q *Quorum, version int64) boo
 		return !slices.ContainsFunc(q.set.electable(), func(id int64) bool { return !q.hasVersionLocked(id, version) })
 	}
 	return q.tables.savedBy(version)+q.pollingLocked() >= slaves
-}
-
-// pollingLocked counts the connected slaves of a classic master that acknowledge no versions and
-// poll the tables, such as Java brokers.
-//
-// The connection of such a slave shares the announcement of a Gantry slave if both come from one
-// host at the same time. At first it cannot be told from a stale connection of that Gantry slave.
-// But a stale connection is closed for its silence. So each one that has outlived that time is of
-// another slave, and those beyond the number of announced slaves poll.
-func (q *Quorum) pollingLocked() int {
-	staleFor := 2 * settings.HAMaxSilence.Of(q.config().Settings)
-	lasting := q.countLocked(func(s *slave) bool { return s.acksTables && time.Since(s.added) > staleFor })
-	return q.countLocked(func(s *slave) bool { return !s.acksTables }) + max(lasting-len(q.tables.saved), 0)
 }
 
 // electable returns the slaves that are in the controller's set, or may be.

@@ -248,23 +248,6 @@ func (n *Node) truncateDiverged(ctx context.Context, master *profile, theirEpoch
 	return theirs, nil
 }
 
-// keepMirroring polls a master whose tables have no versions until ctx ends. The
-// interval grows with the time that copying topics and groups takes, so that large tables
-// do not keep the master busy.
-func (n *Node) keepMirroring(ctx context.Context, master Peer, m Mirror) error {
-	var failures base.RefusalLog
-	for {
-		err := n.copyProgress(ctx, master, m)
-		began := time.Now()
-		if err = errors.Join(err, m.CopyConfig(ctx)); err != nil && ctx.Err() == nil {
-			failures.Note(n.env.Logger, slog.LevelWarn, causeOf(err), "cannot copy the master's tables", "err", err)
-		}
-		if !base.Sleep(ctx, min(max(mirrorInterval, 20*time.Since(began)), requestTimeout)) {
-			return ctx.Err()
-		}
-	}
-}
-
 // copyProgress fetches the master's consumer and delay offsets, and applies them once the
 // local log has all that the master had written by then.
 //

@@ -36,15 +36,7 @@ func (n *Node) beginTableCopy(ctx context.Context, master remoteLog) (tableCopy,
 		return tableCopy{}, err
 	}
 	if theirs.Version == 0 {
-		m := n.env.Broker.Mirror(master.Peer)
-		if err := n.version.set(VersionResponse{}); err != nil {
-			return tableCopy{}, err
-		}
-		_ = m.CopyConfig(ctx)
-		return tableCopy{
-			announce: func(context.Context) error { return nil },
-			run:      func(ctx context.Context) error { return n.keepMirroring(ctx, master.Peer, m) },
-		}, nil
+		return n.beginPolling(ctx, master.Peer)
 	}
 	m := n.env.Broker.ExactMirror(master.Peer)
 	_ = m.CopyChanges(ctx)
@@ -128,18 +120,14 @@ func (n *Node) catchUpTables(ctx context.Context, slave remoteLog, theirs Versio
 		}
 		return n.version.set(theirs)
 	}
-	// Two kinds of slave have no version. One that was restored from a back-up has the users, removals
-	// and purges that belong to its log. One that has followed a master of an early release may have
-	// removals that were undone. So removals count only if the whole log has come from that slave.
-	if theirs.Version > 0 || lost && !slave.java {
-		removals := lost || theirs.Version == own.Version
-		if theirs.Version == 0 {
-			removals = wasEmpty
-		}
-		err := n.env.Broker.CompleteTables(ctx, slave.Peer, removals)
-		if err != nil && (theirs.Version > 0 || !IsUnknownRequest(err)) { // an early release lacks the request
-			return err
-		}
+	var err error
+	if theirs.Version > 0 {
+		err = n.env.Broker.CompleteTables(ctx, slave.Peer, lost || theirs.Version == own.Version)
+	} else if lost {
+		err = n.completeWithoutVersion(ctx, slave, wasEmpty)
+	}
+	if err != nil {
+		return err
 	}
 	if n.version.isAfter(theirs) {
 		return nil

@@ -3,10 +3,6 @@ package replica
 import (
 	"context"
 	"time"
-
-	"github.com/gantrymq/gantry/internal/rpc/call"
-	"github.com/gantrymq/gantry/internal/rpc/ownreq"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // maxHold is the longest time for which a master holds a VersionRequest.
@@ -38,26 +34,6 @@ type VersionResponse struct {
 	// Unproven marks a classic master that confirms nothing without a slave, and has never had one
 	// that knows versions.
 	Unproven bool `json:"unproven,omitempty"`
-}
-
-// IsUnknownRequest reports whether err is the response of an earlier release to one of Gantry's
-// own requests. With access control, it refuses an unknown request to all but administrators.
-func IsUnknownRequest(err error) bool {
-	code := call.Code(err)
-	return code == remoting.CodeRequestCodeNotSupported || code == remoting.CodeNoPermission
-}
-
-// version returns the version of a peer's tables. It is the zero value for a broker that
-// has no versions.
-func (l remoteLog) version(ctx context.Context) (v VersionResponse, err error) {
-	if l.java {
-		return v, nil
-	}
-	err = l.AskOwn(ctx, ownreq.GetTablesVersion.Row, VersionRequest{}, &v)
-	if IsUnknownRequest(err) {
-		return v, nil
-	}
-	return v, err
 }
 
 // TablesVersion responds to a VersionRequest.

@@ -24,7 +24,7 @@ type ChangesRequest struct {
 	Topics uint64 `json:"topics,omitempty"`
 	// Removals asks for the removed topics.
 	Removals bool `json:"removals,omitempty"`
-	// RemovalsFrom makes that one page of them. Earlier releases respond with all.
+	// RemovalsFrom makes that one page of them.
 	RemovalsFrom *Removal `json:"removalsFrom,omitempty"`
 	// Formers asks, with Removals, for the former ends of removed topics, unless it is the FormerChanges of the response.
 	Formers *uint64 `json:"formers,omitempty"`
@@ -76,27 +76,26 @@ type Changes struct {
 	Removals map[string]message.PhysicalOffset `json:"removals,omitempty"`
 	Users    []byte                            `json:"users,omitempty"`
 	Versions metadata.VersionTable             `json:"versions,omitzero"`
-	// FormerChanges counts as the others do, and is missing in the response of an earlier release.
+	// FormerChanges counts as the others do.
 	FormerChanges uint64                `json:"formerChanges,omitempty"`
 	Formers       storeremovals.Formers `json:"formers,omitempty"`
 	// NextRemoval begins the next page of Removals, if there is one.
 	NextRemoval *Removal `json:"nextRemoval,omitempty"`
-	// Purges is missing in the response of an earlier release, which tells it from an empty table.
+	// Purges is in the response to PurgesFrom even if it is empty.
 	Purges    map[string]message.PhysicalOffset `json:"purges,omitzero"`
 	NextPurge *Removal                          `json:"nextPurge,omitempty"`
 	// KeepFrom is the master's lifetime.Keeper.KeepForSlaves.
 	KeepFrom *message.PhysicalOffset `json:"keepFrom,omitempty"`
-	// RetriesFrom is the master's lifetime.Keeper.RetriesForSlaves. Earlier releases do not send it.
+	// RetriesFrom is the master's lifetime.Keeper.RetriesForSlaves.
 	RetriesFrom *message.PhysicalOffset `json:"retriesFrom,omitempty"`
 	// LogStart is where the master's log begins. It comes in the response to CopyTimers.
 	LogStart message.PhysicalOffset `json:"logStart,omitempty"`
-	// WaitingFrom is the master's lifetime.Keeper.WaitingFrom. Earlier releases send neither it nor LeftOut.
+	// WaitingFrom is the master's lifetime.Keeper.WaitingFrom.
 	WaitingFrom *message.PhysicalOffset `json:"waitingFrom,omitempty"`
 	LeftOut     *lifetime.LeftOut       `json:"leftOut,omitempty"`
 	// Restored comes with Removals from a broker that has the file statefile.Restored, and is its content.
 	Restored []byte `json:"restored,omitempty"`
-	// ArchiveDigest is that of the archive's ledger, and is missing in the response of an earlier
-	// release. Archive is the ledger, if it differs from the one in the request.
+	// ArchiveDigest is that of the archive's ledger. Archive is the ledger, if it differs from the one in the request.
 	ArchiveDigest string          `json:"archiveDigest,omitempty"`
 	Archive       json.RawMessage `json:"archive,omitempty"`
 	// Handover comes with Removals from a master that has paused.

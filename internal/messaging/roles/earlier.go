@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -19,11 +20,13 @@ import (
 
 // This file has what RocketMQ and earlier releases of Gantry need. Some know no request of ours,
 // and get a mirror and a survey. Others ignore the fields of a ChangesRequest that came after them.
+// They respond to RemovalsFrom with all removals, and their Changes may lack FormerChanges, Purges,
+// RetriesFrom, WaitingFrom, LeftOut and ArchiveDigest.
 
 // askIfKnown is askChanges, but a broker that does not know the request has given no field.
 func askIfKnown(ctx context.Context, from replica.Peer, req ChangesRequest) (Changes, error) {
 	c, err := askChanges(ctx, from, req)
-	if replica.IsUnknownRequest(err) {
+	if ownreq.MayBeUnknown(err) {
 		return c, nil
 	}
 	return c, err
@@ -164,6 +167,18 @@ func (m *mirror) FetchProgress(ctx context.Context) (apply func(), err error) {
 }
 
 var errNoQueueEnds = errors.New("the broker does not know GANTRY_GET_QUEUE_ENDS")
+
+// askPageOfEnds returns a page of the ends of queues, or errNoQueueEnds.
+func askPageOfEnds(ctx context.Context, from replica.QueueSource, req *remoting.QueueEndsRequest) (page remoting.QueueEnds, err error) {
+	if from.Java {
+		return page, errNoQueueEnds
+	}
+	err = from.AskOwn(ctx, ownreq.GetQueueEnds.Row, req, &page)
+	if ownreq.MayBeUnknown(err) {
+		return page, errNoQueueEnds
+	}
+	return page, err
+}
 
 // surveyQueueEnds is CopyQueueEnds after errNoQueueEnds. A survey takes a request for each topic, which
 // would delay every fail-over. One is enough, because all later ends follow from the log.

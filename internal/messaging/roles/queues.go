@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
-	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -39,16 +38,10 @@ func (r *Roles) CopyQueueEnds(ctx context.Context, from replica.QueueSource, fir
 
 // fetchQueueEnds returns store.Replication.QueueEnds of another broker, or errNoQueueEnds.
 func fetchQueueEnds(ctx context.Context, from replica.QueueSource, first, end message.PhysicalOffset) (ends []store.QueueEnd, err error) {
-	if from.Java {
-		return nil, errNoQueueEnds
-	}
 	req := remoting.QueueEndsRequest{First: int64(first), End: int64(end)}
 	for {
-		var page remoting.QueueEnds
-		switch err := from.AskOwn(ctx, ownreq.GetQueueEnds.Row, &req, &page); {
-		case replica.IsUnknownRequest(err):
-			return nil, errNoQueueEnds
-		case err != nil:
+		page, err := askPageOfEnds(ctx, from, &req)
+		if err != nil {
 			return nil, err
 		}
 		for _, e := range page.Ends {

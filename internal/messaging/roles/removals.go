@@ -74,7 +74,7 @@ func askWithRemovals(ctx context.Context, from replica.Peer, req ChangesRequest,
 	return first, err
 }
 
-// askPurges returns the purged topics of another member, or nil if its release has no purges.
+// askPurges returns the purged topics of another member, or nil if it sends no Changes.Purges.
 // A purge during the call only moves a topic to a later page.
 func askPurges(ctx context.Context, from replica.Peer, ofMaster bool) (removals, error) {
 	page, err := askChanges(ctx, from, ChangesRequest{OfMaster: ofMaster, PurgesFrom: new(Removal)})

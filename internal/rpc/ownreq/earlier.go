@@ -11,6 +11,12 @@ import (
 // is RocketMQ or an earlier release. A caller asks if RocketMQ's own requests can do the job instead.
 func IsUnknown(err error) bool { return call.Code(err) == remoting.CodeRequestCodeNotSupported }
 
+// MayBeUnknown is IsUnknown for a caller that need not be an administrator. With access control, an
+// earlier release refuses an unknown request to all others.
+func MayBeUnknown(err error) bool {
+	return IsUnknown(err) || call.Code(err) == remoting.CodeNoPermission
+}
+
 // whenUnknown returns the error of a Call for which IsUnknown(err) holds.
 func whenUnknown(code int32, addr string, err error) error {
 	switch code {
