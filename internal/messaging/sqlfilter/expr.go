@@ -67,7 +67,7 @@ type node struct {
 	text    string
 	args    []*node
 	list    []string
-	set     map[string]struct{} // of list, if it is long
+	set     map[string]bool // of list, if it is long
 }
 
 // maxLinear is the length up to which a list is searched from front to back.
@@ -75,8 +75,7 @@ const maxLinear = 8
 
 func (n *node) holds(s string) bool {
 	if n.set != nil {
-		_, ok := n.set[s]
-		return ok
+		return n.set[s]
 	}
 	return slices.Contains(n.list, s)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"strconv"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 )
@@ -64,12 +65,7 @@ func digitValue(r rune) (int64, bool) {
 // it, a sign, NaN, Infinity, a decimal or hexadecimal number with or without
 // exponent, a suffix d or f. What is too large is infinite.
 func parseDecimal(s string) (float64, bool) {
-	for s != "" && s[0] <= ' ' {
-		s = s[1:]
-	}
-	for s != "" && s[len(s)-1] <= ' ' {
-		s = s[:len(s)-1]
-	}
+	s = strings.TrimFunc(s, func(r rune) bool { return r <= ' ' })
 	unsigned := s
 	if s != "" && (s[0] == '-' || s[0] == '+') {
 		unsigned = s[1:]

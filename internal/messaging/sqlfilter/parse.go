@@ -5,6 +5,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // Bounds of an expression. An expression of MaxLength bytes compiles to at most
@@ -16,29 +18,33 @@ const (
 )
 
 // Compile compiles an expression. The error is a *SyntaxError.
-func Compile(expression string) (*Expr, error) {
+func Compile(expression string) (_ *Expr, err error) {
 	if len(expression) > MaxLength {
 		return nil, refused(MaxLength, runtimeError, fmt.Sprintf("expression of %d bytes is longer than %d", len(expression), MaxLength))
 	}
+	defer func() {
+		switch r := recover().(type) {
+		case nil:
+		case *SyntaxError:
+			err = r
+		default:
+			panic(r)
+		}
+	}()
 	p := parser{lexer: newLexer(expression)}
-	if err := p.advance(); err != nil {
-		return nil, err
-	}
-	root, err := p.or()
-	if err != nil {
-		return nil, err
-	}
+	p.advance()
+	root := p.or()
 	if !p.atEnd() {
-		return nil, p.unexpected()
+		panic(p.unexpected())
 	}
-	if err := condition(root, 0); err != nil {
-		return nil, err
-	}
+	requireCondition(root, 0)
 	return &Expr{root: root}, nil
 }
 
 // parser is a recursive descent over the grammar of the package comment. Each
 // method begins at its first token and ends at the first token behind it.
+//
+// The first error ends the parse: it is a panic with a *SyntaxError, which Compile recovers.
 type parser struct {
 	lexer
 	tok    token
@@ -48,27 +54,21 @@ type parser struct {
 	depth  int      // of parentheses and prefix operators around tok
 }
 
-func (p *parser) advance() error {
-	p.want = 0
-	if p.looked {
-		p.tok, p.looked = p.ahead, false
-		return nil
-	}
-	var err error
-	p.tok, err = p.next()
-	return err
+func (p *parser) advance() {
+	p.tok = p.peek()
+	p.looked, p.want = false, 0
 }
 
 // peek returns the token behind the current one.
-func (p *parser) peek() (token, error) {
+func (p *parser) peek() token {
 	if !p.looked {
-		var err error
-		if p.ahead, err = p.next(); err != nil {
-			return token{}, err
+		t, err := p.next()
+		if err != nil {
+			panic(err)
 		}
-		p.looked = true
+		p.ahead, p.looked = t, true
 	}
-	return p.ahead, nil
+	return p.ahead
 }
 
 // at reports whether the current token is of kind k, and adds k to the expected
@@ -86,103 +86,79 @@ func (p *parser) atEnd() bool {
 }
 
 // expect consumes a token of kind k.
-func (p *parser) expect(k kind) error {
+func (p *parser) expect(k kind) {
 	if !p.at(k) {
-		return p.unexpected()
+		panic(p.unexpected())
 	}
-	return p.advance()
+	p.advance()
 }
 
-func (p *parser) unexpected() error { return unexpected(p.src, p.tok, p.want) }
+func (p *parser) unexpected() *SyntaxError { return unexpected(p.src, p.tok, p.want) }
 
-func (p *parser) or() (*node, error) { return p.chain(tokOr, opOr, p.and) }
+func (p *parser) or() *node { return p.chain(tokOr, opOr, p.and) }
 
-func (p *parser) and() (*node, error) { return p.chain(tokAnd, opAnd, p.equality) }
+func (p *parser) and() *node { return p.chain(tokAnd, opAnd, p.equality) }
 
 // chain parses operands between tokens of kind k into one node of kind o.
-func (p *parser) chain(k kind, o op, operand func() (*node, error)) (*node, error) {
+func (p *parser) chain(k kind, o op, operand func() *node) *node {
 	pos := p.tok.pos
-	left, err := operand()
-	if err != nil {
-		return nil, err
-	}
+	left := operand()
 	for p.at(k) {
-		if err := p.advance(); err != nil {
-			return nil, err
-		}
+		p.advance()
 		rightPos := p.tok.pos
-		right, err := operand()
-		if err != nil {
-			return nil, err
-		}
-		if err := condition(left, pos); err != nil {
-			return nil, err
-		}
-		if err := condition(right, rightPos); err != nil {
-			return nil, err
-		}
+		right := operand()
+		requireCondition(left, pos)
+		requireCondition(right, rightPos)
 		if left.op == o && right.depth < MaxDepth {
 			left.args = append(left.args, right)
 			left.depth = max(left.depth, right.depth+1)
-		} else if left, err = newNode(o, pos, left, right); err != nil {
-			return nil, err
+		} else {
+			left = newNode(o, pos, left, right)
 		}
 	}
-	return left, nil
+	return left
 }
 
-func (p *parser) equality() (*node, error) {
+func (p *parser) equality() *node {
 	pos := p.tok.pos
-	left, err := p.comparison()
-	for err == nil {
+	left := p.comparison()
+	for {
 		switch {
 		case p.at(tokEqual):
-			left, err = p.equal(opEqual, left, pos)
+			left = p.equal(opEqual, left, pos)
 		case p.at(tokNotEqual):
-			left, err = p.equal(opNotEqual, left, pos)
+			left = p.equal(opNotEqual, left, pos)
 		case p.at(tokIs):
-			left, err = p.isNull(left, pos)
+			left = p.isNull(left, pos)
 		default:
-			return left, nil
+			return left
 		}
 	}
-	return nil, err
 }
 
-func (p *parser) equal(o op, left *node, pos int) (*node, error) {
-	if err := p.advance(); err != nil {
-		return nil, err
-	}
+func (p *parser) equal(o op, left *node, pos int) *node {
+	p.advance()
 	rightPos := p.tok.pos
-	right, err := p.comparison()
-	if err != nil {
-		return nil, err
-	}
+	right := p.comparison()
 	switch {
 	case left.op == opUnknown:
-		return nil, refused(pos, runtimeError, "'NULL' cannot be compared.")
+		panic(refused(pos, runtimeError, "'NULL' cannot be compared."))
 	case right.op == opUnknown:
-		return nil, refused(rightPos, runtimeError, "'NULL' cannot be compared.")
+		panic(refused(rightPos, runtimeError, "'NULL' cannot be compared."))
 	case (left.op == opTrue || left.op == opFalse) && right.isConstant() && !right.op.isCondition():
-		return nil, refused(rightPos, runtimeError, fmt.Sprintf("'%s' cannot be compared with '%s'", clip(left.String()), clip(right.String())))
+		panic(refused(rightPos, runtimeError, fmt.Sprintf("'%s' cannot be compared with '%s'", clip(left.String()), clip(right.String()))))
 	}
 	return newNode(o, pos, left, right)
 }
 
-func (p *parser) isNull(left *node, pos int) (*node, error) {
-	if err := p.advance(); err != nil {
-		return nil, err
-	}
+func (p *parser) isNull(left *node, pos int) *node {
+	p.advance()
 	o := opIsNull
 	if p.at(tokNot) {
 		o = opIsNotNull
-		if err := p.advance(); err != nil {
-			return nil, err
-		}
+		p.advance()
 	}
-	if err := p.expect(tokNull); err != nil {
-		return nil, err
-	}
+	p.expect(tokNull)
 	return newNode(o, pos, left)
 }
 
@@ -196,45 +172,39 @@ var textual = [...]op{
 	tokContains: opContains, tokStartsWith: opStartsWith, tokEndsWith: opEndsWith,
 }
 
-func (p *parser) comparison() (*node, error) {
+func (p *parser) comparison() *node {
 	pos := p.tok.pos
-	left, err := p.unary()
-	for err == nil {
+	left := p.unary()
+	for {
 		switch {
 		case p.at(tokGreater), p.at(tokGreaterEqual), p.at(tokLess), p.at(tokLessEqual):
-			left, err = p.order(ordering[p.tok.kind], left, pos)
+			left = p.order(ordering[p.tok.kind], left, pos)
 		case p.at(tokContains), p.at(tokStartsWith), p.at(tokEndsWith):
-			left, err = p.textOperator(textual[p.tok.kind], left, pos)
+			left = p.textOperator(textual[p.tok.kind], left, pos)
 		case p.at(tokBetween):
-			left, err = p.between(opBetween, left, pos)
+			left = p.between(opBetween, left, pos)
 		case p.at(tokIn):
-			left, err = p.in(opIn, left, pos)
+			left = p.in(opIn, left, pos)
 		case p.at(tokNot):
-			left, err = p.notOperator(left, pos)
+			left = p.notOperator(left, pos)
 		default:
-			return left, nil
+			return left
 		}
 	}
-	return nil, err
 }
 
 // notOperator parses an operator that begins with NOT, such as NOT IN.
-func (p *parser) notOperator(left *node, pos int) (*node, error) {
-	behind, err := p.peek()
-	if err != nil {
-		return nil, err
-	}
+func (p *parser) notOperator(left *node, pos int) *node {
+	behind := p.peek()
 	switch behind.kind {
 	case tokContains, tokStartsWith, tokEndsWith, tokBetween, tokIn:
 	default:
 		// As upstream does it: the error is at NOT, and lists what may stand
 		// here instead of it or behind it.
 		p.want &^= 1 << tokNot
-		return nil, p.unexpected()
+		panic(p.unexpected())
 	}
-	if err := p.advance(); err != nil {
-		return nil, err
-	}
+	p.advance()
 	switch p.tok.kind {
 	case tokBetween:
 		return p.between(opNotBetween, left, pos)
@@ -244,151 +214,94 @@ func (p *parser) notOperator(left *node, pos int) (*node, error) {
 	return p.textOperator(textual[p.tok.kind]+1, left, pos) // NOT is the next op
 }
 
-func (p *parser) order(o op, left *node, pos int) (*node, error) {
-	if err := p.advance(); err != nil {
-		return nil, err
-	}
+func (p *parser) order(o op, left *node, pos int) *node {
+	p.advance()
 	rightPos := p.tok.pos
-	right, err := p.unary()
-	if err != nil {
-		return nil, err
-	}
-	if err := ordered(left, pos); err != nil {
-		return nil, err
-	}
-	if err := ordered(right, rightPos); err != nil {
-		return nil, err
-	}
+	right := p.unary()
+	requireOrdered(left, pos)
+	requireOrdered(right, rightPos)
 	return newNode(o, pos, left, right)
 }
 
-// ordered refuses an operand that cannot be a number.
-func ordered(n *node, pos int) error {
+// requireOrdered refuses an operand that cannot be a number.
+func requireOrdered(n *node, pos int) {
 	if n.op == opText || n.op.isCondition() {
-		return refused(pos, runtimeError, fmt.Sprintf("Value '%s' cannot be compared.", clip(n.String())))
+		panic(refused(pos, runtimeError, fmt.Sprintf("Value '%s' cannot be compared.", clip(n.String()))))
 	}
-	return nil
 }
 
-func (p *parser) between(o op, value *node, pos int) (*node, error) {
-	if err := p.advance(); err != nil {
-		return nil, err
-	}
+func (p *parser) between(o op, value *node, pos int) *node {
+	p.advance()
 	lowPos := p.tok.pos
-	low, err := p.unary()
-	if err != nil {
-		return nil, err
-	}
-	if err := p.expect(tokAnd); err != nil {
-		return nil, err
-	}
+	low := p.unary()
+	p.expect(tokAnd)
 	highPos := p.tok.pos
-	high, err := p.unary()
-	if err != nil {
-		return nil, err
-	}
+	high := p.unary()
 	if o == opBetween && low.isConstant() && high.isConstant() {
 		if low.op == opUnknown || high.op == opUnknown {
-			return nil, refused(lowPos, runtimeError, "Illegal values of between, values can not be null!")
+			panic(refused(lowPos, runtimeError, "Illegal values of between, values can not be null!"))
 		}
 		if l, h := constant(low), constant(high); isNumber(l) && isNumber(h) && compareNumbers(h, l) < 0 {
-			return nil, refused(lowPos, runtimeError, fmt.Sprintf(
-				"Illegal values of between, left value(%s) must less than or equal to right value(%s)", low, high))
+			panic(refused(lowPos, runtimeError, fmt.Sprintf(
+				"Illegal values of between, left value(%s) must less than or equal to right value(%s)", low, high)))
 		}
 	}
-	for _, operand := range []struct {
-		n   *node
-		pos int
-	}{{value, pos}, {low, lowPos}, {high, highPos}} {
-		if err := ordered(operand.n, operand.pos); err != nil {
-			return nil, err
-		}
-	}
+	requireOrdered(value, pos)
+	requireOrdered(low, lowPos)
+	requireOrdered(high, highPos)
 	return newNode(o, pos, value, low, high)
 }
 
-func (p *parser) textOperator(o op, left *node, pos int) (*node, error) {
-	if err := p.advance(); err != nil {
-		return nil, err
-	}
-	text, err := p.str()
-	if err != nil {
-		return nil, err
-	}
-	n, err := newNode(o, pos, left)
-	if err != nil {
-		return nil, err
-	}
+func (p *parser) textOperator(o op, left *node, pos int) *node {
+	p.advance()
+	text := p.str()
+	n := newNode(o, pos, left)
 	n.text = text
-	return n, nil
+	return n
 }
 
-func (p *parser) in(o op, left *node, pos int) (*node, error) {
-	if err := p.advance(); err != nil {
-		return nil, err
-	}
-	if err := p.expect(tokOpen); err != nil {
-		return nil, err
-	}
+func (p *parser) in(o op, left *node, pos int) *node {
+	p.advance()
+	p.expect(tokOpen)
 	var list []string
 	for {
 		if len(list) == MaxList {
-			return nil, refused(p.tok.pos, runtimeError, fmt.Sprintf("list of more than %d strings", MaxList))
+			panic(refused(p.tok.pos, runtimeError, fmt.Sprintf("list of more than %d strings", MaxList)))
 		}
-		s, err := p.str()
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, s)
+		list = append(list, p.str())
 		if !p.at(tokComma) {
 			break
 		}
-		if err := p.advance(); err != nil {
-			return nil, err
-		}
+		p.advance()
 	}
-	if err := p.expect(tokClose); err != nil {
-		return nil, err
-	}
+	p.expect(tokClose)
 	if left.op != opProperty {
-		return nil, refused(pos, runtimeError, "Expected a property for In expression, got: "+clip(left.String()))
+		panic(refused(pos, runtimeError, "Expected a property for In expression, got: "+clip(left.String())))
 	}
-	n, err := newNode(o, pos, left)
-	if err != nil {
-		return nil, err
-	}
+	n := newNode(o, pos, left)
 	n.list = list
 	if len(list) > maxLinear {
-		n.set = make(map[string]struct{}, len(list))
-		for _, s := range list {
-			n.set[s] = struct{}{}
-		}
+		n.set = base.SetOf(list)
 	}
-	return n, nil
+	return n
 }
 
 // str consumes a string and returns its value.
-func (p *parser) str() (string, error) {
+func (p *parser) str() string {
 	t := p.tok
-	if err := p.expect(tokString); err != nil {
-		return "", err
-	}
-	return strings.ReplaceAll(p.src[t.pos+1:t.end-1], "''", "'"), nil
+	p.expect(tokString)
+	return strings.ReplaceAll(p.src[t.pos+1:t.end-1], "''", "'")
 }
 
-func (p *parser) unary() (*node, error) {
+func (p *parser) unary() *node {
 	if p.depth++; p.depth > MaxDepth {
-		return nil, tooDeep(p.tok.pos)
+		panic(tooDeep(p.tok.pos))
 	}
 	defer func() { p.depth-- }()
 	pos := p.tok.pos
 	switch {
 	case p.at(tokMinus):
-		n, err := p.prefixed()
-		if err != nil {
-			return nil, err
-		}
-		return newNode(opNegate, pos, n)
+		return newNode(opNegate, pos, p.prefixed())
 	case p.at(tokPlus):
 		return p.prefixed()
 	case p.at(tokNot):
@@ -398,37 +311,28 @@ func (p *parser) unary() (*node, error) {
 }
 
 // prefixed consumes a prefix operator and returns its operand.
-func (p *parser) prefixed() (*node, error) {
-	if err := p.advance(); err != nil {
-		return nil, err
-	}
+func (p *parser) prefixed() *node {
+	p.advance()
 	return p.unary()
 }
 
-func (p *parser) not() (*node, error) {
+func (p *parser) not() *node {
 	pos := p.tok.pos
-	n, err := p.prefixed()
-	if err != nil {
-		return nil, err
-	}
-	if err := condition(n, pos); err != nil {
-		return nil, err
-	}
-	if n, err = newNode(opNot, pos, n); err != nil {
-		return nil, err
-	}
+	n := p.prefixed()
+	requireCondition(n, pos)
+	n = newNode(opNot, pos, n)
 	switch p.tok.kind {
 	case tokEqual, tokNotEqual, tokGreater, tokGreaterEqual, tokLess, tokLessEqual,
 		tokIs, tokIn, tokBetween, tokContains, tokStartsWith, tokEndsWith, tokNot:
-		return nil, refused(pos, runtimeError, fmt.Sprintf(
+		panic(refused(pos, runtimeError, fmt.Sprintf(
 			"Value '%s' cannot be compared. Put what NOT stands before into parentheses: NOT (... %s ...)",
-			clip(n.String()), p.src[p.tok.pos:p.tok.end]))
+			clip(n.String()), p.src[p.tok.pos:p.tok.end])))
 	}
-	return n, nil
+	return n
 }
 
-func (p *parser) primary() (*node, error) {
-	t := p.tok
+func (p *parser) primary() *node {
+	text, pos := p.src[p.tok.pos:p.tok.end], p.tok.pos
 	switch {
 	case p.at(tokTrue):
 		return p.leaf(&node{op: opTrue})
@@ -437,62 +341,47 @@ func (p *parser) primary() (*node, error) {
 	case p.at(tokNull):
 		return p.leaf(&node{op: opUnknown})
 	case p.at(tokInteger):
-		n, err := integerNode(p.src[t.pos:t.end], t.pos)
-		if err != nil {
-			return nil, err
-		}
-		return p.leaf(n)
+		return p.leaf(integerNode(text, pos))
 	case p.at(tokDecimal):
-		n, err := decimalNode(p.src[t.pos:t.end], t.pos)
-		if err != nil {
-			return nil, err
-		}
-		return p.leaf(n)
+		return p.leaf(decimalNode(text, pos))
 	case p.at(tokName):
-		return p.leaf(&node{op: opProperty, text: p.src[t.pos:t.end]})
+		return p.leaf(&node{op: opProperty, text: text})
 	case p.at(tokString):
-		s, err := p.str()
-		if err != nil {
-			return nil, err
-		}
-		return &node{op: opText, depth: 1, text: s}, nil
+		return &node{op: opText, depth: 1, text: p.str()}
 	case p.at(tokOpen):
-		if err := p.advance(); err != nil {
-			return nil, err
-		}
-		n, err := p.or()
-		if err != nil {
-			return nil, err
-		}
-		return n, p.expect(tokClose)
+		p.advance()
+		n := p.or()
+		p.expect(tokClose)
+		return n
 	}
-	return nil, p.unexpected()
+	panic(p.unexpected())
 }
 
 // leaf consumes the token that n was made of.
-func (p *parser) leaf(n *node) (*node, error) {
+func (p *parser) leaf(n *node) *node {
+	p.advance()
 	n.depth = 1
-	return n, p.advance()
+	return n
 }
 
-func integerNode(text string, pos int) (*node, error) {
+func integerNode(text string, pos int) *node {
 	text = strings.TrimRight(text, "lL")
 	i, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
-		return nil, overflow(pos, text)
+		panic(overflow(pos, text))
 	}
-	return &node{op: opInteger, integer: i}, nil
+	return &node{op: opInteger, integer: i}
 }
 
-func decimalNode(text string, pos int) (*node, error) {
+func decimalNode(text string, pos int) *node {
 	f, _ := strconv.ParseFloat(text, 64) // an error can only be the range
 	switch {
 	case math.IsInf(f, 0):
-		return nil, refused(pos, runtimeError, clip(text)+" is greater than 1.7976931348623157E308")
+		panic(refused(pos, runtimeError, clip(text)+" is greater than 1.7976931348623157E308"))
 	case f == 0 && !isZero(text):
-		return nil, refused(pos, runtimeError, clip(text)+" is less than 4.9E-324")
+		panic(refused(pos, runtimeError, clip(text)+" is less than 4.9E-324"))
 	}
-	return &node{op: opDecimal, decimal: f}, nil
+	return &node{op: opDecimal, decimal: f}
 }
 
 // isZero reports whether a decimal literal is zero by its digits.
@@ -501,27 +390,26 @@ func isZero(text string) bool {
 	return strings.Trim(mantissa, "0.") == ""
 }
 
-// condition refuses an operand of AND, OR or NOT, or a whole expression, that
+// requireCondition refuses an operand of AND, OR or NOT, or a whole expression, that
 // is neither a condition nor a property. pos is where it begins.
-func condition(n *node, pos int) error {
-	if n.op.isCondition() || n.op == opProperty {
-		return nil
+func requireCondition(n *node, pos int) {
+	if !n.op.isCondition() && n.op != opProperty {
+		panic(refused(pos, parseException, "Expression will not result in a boolean value: "+clip(n.String())))
 	}
-	return refused(pos, parseException, "Expression will not result in a boolean value: "+clip(n.String()))
 }
 
 // newNode makes an inner node. pos is where it begins.
-func newNode(o op, pos int, args ...*node) (*node, error) {
+func newNode(o op, pos int, args ...*node) *node {
 	n := &node{op: o, depth: 1, args: args}
 	for _, arg := range args {
 		n.depth = max(n.depth, arg.depth+1)
 	}
 	if n.depth > MaxDepth {
-		return nil, tooDeep(pos)
+		panic(tooDeep(pos))
 	}
-	return n, nil
+	return n
 }
 
-func tooDeep(pos int) error {
+func tooDeep(pos int) *SyntaxError {
 	return refused(pos, runtimeError, fmt.Sprintf("expression is nested deeper than %d", MaxDepth))
 }
