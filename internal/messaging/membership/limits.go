@@ -48,22 +48,19 @@ func checkLen(field string, n, limit int, what string) error {
 
 // checkHeartbeat checks what can be judged without knowing anything else.
 func checkHeartbeat(hb *remoting.Heartbeat) error {
-	if err := checkName("clientID", hb.ClientID, maxClientIDLen); err != nil {
-		return err
-	}
-	if err := checkLen("producerDataSet", len(hb.Producers), maxGroups, "groups"); err != nil {
-		return err
-	}
-	if err := checkLen("consumerDataSet", len(hb.Consumers), maxGroups, "groups"); err != nil {
-		return err
-	}
-	for i := range hb.Producers {
-		if err := checkProducer(&hb.Producers[i]); err != nil {
-			return err
-		}
-	}
-	for i := range hb.Consumers {
-		if err := checkConsumer(&hb.Consumers[i]); err != nil {
+	return cmp.Or(
+		checkName("clientID", hb.ClientID, maxClientIDLen),
+		checkLen("producerDataSet", len(hb.Producers), maxGroups, "groups"),
+		checkLen("consumerDataSet", len(hb.Consumers), maxGroups, "groups"),
+		checkEach(hb.Producers, checkProducer),
+		checkEach(hb.Consumers, checkConsumer),
+	)
+}
+
+// checkEach returns the error of the first item that has one.
+func checkEach[T any](items []T, check func(*T) error) error {
+	for i := range items {
+		if err := check(&items[i]); err != nil {
 			return err
 		}
 	}
@@ -87,39 +84,26 @@ func checkProducer(p *remoting.ProducerData) error {
 }
 
 func checkConsumer(c *remoting.ConsumerData) error {
-	if err := checkName("consumerDataSet.groupName", c.GroupName, maxNameLen); err != nil {
-		return err
-	}
-	if err := checkLen("subscriptionDataSet", len(c.Subscriptions), maxSubscriptions, "topics"); err != nil {
-		return err
-	}
-	for i := range c.Subscriptions {
-		if err := checkSubscription(&c.Subscriptions[i]); err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(
+		checkName("consumerDataSet.groupName", c.GroupName, maxNameLen),
+		checkLen("subscriptionDataSet", len(c.Subscriptions), maxSubscriptions, "topics"),
+		checkEach(c.Subscriptions, checkSubscription),
+	)
 }
 
 func checkSubscription(s *remoting.Subscription) error {
-	if err := checkName("subscriptionDataSet.topic", s.Topic, maxNameLen); err != nil {
-		return err
-	}
-	if err := checkLen("subscriptionDataSet.subString", len(s.SubString), maxExpressionLen, "bytes"); err != nil {
-		return err
-	}
-	if err := checkLen("subscriptionDataSet.expressionType", len(s.ExpressionType), maxNameLen, "bytes"); err != nil {
-		return err
-	}
-	if err := checkLen("subscriptionDataSet.codeSet", len(s.Codes), maxTags, "codes"); err != nil {
-		return err
-	}
+	tagsInExpression := 0
 	if len(s.Tags) == 0 && isTag(s.ExpressionType) { // then they are taken from the expression
-		if err := checkLen("subscriptionDataSet.subString", strings.Count(s.SubString, "||")+1, maxTags, "tags"); err != nil {
-			return err
-		}
+		tagsInExpression = strings.Count(s.SubString, "||") + 1
 	}
-	return checkTags("subscriptionDataSet.tagsSet", s.Tags)
+	return cmp.Or(
+		checkName("subscriptionDataSet.topic", s.Topic, maxNameLen),
+		checkLen("subscriptionDataSet.subString", len(s.SubString), maxExpressionLen, "bytes"),
+		checkLen("subscriptionDataSet.expressionType", len(s.ExpressionType), maxNameLen, "bytes"),
+		checkLen("subscriptionDataSet.codeSet", len(s.Codes), maxTags, "codes"),
+		checkLen("subscriptionDataSet.subString", tagsInExpression, maxTags, "tags"),
+		checkTags("subscriptionDataSet.tagsSet", s.Tags),
+	)
 }
 
 func checkTags(field string, tags []string) error {

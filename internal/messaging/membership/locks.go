@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
@@ -36,25 +37,17 @@ func newLocks(opts *Options) *Locks {
 }
 
 func checkLocks(b *remoting.LockBatch) error {
-	if err := checkName("consumerGroup", b.ConsumerGroup, maxNameLen); err != nil {
-		return err
-	}
-	if err := checkName("clientId", b.ClientID, maxClientIDLen); err != nil {
-		return err
-	}
-	if err := checkLen("mqSet", len(b.Queues), maxLockBatch, "queues"); err != nil {
-		return err
-	}
-	for i := range b.Queues {
-		// A queue is only the name of its lock, so it may lack a topic, as in Java.
-		if err := checkLen("mqSet.topic", len(b.Queues[i].Topic), maxNameLen, "bytes"); err != nil {
-			return err
-		}
-		if err := checkLen("mqSet.brokerName", len(b.Queues[i].BrokerName), maxNameLen, "bytes"); err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(
+		checkName("consumerGroup", b.ConsumerGroup, maxNameLen),
+		checkName("clientId", b.ClientID, maxClientIDLen),
+		checkLen("mqSet", len(b.Queues), maxLockBatch, "queues"),
+		checkEach(b.Queues, checkLockedQueue),
+	)
+}
+
+// A queue is only the name of its lock, so it may lack a topic, as in Java.
+func checkLockedQueue(q *remoting.MessageQueue) error {
+	return cmp.Or(checkLen("mqSet.topic", len(q.Topic), maxNameLen, "bytes"), checkLen("mqSet.brokerName", len(q.BrokerName), maxNameLen, "bytes"))
 }
 
 func costOfLock(group string, q *remoting.MessageQueue, clientID string) int64 {

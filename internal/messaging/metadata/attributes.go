@@ -81,19 +81,10 @@ func (a attribute) verify(name, value string) error {
 		}
 		return nil
 	}
-	for _, v := range a.oneOf {
-		if v == value {
-			return nil
-		}
+	if slices.Contains(a.oneOf, value) {
+		return nil
 	}
 	return invalid("value ", strconv.Quote(value), " of attribute ", name, " is none of ", strings.Join(a.oneOf, ", "))
-}
-
-func (a attribute) lacks(value string) string {
-	if a.lacking == nil {
-		return ""
-	}
-	return a.lacking(value)
 }
 
 // An idleAttribute is an attribute in a file that has no effect on this broker.
@@ -106,11 +97,7 @@ func warnOfIdle[E any](f *file, known map[string]attribute, entries map[string]E
 	owners := make(map[idleAttribute][]string)
 	for owner, e := range entries {
 		for name, value := range attributesOf(e) {
-			why := "it is not known"
-			if a, ok := known[name]; ok {
-				why = a.lacks(value)
-			}
-			if idle := (idleAttribute{name, why}); why != "" {
+			if idle := (idleAttribute{name, lacksOf(known, name, value)}); idle.why != "" {
 				owners[idle] = append(owners[idle], owner)
 			}
 		}

@@ -199,7 +199,7 @@ func (f *Filters) registerLocked(group string, s *remoting.Subscription) error {
 	expr, err := compile(s.ExpressionType, s.SubString)
 	if known {
 		// The old expression is removed even if the new one does not compile.
-		f.removeLocked(s.Topic, old)
+		f.removeLocked(s.Topic, func(e *Filter) bool { return e == old })
 	}
 	if err != nil {
 		return err
@@ -277,52 +277,31 @@ func (f *Filters) setLiveLocked(group string, topics map[string]bool) {
 
 // forgetLocked removes the filters that have been dead since limit or longer.
 func (f *Filters) forgetLocked(limit int64) {
-	f.replaceLocked(func(e *Filter) *Filter {
-		if e.Dead() && e.DeadTime <= limit {
-			return nil
+	for topic := range f.table.all() {
+		f.removeLocked(topic, func(e *Filter) bool { return e.Dead() && e.DeadTime <= limit })
+	}
+}
+
+// removeLocked removes the filters of a topic that match.
+func (f *Filters) removeLocked(topic string, match func(*Filter) bool) {
+	if !slices.ContainsFunc(f.onTopic(topic), match) {
+		return
+	}
+	var kept []*Filter
+	for _, e := range f.onTopic(topic) {
+		if match(e) {
+			f.mu.count--
+			f.mu.bytes -= len(e.Expression)
+		} else {
+			kept = append(kept, e)
 		}
-		return e
-	})
-}
-
-// removeLocked removes one filter of a topic.
-func (f *Filters) removeLocked(topic string, e *Filter) {
-	list := slices.DeleteFunc(slices.Clone(f.onTopic(topic)), func(x *Filter) bool { return x == e })
-	f.setLocked(topic, list)
-	f.mu.count--
-	f.mu.bytes -= len(e.Expression)
-	f.file.changes.Add(1)
-}
-
-func (f *Filters) setLocked(topic string, list []*Filter) {
-	if len(list) == 0 {
+	}
+	if len(kept) == 0 {
 		f.table.remove(topic)
 	} else {
-		f.table.set(topic, list)
+		f.table.set(topic, kept)
 	}
-}
-
-// replaceLocked replaces each filter by the result of fn; nil removes it.
-func (f *Filters) replaceLocked(fn func(*Filter) *Filter) {
-	for topic, list := range f.table.all() { // changes make copies of what is walked over
-		var replaced []*Filter // nil: all of list stays
-		for i, e := range list {
-			r := fn(e)
-			if r != e && replaced == nil {
-				replaced = append(make([]*Filter, 0, len(list)), list[:i]...)
-			}
-			if r == nil {
-				f.mu.count--
-				f.mu.bytes -= len(e.Expression)
-			} else if replaced != nil {
-				replaced = append(replaced, r)
-			}
-		}
-		if replaced != nil {
-			f.setLocked(topic, replaced)
-			f.file.changes.Add(1)
-		}
-	}
+	f.file.changes.Add(1)
 }
 
 // Save forgets filters that have been dead for a day and writes

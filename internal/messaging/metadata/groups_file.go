@@ -63,13 +63,7 @@ func (c *groupsContent) entry(name string, v []byte) error {
 	// They alias the whole file.
 	e.config.RetryPolicy = slices.Clone(e.config.RetryPolicy)
 	e.config.SubscriptionDataSet = slices.Clone(e.config.SubscriptionDataSet)
-	err := eachMember(v, func(member string, value []byte) error {
-		if groupMembers[member] {
-			return nil
-		}
-		return e.unknown.keep(member, value)
-	})
-	if err != nil {
+	if err := e.unknown.keepOthers(v, groupMembers); err != nil {
 		return in(name, err)
 	}
 	delete(c.entries, name) // the last duplicate wins

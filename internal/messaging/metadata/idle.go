@@ -8,8 +8,11 @@ func TopicAttributeLacks(name, value string) string { return lacksOf(topicAttrib
 func GroupAttributeLacks(name, value string) string { return lacksOf(groupAttributes, name, value) }
 
 func lacksOf(known map[string]attribute, name, value string) string {
-	if a, ok := known[name]; ok {
-		return a.lacks(value)
+	switch a, ok := known[name]; {
+	case !ok:
+		return "it is not known"
+	case a.lacking != nil:
+		return a.lacking(value)
 	}
-	return "it is not known"
+	return ""
 }

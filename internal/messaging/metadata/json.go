@@ -82,6 +82,16 @@ func (u *unknown) keep(name string, value []byte) error {
 	return nil
 }
 
+// keepOthers keeps the members of obj that are not known.
+func (u *unknown) keepOthers(obj []byte, known map[string]bool) error {
+	return eachMember(obj, func(name string, value []byte) error {
+		if known[name] {
+			return nil
+		}
+		return u.keep(name, value)
+	})
+}
+
 // appendTo adds the members to the object that dst ends with.
 func (u unknown) appendTo(dst []byte) []byte {
 	if len(u) == 0 {

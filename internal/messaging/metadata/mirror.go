@@ -198,16 +198,11 @@ func (o *Offsets) PendingResets() OffsetTable {
 		return nil
 	}
 	table := make(OffsetTable)
-	for i := range o.shards {
-		s := &o.shards[i]
-		s.RLock()
-		for p, g := range s.pairs {
-			if len(g.resets) > 0 {
-				table[p.String()] = maps.Clone(g.resets)
-			}
+	eachIn(o.shards[:], func(p pair, g *groupOffsets) {
+		if len(g.resets) > 0 {
+			table[p.String()] = maps.Clone(g.resets)
 		}
-		s.RUnlock()
-	}
+	})
 	return table
 }
 

@@ -317,10 +317,7 @@ func (o *Offsets) Topics(group string) []string {
 // TopicsByGroup is Topics for all groups, in one walk through the table.
 func (o *Offsets) TopicsByGroup() map[string][]string {
 	all := make(map[string][]string)
-	namesIn(o.shards[:], func(p pair) (string, bool) {
-		all[p.group] = append(all[p.group], p.topic)
-		return "", false
-	})
+	eachIn(o.shards[:], func(p pair, _ *groupOffsets) { all[p.group] = append(all[p.group], p.topic) })
 	for _, topics := range all {
 		slices.Sort(topics)
 	}
@@ -332,18 +329,24 @@ func (o *Offsets) Groups(topic string) []string {
 	return namesIn(o.shardsOf(topic), func(p pair) (string, bool) { return p.group, p.topic == topic })
 }
 
-func namesIn(shards []offsetShard, of func(pair) (string, bool)) []string {
-	var names []string
+// eachIn calls visit with the offsets of each topic and group, while their shard is locked for reading.
+func eachIn(shards []offsetShard, visit func(pair, *groupOffsets)) {
 	for i := range shards {
 		s := &shards[i]
 		s.RLock()
-		for p := range s.pairs {
-			if name, ok := of(p); ok {
-				names = append(names, name)
-			}
+		for p, g := range s.pairs {
+			visit(p, g)
 		}
 		s.RUnlock()
 	}
+}
+
+func namesIn(shards []offsetShard, of func(pair) (string, bool)) (names []string) {
+	eachIn(shards, func(p pair, _ *groupOffsets) {
+		if name, ok := of(p); ok {
+			names = append(names, name)
+		}
+	})
 	slices.Sort(names)
 	return names
 }
@@ -460,14 +463,7 @@ func (o *Offsets) Version() remoting.DataVersion {
 func (o *Offsets) Table() *remoting.ConsumerOffsets {
 	version := o.Version()
 	table := make(map[string]map[int32]int64)
-	for i := range o.shards {
-		s := &o.shards[i]
-		s.RLock()
-		for p, g := range s.pairs {
-			table[p.String()] = g.byID()
-		}
-		s.RUnlock()
-	}
+	eachIn(o.shards[:], func(p pair, g *groupOffsets) { table[p.String()] = g.byID() })
 	return &remoting.ConsumerOffsets{DataVersion: &version, OffsetTable: table}
 }
 

@@ -216,15 +216,7 @@ func (w *offsetsWriter) write(entries []offsetsEntry) {
 
 // count returns how many pairs and queues there are, roughly.
 func (o *Offsets) count() (pairs, queues int) {
-	for i := range o.shards {
-		s := &o.shards[i]
-		s.RLock()
-		pairs += len(s.pairs)
-		for _, g := range s.pairs {
-			queues += len(g.queues)
-		}
-		s.RUnlock()
-	}
+	eachIn(o.shards[:], func(_ pair, g *groupOffsets) { pairs, queues = pairs+1, queues+len(g.queues) })
 	return pairs, queues
 }
 

@@ -98,15 +98,10 @@ func checkTopicList(value string) error {
 // Readers returns, by topic, the groups with offsets there for which match is true.
 func (o *Offsets) Readers(match func(group, topic string) bool) map[string][]string {
 	readers := make(map[string][]string)
-	for i := range o.shards {
-		s := &o.shards[i]
-		s.RLock()
-		for p := range s.pairs {
-			if match(p.group, p.topic) {
-				readers[p.topic] = append(readers[p.topic], p.group)
-			}
+	eachIn(o.shards[:], func(p pair, _ *groupOffsets) {
+		if match(p.group, p.topic) {
+			readers[p.topic] = append(readers[p.topic], p.group)
 		}
-		s.RUnlock()
-	}
+	})
 	return readers
 }

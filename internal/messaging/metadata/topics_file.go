@@ -81,13 +81,7 @@ func topicOf(name string, v []byte) (*topicEntry, error) {
 		return nil, err
 	}
 	e.config.TopicName = name
-	err := eachMember(v, func(member string, value []byte) error {
-		if topicMembers[member] {
-			return nil
-		}
-		return e.unknown.keep(member, value)
-	})
-	return e, err
+	return e, e.unknown.keepOthers(v, topicMembers)
 }
 
 func (e *topicEntry) servable() error {
