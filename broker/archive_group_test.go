@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/store"
 )
@@ -51,9 +52,9 @@ func TestSlaveArchivesWhatItsMasterLacks(t *testing.T) {
 		b = g.startWithArchive(disk, "/b", "")
 		b.awaitLogged("the offsets 0 to 0 of T/0 are missing")
 		g.startWithArchive(disk, "/a", asSlave)
-		b.until("the repair", func() bool { return len(b.b.ops.ArchiveStatus().Holes) == 0 })
+		b.until("the repair", func() bool { return len(b.b.ops.Archive().Status().Holes) == 0 })
 		b.awaitBodies("old", "new")
-		if s := b.b.ops.ArchiveStatus(); s.Dropped > 0 || s.Dispute != "" {
+		if s := b.b.ops.Archive().Status(); s.Dropped > 0 || s.Dispute != "" {
 			t.Errorf("the status is %+v", s)
 		}
 	})
@@ -78,7 +79,7 @@ func TestPromotedSlaveOwnsTheArchiveWithoutAnOperator(t *testing.T) {
 
 		b = g.startArchiving(disk, "/b", "")
 		time.Sleep(time.Minute)
-		if s := b.b.ops.ArchiveStatus(); s.Dispute != "" {
+		if s := b.b.ops.Archive().Status(); s.Dispute != "" {
 			t.Fatalf("the promoted slave says: %s", s.Dispute)
 		}
 
@@ -86,7 +87,7 @@ func TestPromotedSlaveOwnsTheArchiveWithoutAnOperator(t *testing.T) {
 		o := g.options(disk, "archiveLocation=/archive")
 		o.Dir, o.Config.NameServers = "/a", nil
 		a = g.startWith(o)
-		b.until("the dispute", func() bool { return strings.Contains(b.b.ops.ArchiveStatus().Dispute, "directory /a") })
+		b.until("the dispute", func() bool { return strings.Contains(b.b.ops.Archive().Status().Dispute, "directory /a") })
 		stopBroker(t, a.b)
 		g.startArchiving(disk, "/a", asSlave)
 		b.awaitLogged("owns its archive again")
@@ -128,7 +129,7 @@ func TestSuccessorRestoresATopicAndItsSlaveKnowsTheEnds(t *testing.T) {
 		a.Send("T", 0, "three")
 		a.awaitBodies("one", "two", "three")
 		b.awaitBodies("one", "two", "three")
-		if n, err := a.b.ops.PurgeTopic(t.Context(), "T", math.MaxInt64, true); n != 3 || err != nil {
+		if n, err := a.b.ops.Purge(t.Context(), archived.Purge{Topic: "T", Before: math.MaxInt64, DryRun: true}); n != 3 || err != nil {
 			t.Errorf("a purge would end %d messages: %v", n, err)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
@@ -38,7 +39,7 @@ func TestArchiveOutlastsChangesThatNoSlaveHas(t *testing.T) {
 		stopBroker(t, slave.b)
 		master.awaitSlaves(0)
 
-		if _, err := master.b.ops.PurgeTopic(t.Context(), "T", math.MaxInt64, false); !errors.Is(err, replica.ErrNoSlave) {
+		if _, err := master.b.ops.Purge(t.Context(), archived.Purge{Topic: "T", Before: math.MaxInt64}); !errors.Is(err, replica.ErrNoSlave) {
 			t.Errorf("purge: %v", err)
 		}
 		master.wantBodies("T", 0, "kept")
@@ -69,7 +70,7 @@ func TestCompactionWaitsForAnAsynchronousSlave(t *testing.T) {
 		master = g.startWithArchive(disk, "/a", "")
 		master.Send("T", 0, "new", message.PropKeys, "k")
 		for range 3 { // each copy takes a pass, and compaction looks at the queue as often
-			master.until("the copy", func() bool { return master.b.ops.ArchiveStatus().Topics[0].Pending == 0 })
+			master.until("the copy", func() bool { return master.b.ops.Archive().Status().Topics[0].Pending == 0 })
 			master.Send("T", 0, "new", message.PropKeys, "k")
 		}
 		master.awaitBodies("old", "new", "new", "new", "new")

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/tools/backup"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -96,7 +97,7 @@ func testRestoreUndoesWhatHappenedToTheArchive(t *testing.T, location string) {
 	before := moment()
 
 	r.Send("Prices", 0, "wrong", "KEYS", "a")
-	_, err := r.b.ops.PurgeTopic(t.Context(), "Purged", math.MaxInt64, false)
+	_, err := r.b.ops.Purge(t.Context(), archived.Purge{Topic: "Purged", Before: math.MaxInt64})
 	if err := errors.Join(err, r.b.ops.DeleteTopic(t.Context(), "Deleted")); err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +120,7 @@ func testRestoreUndoesWhatHappenedToTheArchive(t *testing.T, location string) {
 	back.wantWhole(t, "Prices", "a1 b2")
 	back.wantWhole(t, "Purged", "a1 b1 b2")
 	for _, broker := range []*rig{back, later} {
-		if st := broker.b.ops.ArchiveStatus(); st.Errors+st.Dropped > 0 {
+		if st := broker.b.ops.Archive().Status(); st.Errors+st.Dropped > 0 {
 			t.Errorf("%s: %+v", broker.b.opts.Dir, st)
 		}
 	}
@@ -183,7 +184,7 @@ func restoreShared(t *testing.T, disk vfs.FS, backupDir, out string) {
 
 func (r *rig) purgeBefore(t *testing.T, ms int64) {
 	t.Helper()
-	if _, err := r.b.ops.PurgeTopic(t.Context(), "T", ms, false); err != nil {
+	if _, err := r.b.ops.Purge(t.Context(), archived.Purge{Topic: "T", Before: ms}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -299,7 +300,7 @@ func TestBackupHasWhatRestoreTopicHasBroughtBack(t *testing.T) {
 		r.outliveTheLog(t)
 		r.Send("Purged", 0, "logged")
 		r.Send("Deleted", 0, "logged")
-		_, purgeErr := r.b.ops.PurgeTopic(t.Context(), "Purged", math.MaxInt64, false)
+		_, purgeErr := r.b.ops.Purge(t.Context(), archived.Purge{Topic: "Purged", Before: math.MaxInt64})
 		err = errors.Join(err, purgeErr, r.b.ops.DeleteTopic(t.Context(), "Deleted"))
 		time.Sleep(10 * time.Second)
 		for _, topic := range topics {

@@ -72,7 +72,7 @@ func TestStoppingServerDeliversWhatItHasPopped(t *testing.T) {
 			Group: &pb.Resource{Name: "CG"}, MessageQueue: &pb.MessageQueue{Topic: &pb.Resource{Name: "T"}}, BatchSize: 1, InvisibleDuration: durationpb.New(time.Hour),
 		})
 		master.must(err)
-		master.until("the pop", func() bool { return master.b.ops.InFlight("CG", "T", 0).Count == 1 })
+		master.until("the pop", func() bool { return master.b.ops.Pops().InFlight("CG", "T", 0).Count == 1 })
 		endpoint.stop()
 		status, _ := stream.Recv()
 		if got, err := stream.Recv(); string(got.GetMessage().GetBody()) != "m" {

@@ -34,7 +34,7 @@ func (h *storeHooks) install(so *store.Options, counters *stats.Counters) {
 	// The program's own KeepFrom is among the holds; see holdSources.
 	so.KeepFrom = func() message.PhysicalOffset {
 		if o := h.ops.Load(); o != nil {
-			return o.KeepFrom()
+			return o.Lifetime().KeepFrom()
 		}
 		return lifetime.Unknown
 	}
@@ -54,7 +54,8 @@ func (h *storeHooks) install(so *store.Options, counters *stats.Counters) {
 	}
 	so.KeepQueueEnds = func() bool {
 		o := h.ops.Load()
-		return o != nil && o.HasArchive() || own.KeepQueueEnds != nil && own.KeepQueueEnds()
+		// An archive is found by queue offsets.
+		return o != nil && o.Archive().InUse() || own.KeepQueueEnds != nil && own.KeepQueueEnds()
 	}
 	so.Events.Arrived = func(a store.Arrival) {
 		if o := h.ops.Load(); o != nil {

@@ -37,7 +37,7 @@ func BenchmarkIdleArchive(b *testing.B) {
 	put("Other", 0, logFile*3/4) // it closes the log file
 	time.Sleep(45 * time.Second) // for the copies, and until the archive rests
 	var copies int64
-	for _, topic := range br.ops.ArchiveStatus().Topics {
+	for _, topic := range br.ops.Archive().Status().Topics {
 		copies += topic.Archived
 	}
 	if copies != topics*queues {

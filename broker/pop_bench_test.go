@@ -89,7 +89,7 @@ func BenchmarkPopAgainstPull(b *testing.B) {
 				})
 			}
 			wg.Wait()
-			if ways[i].took += time.Since(began); br.ops.InFlight(group, "T", 0).Count > 0 {
+			if ways[i].took += time.Since(began); br.ops.Pops().InFlight(group, "T", 0).Count > 0 {
 				b.Fatalf("%s leaves messages in flight", way.name)
 			}
 		}

@@ -79,7 +79,7 @@ func TestFailOverKeepsPopsAndAcks(t *testing.T) {
 			a.wantPop(tc.ordered, "")
 			_, err := a.b.ops.ChangeInvisible(t.Context(), "CG", "T", h[2], 0)
 			a.must(err)
-			a.until("the redelivery", func() bool { return tc.ordered || a.b.ops.InFlight("CG", "T", 0).Count == 0 })
+			a.until("the redelivery", func() bool { return tc.ordered || a.b.ops.Pops().InFlight("CG", "T", 0).Count == 0 })
 			a.wantPop(tc.ordered, "never")
 		})
 	}

@@ -76,14 +76,14 @@ func TestSlaveKeepsTheMessagesInFlightOfAGroupWithKeepUnread(t *testing.T) {
 		if a.must(err); len(popped.Messages) != 1 {
 			t.Fatalf("popped %v", popped)
 		}
-		if from := b.b.ops.KeepFrom(); from != math.MaxInt64 {
+		if from := b.b.ops.Lifetime().KeepFrom(); from != math.MaxInt64 {
 			t.Errorf("without the attribute the slave keeps the log from %d", from)
 		}
 		group := remoting.NewGroupConfig("CG")
 		group.Attributes = map[string]string{"+keep.unread": "true"}
 		a.must(a.b.ops.UpdateGroups(group))
 		b.wantOffset(1)
-		if from := b.b.ops.KeepFrom(); from != 0 {
+		if from := b.b.ops.Lifetime().KeepFrom(); from != 0 {
 			t.Errorf("the slave keeps the log only from %d", from)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -211,7 +212,7 @@ func TestLeftOutMessagesEndByAgeOrPurge(t *testing.T) {
 	})
 	runWithGroup(t, "purge", func(t *testing.T, g *replicaGroup) {
 		late, _ := g.lateMaster(nil)
-		_, err := late.b.ops.PurgeTopic(t.Context(), "T", time.Now().UnixMilli(), false)
+		_, err := late.b.ops.Purge(t.Context(), archived.Purge{Topic: "T", Before: time.Now().UnixMilli()})
 		late.must(err)
 		late.wantSkipped(1) // the message in the log
 	})

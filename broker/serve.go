@@ -97,7 +97,7 @@ func (b *Broker) startRegistrar() {
 func (b *Broker) startLoops() {
 	ctx, stop := context.WithCancel(context.Background())
 	b.stop = stop
-	for _, loop := range []func(context.Context){b.saveLoop, b.reporter.Run, b.segmentExpiryLoop, b.ops.ExpireTopics, b.ops.RunArchive, b.ops.Lite().Expire, b.ops.Lite().ExpireClients, b.ops.Subscriptions().AskOtherBrokers} {
+	for _, loop := range []func(context.Context){b.saveLoop, b.reporter.Run, b.segmentExpiryLoop, b.ops.Lifetime().Run, b.ops.Archive().Run, b.ops.Lite().Expire, b.ops.Lite().ExpireClients, b.ops.Subscriptions().AskOtherBrokers} {
 		b.loops.Go(func() { loop(ctx) })
 	}
 	if b.agent != nil {

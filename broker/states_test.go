@@ -505,14 +505,14 @@ func (s *scene) settle(group string, request func(group, topic string, h popwire
 	for _, h := range s.held[group] {
 		s.fail(s.Settle(request(group, "T", h)))
 	}
-	return fmt.Sprint("in flight ", s.b.ops.InFlight(group, "T", 0).Count)
+	return fmt.Sprint("in flight ", s.b.ops.Pops().InFlight(group, "T", 0).Count)
 }
 
 func (s *scene) batchAck(group string) string {
 	ack := BatchAckOf(s.held[group][0], "Aw==") // bits 0 and 1
 	ack.ConsumerGroup, ack.ReviveQid = group, s.held[group][0].ReviveQueue
 	s.OK(remoting.ReqBatchAckMessage, nil, remoting.EncodeBody(&remoting.BatchAcks{Acks: []remoting.BatchAck{ack}}))
-	return fmt.Sprint("in flight ", s.b.ops.InFlight(group, "T", 0).Count)
+	return fmt.Sprint("in flight ", s.b.ops.Pops().InFlight(group, "T", 0).Count)
 }
 
 // blocked returns "" if an ordered group has passed the messages that it held.

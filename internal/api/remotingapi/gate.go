@@ -71,7 +71,7 @@ func (a *API) querying() func(remoting.Handler) remoting.Handler {
 	return func(h remoting.Handler) remoting.Handler {
 		h = a.building(queryMemory, h)
 		return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-			if a.Ops.IsArchived(cmd.Ext.Value("topic")) {
+			if a.Ops.Archive().Covers(cmd.Ext.Value("topic")) {
 				waiting, cancel := context.WithTimeout(ctx, ops.ArchivePatience)
 				defer cancel()
 				if !turns.Acquire(waiting.Done()) {

@@ -20,7 +20,7 @@ func (a *API) Inline(cmd *remoting.Command) bool {
 	case remoting.ReqPullMessage, remoting.ReqLitePullMessage: // it is held, or read by another goroutine
 		return a.pullKeepsUp(cmd)
 	case remoting.ReqAckMessage, remoting.ReqBatchAckMessage:
-		return a.Store.Tuning().Flush == store.FlushAsync && !a.WaitsForSlaves() && !a.Ops.AckMayWait()
+		return a.Store.Tuning().Flush == store.FlushAsync && !a.WaitsForSlaves() && !a.Ops.Pops().AckMayWait()
 	case remoting.ReqSendMessage, remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage:
 		return a.Store.Tuning().Flush == store.FlushAsync && a.Joins(cmd, nil) || a.limitOf(cmd) != nil // the wait for slaves blocks no goroutine
 	default:

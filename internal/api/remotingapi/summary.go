@@ -30,7 +30,7 @@ func (a *API) summarizeTopics(ctx context.Context, _ *remoting.Conn, names summa
 	}
 	a.Ops.Report(ctx, func(r *ops.Report) {
 		for i, t := range all {
-			if a.Ops.IsArchived(t.Name) || a.Store.HasPurged(t.Name) { // its queues do not begin where the log's do
+			if a.Ops.Archive().Covers(t.Name) || a.Store.HasPurged(t.Name) { // its queues do not begin where the log's do
 				all[i].Messages, all[i].LastTimestamp = a.countMessages(r, t.Name)
 			}
 		}

@@ -15,13 +15,11 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// AckMayWait reports whether an ack may now have to wait for another request's read of the disk.
-func (b *Broker) AckMayWait() bool { return b.pops.AckMayWait() }
-
-// AckWaits reports whether an ack may now have to wait for anything: such a read, a sync or a slave.
+// AckWaits reports whether an ack may now have to wait for anything: another request's read of the disk,
+// a sync or a slave.
 func (b *Broker) AckWaits() bool {
 	quorum, _ := b.admitWrite() // a refusal comes at once
-	return quorum != nil || b.env.Store.Tuning().Flush == store.FlushSync || b.AckMayWait()
+	return quorum != nil || b.env.Store.Tuning().Flush == store.FlushSync || b.pops.AckMayWait()
 }
 
 // Ack acknowledges messages that a group popped from a topic. It is as durable as a send. An
@@ -161,13 +159,10 @@ func (b *Broker) awaitPopWrites(ctx context.Context) (err error) {
 
 // DeadLetter moves a popped message to the dead-letter queue of its group. It stores the copy
 // before it acknowledges the original, so a crash in between loses nothing.
-func (b *Broker) DeadLetter(ctx context.Context, group, topic string, h popwire.Handle) error {
-	return b.DeadLetterAfter(ctx, 0, group, topic, h)
-}
-
-// DeadLetterAfter is DeadLetter for a message that its consumer has tried so many times. An ordered
-// group tries a message again without storing a retry, so the record has too low a count.
-func (b *Broker) DeadLetterAfter(ctx context.Context, tries int32, group, topic string, h popwire.Handle) error {
+//
+// tries is how often its consumer has tried the message, or 0. An ordered group tries a message again
+// without storing a retry, so the record has too low a count.
+func (b *Broker) DeadLetter(ctx context.Context, tries int32, group, topic string, h popwire.Handle) error {
 	if err := b.checkHandles(group, topic, h); err != nil {
 		return err
 	}

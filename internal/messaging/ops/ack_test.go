@@ -18,11 +18,11 @@ func TestDeadLetterIsStoredOnce(t *testing.T) {
 	r.send("a")
 	h := r.popRetry("G", "a")
 	for range 2 {
-		r.want(r.DeadLetter(t.Context(), "G", "T", h), nil)
+		r.want(r.DeadLetter(t.Context(), 0, "G", "T", h), nil)
 	}
 	r.wantBodies("%DLQ%G", "a")
 	letter := must(r.env.Store.MessageAt(must(r.env.Store.PhysicalOffsetOf("%DLQ%G", 0, 0))))
-	if from, _ := letter.Properties.Get(propRetryTopic); from != "T" || r.InFlight("G", "%RETRY%G_T", 0).Count != 0 {
+	if from, _ := letter.Properties.Get(propRetryTopic); from != "T" || r.Pops().InFlight("G", "%RETRY%G_T", 0).Count != 0 {
 		t.Errorf("the letter is from %q, or still in flight", from)
 	}
 }
@@ -35,7 +35,7 @@ func TestBadHandleSparesTheOthers(t *testing.T) {
 	noQueue.QueueID, noOffset.Offset = 9, 1
 	r.want(r.Ack(t.Context(), "G", "T", noQueue), ErrNoQueue)
 	r.want(r.Ack(t.Context(), "G", "T", noOffset, h), ErrNoSuchOffset)
-	if f := r.InFlight("G", "T", 0); f.Count != 0 {
+	if f := r.Pops().InFlight("G", "T", 0); f.Count != 0 {
 		t.Errorf("in flight: %+v", f)
 	}
 }
@@ -53,7 +53,7 @@ func TestBrokerWithoutPOPJudgesNoHandle(t *testing.T) {
 		handle       popwire.Handle
 	}{{"G", "T", ahead}, {"new", "T", h}, {"G", "New", h}} {
 		r.want(r.Ack(t.Context(), c.group, c.topic, c.handle), pop.ErrStopped)
-		r.want(r.DeadLetter(t.Context(), c.group, c.topic, c.handle), pop.ErrStopped)
+		r.want(r.DeadLetter(t.Context(), 0, c.group, c.topic, c.handle), pop.ErrStopped)
 		_, err := r.ChangeInvisible(t.Context(), c.group, c.topic, c.handle, time.Minute)
 		r.want(err, pop.ErrStopped)
 		_, err = r.Renew(t.Context(), c.group, c.topic, []popwire.Handle{c.handle}, time.Minute)

@@ -62,20 +62,11 @@ func newArchive(b *Broker) *archived.Store {
 	})
 }
 
-// RunArchive copies, expires and compacts the archived topics until ctx ends.
-func (b *Broker) RunArchive(ctx context.Context) { b.queues.Run(ctx) }
-
-// HasArchive implements store.Options.KeepQueueEnds: an archive is found by queue offsets.
-func (b *Broker) HasArchive() bool { return b.queues.InUse() }
+// Archive returns the part that has the archived topics. The caller of New runs it.
+func (b *Broker) Archive() *archived.Store { return b.queues }
 
 // ArchivePatience is how long a request waits for the archive.
 const ArchivePatience = archived.Patience
-
-// IsArchived reports whether a read of a topic may have to wait for the archive.
-func (b *Broker) IsArchived(topic string) bool { return b.queues.Covers(topic) }
-
-// ArchiveStatus describes the archive for the metrics.
-func (b *Broker) ArchiveStatus() archived.Status { return b.queues.Status() }
 
 // checkArchivable refuses an update that asks for an archive which would not keep its promise. A
 // tool may repeat what a topic already has.

@@ -8,7 +8,6 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
-	"github.com/gantrymq/gantry/message"
 )
 
 // RestoreTopic brings back what the archive still has of a topic's ended messages, or of a deleted
@@ -55,20 +54,6 @@ func (b *Broker) OwnArchive(ctx context.Context) (archivewire.Owned, error) {
 	dismissed, err := b.queues.Own(ctx)
 	return archivewire.Owned{Dismissed: dismissed}, err
 }
-
-// ArchiveLedger is what replicas exchange about the archive; see archived.Store.
-type ArchiveLedger interface {
-	Ledger() (data []byte, digest string)
-	TakeLedger(data []byte) error
-	RestoredMarkChanged()
-	ContinueUndone() error
-	NoteMaster(isJava bool)
-	NoteSlaveLog(address string, start message.PhysicalOffset, firsts archived.FirstOffsets)
-	FirstOffsets() archived.FirstOffsets
-}
-
-// ArchiveLedger returns the part of the archive that the replicas' tables need.
-func (b *Broker) ArchiveLedger() ArchiveLedger { return b.queues }
 
 // StoreHost returns the address in this broker's message ids.
 func (b *Broker) StoreHost() netip.AddrPort { return b.env.StoreHost }

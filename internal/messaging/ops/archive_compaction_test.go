@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -195,7 +196,7 @@ func TestCompactionLogOfJavaIsTakenOver(t *testing.T) {
 				}
 			}
 			slow.Remove()
-			must(r.PurgeTopic(r.t.Context(), "CompactTopic", r.env.Now(), false))
+			must(r.Purge(r.t.Context(), archived.Purge{Topic: "CompactTopic", Before: r.env.Now()}))
 			r.restartWithFiles("restored.json", fmt.Sprintf(`{"restoredAt":%d}`, r.env.Now()))
 			r.pass(time.Second)
 			if res := r.pull(pullAt("CompactTopic", 0, 0)); len(res.Records) > 0 {

@@ -118,7 +118,7 @@ func (c powerCut) check(r *archiveRig) {
 	r.wantLogFrom("T", end)
 	c.checkTopic(r, "T", message.QueueOffset(c.mayBePurged), true)
 	c.checkTopic(r, "Kv", 0, true)
-	if status := r.ArchiveStatus(); status.Dropped > 0 || strings.Contains(r.archiveID(), metadata.ArchiveIDSeparator) {
+	if status := r.Archive().Status(); status.Dropped > 0 || strings.Contains(r.archiveID(), metadata.ArchiveIDSeparator) {
 		r.t.Fatalf("%s: the archive %s has the status %+v", c.name, r.archiveID(), status)
 	}
 }

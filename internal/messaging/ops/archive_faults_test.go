@@ -242,8 +242,8 @@ func TestReplicaBeginsNoArchiveOfItsOwn(t *testing.T) {
 		r.opts.archive, r.opts.hasReplicas = nil, true
 		r.restartWithFiles("topics.json", `{"topicConfigTable":{"T":{"topicName":"T","attributes":{"reserve.time":"24"}}}}`)
 		r.expireLog()
-		if r.wantLogFrom("T", 0); r.archiveID() != "" || r.ArchiveStatus().Errors == 0 {
-			t.Errorf("the archive %q has the status %+v", r.archiveID(), r.ArchiveStatus())
+		if r.wantLogFrom("T", 0); r.archiveID() != "" || r.Archive().Status().Errors == 0 {
+			t.Errorf("the archive %q has the status %+v", r.archiveID(), r.Archive().Status())
 		}
 	})
 }
@@ -420,7 +420,7 @@ func TestPopRestsAfterTheArchiveHasStopped(t *testing.T) {
 		defer close(back)
 		stopping.Go(func() {
 			time.Sleep(time.Second) // virtual time, in which the pop begins to wait
-			r.RunArchive(stopped)
+			r.Archive().Run(stopped)
 		})
 		began, req := time.Now(), popOf("P", "T")
 		res, err := r.Pop(t.Context(), req)
@@ -438,7 +438,7 @@ func slaveOf(master *archiveRig, alone func()) *archiveRig {
 	slave := startArchiveRig(master.t, master.bucket, with("slaveReadEnable", "true"), func(o *options) {
 		o.FS, o.master, o.replicas = disk, false, fixedRole{role: replica.Role{Slave: true}}
 	})
-	go slave.RunArchive(master.t.Context())
+	go slave.Archive().Run(master.t.Context())
 	slave.pass(time.Second)
 	return slave
 }
@@ -458,7 +458,7 @@ func TestSlaveKeepsWhatItCouldNotCompareWithTheArchive(t *testing.T) {
 		})
 		slave.receives("k", "another")
 		for range 2 { // before and after it has looked again
-			if from := slave.KeepFrom(); from > must(slave.env.Store.PhysicalOffsetOf("T", 0, 1)) {
+			if from := slave.Lifetime().KeepFrom(); from > must(slave.env.Store.PhysicalOffsetOf("T", 0, 1)) {
 				t.Errorf("the slave keeps the log from %d", from)
 			}
 			slave.pass(10 * time.Second)
@@ -473,7 +473,7 @@ func TestSlaveKeepsTheCheckPointOfAnArchivedMessage(t *testing.T) {
 		master.wantDrained(0, numbers(0, 1))
 		_, end := master.env.Store.Range()
 		must(master.Pop(master.t.Context(), popOf("P", "T")))
-		if from := slaveOf(master, func() {}).KeepFrom(); from > end {
+		if from := slaveOf(master, func() {}).Lifetime().KeepFrom(); from > end {
 			t.Errorf("the slave keeps the log from %d, after the checkpoint at %d", from, end)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -26,7 +27,7 @@ func (r *archiveRig) wantLost(n int64) {
 	if n > 0 {
 		want = []UnreadCount{{"Idle", "T", n}}
 	}
-	if dropped, unread := r.ArchiveStatus().Dropped, r.UnreadExpired(); dropped != n || !slices.Equal(unread, want) {
+	if dropped, unread := r.Archive().Status().Dropped, r.UnreadExpired(); dropped != n || !slices.Equal(unread, want) {
 		r.t.Errorf("%d messages are lost and %v unread, want %d", dropped, unread, n)
 	}
 }
@@ -137,7 +138,7 @@ func TestPurgeGivesUpAMissingSegment(t *testing.T) {
 		r.loseNewestSegment()
 		before := r.env.Now()
 		r.send("new")
-		if n := must(r.PurgeTopic(r.t.Context(), "T", before, false)); n != 10 {
+		if n := must(r.Purge(r.t.Context(), archived.Purge{Topic: "T", Before: before})); n != 10 {
 			t.Errorf("%d messages are purged", n)
 		}
 		r.wantDrained(10, []string{"new"})

@@ -88,7 +88,7 @@ func TestRetryOfAnotherTopicEndsWithTheLog(t *testing.T) {
 		r.pass(3 * time.Second)
 		r.expireLog()
 		r.wantLogFrom(pullRetries, 1)
-		if r.IsArchived(pullRetries) {
+		if r.Archive().Covers(pullRetries) {
 			t.Error("the retry topic has an archive")
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
@@ -207,7 +208,7 @@ func TestArchivedMessagesArePoppedAndRedelivered(t *testing.T) {
 		dead := r.popOne("P", "2")
 		r.want(r.env.Store.Sync(r.t.Context()), nil)
 		r.crash(memfs.LoseUnsynced)
-		r.want(r.DeadLetter(r.t.Context(), "P", "T", dead), nil)
+		r.want(r.DeadLetter(r.t.Context(), 0, "P", "T", dead), nil)
 		r.wantBodies("%DLQ%P", "2")
 		r.popOne("P", "3")
 		r.popOne("P", "4")
@@ -229,13 +230,13 @@ func TestLogWaitsForTheArchiveUntilTheDiskIsFull(t *testing.T) {
 		if _, err := r.beginPull(pullAt("T", 0, 0))(); err == nil {
 			t.Error("a pull of the absent archive has succeeded")
 		}
-		if s := r.ArchiveStatus(); s.Errors == 0 || s.Dropped != 0 || s.Topics[0].Archived != 10 || s.Topics[0].Pending != 10 {
+		if s := r.Archive().Status(); s.Errors == 0 || s.Dropped != 0 || s.Topics[0].Archived != 10 || s.Topics[0].Pending != 10 {
 			t.Errorf("status %+v", s)
 		}
 		r.opts.FS.(*memfs.FS).SetUsage(&vfs.Usage{Total: 100, Used: 86, Free: 14})
 		r.clean()
 		r.wantLogFrom("T", 20)
-		if s, lost := r.ArchiveStatus(), r.UnreadExpired(); s.Dropped != 10 || !slices.Equal(lost, []UnreadCount{{"Idle", "T", 10}}) {
+		if s, lost := r.Archive().Status(), r.UnreadExpired(); s.Dropped != 10 || !slices.Equal(lost, []UnreadCount{{"Idle", "T", 10}}) {
 			t.Errorf("status %+v, unread %v", s, lost)
 		}
 		r.opts.FS.(*memfs.FS).SetUsage(nil)
@@ -286,7 +287,7 @@ func TestArchiveOutlastsACrashAtEveryRequest(t *testing.T) {
 			r.expireLog()
 			r.sendNumbers(10, 20)
 			r.expireLog()
-			_, purgeErr := r.PurgeTopic(r.t.Context(), "T", r.env.Now()-int64(3*logTime/2/time.Millisecond), false)
+			_, purgeErr := r.Purge(r.t.Context(), archived.Purge{Topic: "T", Before: r.env.Now() - int64(3*logTime/2/time.Millisecond)})
 			r.pass(3 * time.Second)
 			r.crash(memfs.LoseUnsynced)
 			hit = fault.Hits() > 0
@@ -314,7 +315,7 @@ func TestArchivedMessagesEnd(t *testing.T) {
 		r.wantLogFrom("T", 20) // the archive keeps them for the group
 
 		for _, dryRun := range []bool{true, false} {
-			if n := must(r.PurgeTopic(r.t.Context(), "T", start+45, dryRun)); n != 5 {
+			if n := must(r.Purge(r.t.Context(), archived.Purge{Topic: "T", Before: start + 45, DryRun: dryRun})); n != 5 {
 				t.Errorf("the purge counts %d messages", n)
 			}
 		}

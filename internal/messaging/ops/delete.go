@@ -83,14 +83,6 @@ func (b *Broker) deleteTopics(topics []string, erase bool) error {
 
 func isBlank(name string) bool { return strings.TrimSpace(name) == "" }
 
-func setOf(names []string) map[string]bool {
-	set := make(map[string]bool, len(names))
-	for _, name := range names {
-		set[name] = true
-	}
-	return set
-}
-
 func (b *Broker) deleteConfig(topic string) error {
 	if err := b.env.Static.Delete(topic); err != nil {
 		return err
@@ -104,7 +96,7 @@ func (b *Broker) deleteConfig(topic string) error {
 
 // deleteContents deletes all of the topics but their configurations.
 func (b *Broker) deleteContents(topics []string) (err error) {
-	deleted := setOf(topics)
+	deleted := base.SetOf(topics)
 	b.dropReaders(func(_, topic string) bool { return deleted[topic] })
 	var stored []string
 	for topic := range deleted {
@@ -161,7 +153,7 @@ func (b *Broker) removeLight(deleted map[string]bool) error {
 // forgetLight drops what the groups know of removed LMQs. The store calls it before it lets the
 // next message create such an LMQ again, so no old offset can skip that message.
 func (b *Broker) forgetLight(names []string) error {
-	removed := setOf(names)
+	removed := base.SetOf(names)
 	b.dropReaders(func(_, topic string) bool { return removed[topic] })
 	b.env.Offsets.DeleteTopics(names)
 	b.forks.DropTopics(names)

@@ -20,7 +20,7 @@ func newDrain(b *Broker) *drain.Tracker {
 	env := &b.env
 	return drain.New(drain.Env{
 		Store: env.Store, Topics: env.Topics, Groups: env.Groups, Offsets: env.Offsets, Static: env.Static, Clients: env.Clients,
-		Limits: b.limits, DelayLevels: b.delayLevels, Now: env.Now, Administer: b.Administer, IsArchived: b.IsArchived, HasLeft: b.HasLeft,
+		Limits: b.limits, DelayLevels: b.delayLevels, Now: env.Now, Administer: b.Administer, IsArchived: b.queues.Covers, HasLeft: b.HasLeft,
 		Flights: b.pops.Flights, EachOpen: b.transactions.EachOpen, IsUnserved: b.retries.IsUnserved, LiteSubscribers: b.lites.Subscribers,
 		CheckServing: func() error { return cmp.Or(b.checkMaster(), b.pops.CheckStarted()) },
 		HasProducer:  func(group, topic string) bool { return env.FindProducer(group, topic) != nil },

@@ -47,7 +47,7 @@ func (b *Broker) notePopped(group, topic string, queueID int32, from, to message
 func (b *Broker) BeginReset(group, topic string, queueID int32) (done func(to int64)) {
 	q := metadata.GroupQueueOf(group, topic, queueID)
 	from, known := b.env.Offsets.Query(group, topic, queueID)
-	popped := b.InFlight(group, topic, queueID)
+	popped := b.pops.InFlight(group, topic, queueID)
 	return func(to int64) {
 		b.referee.Forget(q)
 		b.forks.Served(q, message.QueueOffset(to))

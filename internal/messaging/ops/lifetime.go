@@ -41,7 +41,7 @@ func newKeeper(b *Broker) *lifetime.Keeper {
 		HasArchive:   func(topic string) bool { return b.queues.Covers(topic) },
 		Expired:      b.reportUnread,
 		IsCopied:     func(topic *remoting.TopicConfig) bool { return b.queues.Copies(topic) },
-		UsesArchive:  b.HasArchive,
+		UsesArchive:  func() bool { return b.queues.InUse() },
 		CheckShared:  b.checkArchiveIsShared,
 		UncopiedFrom: func(topic string, queueID int32) message.PhysicalOffset { return b.queues.UncopiedFrom(topic, queueID) },
 		FirstOffset: func(topic string, queueID int32) message.QueueOffset {
@@ -54,16 +54,10 @@ func newKeeper(b *Broker) *lifetime.Keeper {
 // Lifetime returns the part that decides how long messages live.
 func (b *Broker) Lifetime() *lifetime.Keeper { return b.keeper }
 
-// KeepFrom implements store.Options.KeepFrom.
-func (b *Broker) KeepFrom() message.PhysicalOffset { return b.keeper.KeepFrom() }
-
 // IsReplicated implements store.Options.IsReplicated.
 func (b *Broker) IsReplicated(end message.PhysicalOffset) bool {
 	return b.keeper.MayDelete(context.Background(), lifetime.Range{ReplacedTo: end}) == nil
 }
-
-// ExpireTopics ends the messages that are older than their topic's reserve.time, until ctx ends.
-func (b *Broker) ExpireTopics(ctx context.Context) { b.keeper.Run(ctx) }
 
 // popHolds returns the holds of the messages in flight. A slave's tracker is always stopped, so
 // the slave does not wait for it. But an archived message outlasts the log, and a promoted slave
@@ -73,7 +67,7 @@ func (b *Broker) popHolds() []lifetime.Hold {
 	switch {
 	case !isSlave || b.pops.CheckStarted() == nil:
 		return b.pops.Holds()
-	case b.HasArchive():
+	case b.queues.InUse():
 		return b.pops.RecordHolds()
 	}
 	return nil
@@ -86,7 +80,7 @@ func (b *Broker) popHolds() []lifetime.Hold {
 // checkpoint, nothing would redeliver it after a crash or a fail-over. Those records are at the end
 // of the log, because the master writes old checkpoints again; see pop.Env.RewriteBefore.
 func (b *Broker) SpareFrom() message.PhysicalOffset {
-	if !b.HasArchive() {
+	if !b.queues.InUse() {
 		return lifetime.Nothing
 	}
 	isServing := b.pops.CheckStarted() == nil
@@ -135,7 +129,7 @@ func (b *Broker) isStuckBehind(from message.PhysicalOffset) bool {
 
 // rewriteCheckPointsBefore implements pop.Env.RewriteBefore.
 func (b *Broker) rewriteCheckPointsBefore() message.PhysicalOffset {
-	if !b.HasArchive() {
+	if !b.queues.InUse() {
 		return 0
 	}
 	return b.queues.LastFileStart()

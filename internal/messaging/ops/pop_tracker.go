@@ -118,16 +118,8 @@ func (b *Broker) compactReviveLog() error {
 	return err
 }
 
-// InFlight returns a group's unacknowledged messages in a queue; see pop.Tracker.InFlight.
-func (b *Broker) InFlight(group, topic string, queueID int32) pop.InFlightRange {
-	return b.pops.InFlight(group, topic, queueID)
-}
-
-// PopCounts returns the statistics of each group and topic that is popped.
-func (b *Broker) PopCounts() []pop.Counts { return b.pops.Counts() }
-
-// PopBacklog returns the work that the in-flight tracker has before it.
-func (b *Broker) PopBacklog() pop.Backlog { return b.pops.Backlog() }
+// Pops returns the part that tracks the popped messages, for questions about them. Pops and acks go through b.
+func (b *Broker) Pops() *pop.Tracker { return b.pops }
 
 // dropPops drops the messages in flight of a deleted group or topic. A store that refuses the
 // revive records must not prevent the deletion, so a failure is only logged.

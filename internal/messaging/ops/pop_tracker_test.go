@@ -26,7 +26,7 @@ func TestDeletionTakesPopsAlong(t *testing.T) {
 		r.popRetry("G", "a")
 		r.want(tc.remove(r), nil)
 		for range 2 {
-			if queues, f := r.readQueues("%RETRY%G_T"), r.InFlight("G", "%RETRY%G_T", 0); int(queues) != tc.queues || f.Count != tc.inFlight {
+			if queues, f := r.readQueues("%RETRY%G_T"), r.Pops().InFlight("G", "%RETRY%G_T", 0); int(queues) != tc.queues || f.Count != tc.inFlight {
 				t.Errorf("%s: the retry topic has %d queues, in flight: %+v", name, queues, f)
 			}
 			r.want(r.StartPop(t.Context()), nil)
@@ -39,7 +39,7 @@ func TestResetOfAGroupThatPops(t *testing.T) {
 	r.set("useServerSideResetOffset", "false")
 	r.send("a")
 	r.popOne("G", "a")
-	if _, applied, err := r.ResetOffsets(ResetRequest{Group: "G", Topic: "T"}); err != nil || !applied || r.InFlight("G", "T", 0).Count != 0 {
+	if _, applied, err := r.ResetOffsets(ResetRequest{Group: "G", Topic: "T"}); err != nil || !applied || r.Pops().InFlight("G", "T", 0).Count != 0 {
 		t.Fatalf("applied %v, %v, or the message is still in flight", applied, err)
 	}
 	r.want(r.StartPop(t.Context()), nil)
@@ -74,14 +74,14 @@ func TestStoppedTrackerKeepsMessagesInFlight(t *testing.T) {
 	r := newPopRig(t)
 	r.send("a")
 	r.popOne("G", "a")
-	inFlight := r.KeepFrom()
+	inFlight := r.Lifetime().KeepFrom()
 	r.StopPop()
 	for _, replicas := range []Replicas{nil, fixedRole{}, fixedRole{role: replica.Role{Returning: true}}} {
-		if r.env.Replicas = replicas; r.KeepFrom() > inFlight {
-			t.Errorf("%+v keeps from %d, and a message is in flight at %d", replicas, r.KeepFrom(), inFlight)
+		if r.env.Replicas = replicas; r.Lifetime().KeepFrom() > inFlight {
+			t.Errorf("%+v keeps from %d, and a message is in flight at %d", replicas, r.Lifetime().KeepFrom(), inFlight)
 		}
 	}
-	if r.env.Replicas = (fixedRole{role: replica.Role{Slave: true}}); r.KeepFrom() != math.MaxInt64 {
-		t.Errorf("a slave keeps from %d", r.KeepFrom())
+	if r.env.Replicas = (fixedRole{role: replica.Role{Slave: true}}); r.Lifetime().KeepFrom() != math.MaxInt64 {
+		t.Errorf("a slave keeps from %d", r.Lifetime().KeepFrom())
 	}
 }

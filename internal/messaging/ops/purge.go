@@ -13,14 +13,9 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// PurgeTopic ends the messages of a topic that were stored before a time in ms, whether or not
-// groups have read them, and returns their number; see store.Store.Purge. With dryRun it only counts.
+// Purge ends the messages of a topic that were stored before a time in ms, whether or not
+// groups have read them, and returns their number; see store.Store.Purge. With DryRun it only counts.
 // The time math.MaxInt64 stands for all messages; any other time far ahead is refused.
-func (b *Broker) PurgeTopic(ctx context.Context, topic string, before int64, dryRun bool) (messages int64, err error) {
-	return b.Purge(ctx, archived.Purge{Topic: topic, Before: before, DryRun: dryRun})
-}
-
-// Purge is PurgeTopic with all options.
 func (b *Broker) Purge(ctx context.Context, p archived.Purge) (messages int64, err error) {
 	topic, before, dryRun := p.Topic, p.Before, p.DryRun
 	switch {

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/message"
@@ -48,7 +49,7 @@ func (r *rig) wantFirst(topic string, want message.QueueOffset) {
 
 func (r *rig) purge(topic string, want int64) {
 	r.t.Helper()
-	if n := must(r.PurgeTopic(r.t.Context(), topic, math.MaxInt64, false)); n != want {
+	if n := must(r.Purge(r.t.Context(), archived.Purge{Topic: topic, Before: math.MaxInt64})); n != want {
 		r.t.Fatalf("purged %d messages, want %d", n, want)
 	}
 }
@@ -57,7 +58,7 @@ func (r *rig) purge(topic string, want int64) {
 func TestPurgeRefusesATimeFarAhead(t *testing.T) {
 	withClock(t, func(r *rig, _ func(time.Duration)) {
 		r.send("kept")
-		if _, err := r.PurgeTopic(t.Context(), "T", 20261227120000, false); !errors.Is(err, ErrInvalid) {
+		if _, err := r.Purge(t.Context(), archived.Purge{Topic: "T", Before: 20261227120000}); !errors.Is(err, ErrInvalid) {
 			t.Errorf("a purge up to the year 2612: %v", err)
 		}
 		r.purge("T", 1)
@@ -85,7 +86,7 @@ func TestConsumersGoOnAfterAPurge(t *testing.T) {
 			r.t.Errorf("pull: %+v", res)
 		}
 		r.want(r.Ack(r.t.Context(), "P", "T", acked), nil)
-		r.want(r.DeadLetter(r.t.Context(), "P", "T", givenUp), nil)
+		r.want(r.DeadLetter(r.t.Context(), 0, "P", "T", givenUp), nil)
 		r.want(r.SendBack(r.t.Context(), SendBackRequest{Group: "G", At: failed.PhysicalOffset, DelayLevel: -1}), nil)
 		_, err := r.RecordAt(r.t.Context(), failed.PhysicalOffset)
 		r.want(err, ErrNoMessage)
@@ -93,7 +94,7 @@ func TestConsumersGoOnAfterAPurge(t *testing.T) {
 		pass(0)
 		r.want(r.Ack(r.t.Context(), "P", "T", r.popOne("P", "new")), nil)
 		r.want(r.Ack(r.t.Context(), "P", "T", r.popOne("P", "timer")), nil)
-		if got := must(r.Pop(r.t.Context(), popOf("P", "T"))).Messages; len(got) > 0 || r.InFlight("P", "T", 0).Count > 0 {
+		if got := must(r.Pop(r.t.Context(), popOf("P", "T"))).Messages; len(got) > 0 || r.Pops().InFlight("P", "T", 0).Count > 0 {
 			r.t.Errorf("purged messages are redelivered or in flight: %v", got)
 		}
 		for _, q := range r.env.Store.Queues() {
@@ -123,10 +124,10 @@ func TestPurgeRefusals(t *testing.T) {
 	r := newRig(t)
 	r.send("m")
 	for topic, want := range map[string]error{"None": ErrNoTopic, message.HalfTopic: ErrInvalid, message.ScheduleTopic: ErrInvalid, "%LMQ%a": ErrInvalid} {
-		_, err := r.PurgeTopic(t.Context(), topic, math.MaxInt64, false)
+		_, err := r.Purge(t.Context(), archived.Purge{Topic: topic, Before: math.MaxInt64})
 		r.want(err, want)
 	}
-	if n := must(r.PurgeTopic(t.Context(), "T", math.MaxInt64, true)); n != 1 {
+	if n := must(r.Purge(t.Context(), archived.Purge{Topic: "T", Before: math.MaxInt64, DryRun: true})); n != 1 {
 		t.Errorf("the dry run counts %d messages", n)
 	}
 	r.wantFirst("T", 0)

@@ -50,7 +50,7 @@ type SendBackRequest struct {
 	DelayLevel int32
 	MaxRetries int32 // negative: the group's limit
 	UnitMode   bool
-	Tries      int32 // see DeadLetterAfter
+	Tries      int32 // see DeadLetter
 }
 
 // SendBack stores a copy of a message in the retry topic of a group, or in its dead-letter queue
@@ -188,7 +188,7 @@ func (b *Broker) delayByTimerIfArchived(m *message.Message, g *remoting.GroupCon
 	origin, _ := m.Properties.Get(propRetryTopic)
 	origin, _ = popwire.Origin(g.GroupName, origin) // RocketMQ's proxy names the POP retry topic
 	level, _ := m.DelayLevel()
-	if level > 0 && b.IsArchived(origin) && settings.TimerWheel.Of(b.env.Settings()) {
+	if level > 0 && b.queues.Covers(origin) && settings.TimerWheel.Of(b.env.Settings()) {
 		m.Properties = timer.RetryAfter(m.Properties, min(b.delayLevels.Delay(level), b.timerMaxDelay.Milliseconds()))
 	}
 }

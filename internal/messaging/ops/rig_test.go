@@ -126,7 +126,7 @@ func (r *rig) open(change ...func(*options)) {
 			b.Arrived(a)
 		}
 	}
-	so.KeepQueueEnds = func() bool { return opened.Load() != nil && opened.Load().HasArchive() }
+	so.KeepQueueEnds = func() bool { return opened.Load() != nil && opened.Load().Archive().InUse() }
 	so.Events.Expired = func(ranges []store.Expiry) { opened.Load().Expired(ranges) }
 	also := so.IsBatchTopic
 	so.IsBatchTopic = func(topic string) bool {
@@ -182,8 +182,8 @@ func (r *rig) open(change ...func(*options)) {
 	b.Reconcile()
 	r.want(b.Transactions().Restore(), nil)
 	r.want(b.StartPop(ctx), nil)
-	loops.Go(func() { b.ExpireTopics(ctx) })
-	loops.Go(func() { b.RunArchive(ctx) })
+	loops.Go(func() { b.Lifetime().Run(ctx) })
+	loops.Go(func() { b.Archive().Run(ctx) })
 	loops.Go(func() { b.Lite().Expire(ctx) })
 	loops.Go(func() { b.Lite().ExpireClients(ctx) })
 	loops.Go(func() { b.Subscriptions().AskOtherBrokers(ctx) })

@@ -29,7 +29,7 @@ const (
 type unreadState struct {
 	incidents base.Incidents
 	ofMissing base.Incidents // of groups that have only their offsets here
-	purging   base.Map       // has the topics that PurgeTopic is at, whose losses are no incidents
+	purging   base.Map       // has the topics that Purge is at, whose losses are no incidents
 
 	removedAsSlave atomic.Int64
 
@@ -191,7 +191,7 @@ func (b *Broker) UnreadExpired() []UnreadCount {
 // since the start. A message counts once for each group.
 func (b *Broker) UnreadRemovedAsSlave() int64 { return b.unread.removedAsSlave.Load() }
 
-// UnreadIncidents returns the newest losses of unread messages, apart from those by PurgeTopic.
+// UnreadIncidents returns the newest losses of unread messages, apart from those by Purge.
 func (b *Broker) UnreadIncidents() []base.Incident { return b.unread.incidents.All(b.env.Now()) }
 
 // UnreadOfMissingGroups is UnreadIncidents for groups that had only their offsets on this broker.

@@ -27,7 +27,7 @@ func (r *rig) groupWith(name, changes string) {
 func retentionAsks(r **rig) func(*options) {
 	return func(o *options) {
 		smallLog(o)
-		o.KeepFrom = func() message.PhysicalOffset { return (*r).KeepFrom() }
+		o.KeepFrom = func() message.PhysicalOffset { return (*r).Lifetime().KeepFrom() }
 		o.SpareFrom = func() message.PhysicalOffset { return (*r).SpareFrom() }
 	}
 }

@@ -37,7 +37,7 @@ func (m *exactMirror) copyLedger(c Changes) error {
 	if c.ArchiveDigest == "" {
 		return nil
 	}
-	return m.Ops.ArchiveLedger().TakeLedger(c.Archive)
+	return m.Ops.Archive().TakeLedger(c.Archive)
 }
 
 // saveFormers keeps the local table if the source is of a release that has none.
@@ -79,7 +79,7 @@ func (r *Roles) Mirror(master replica.Peer) replica.Mirror {
 	r.usersFrom.Store(new(""))
 	r.Ops.Lifetime().KeepForMaster(nil)
 	r.Ops.Lifetime().KeepRetriesForMaster(nil)
-	r.Ops.ArchiveLedger().NoteMaster(true)
+	r.Ops.Archive().NoteMaster(true)
 	return &mirror{Roles: r, master: master, deleted: make(map[string]message.PhysicalOffset)}
 }
 

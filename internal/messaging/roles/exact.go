@@ -39,7 +39,7 @@ type exactMirror struct {
 
 // ExactMirror implements replica.Broker.
 func (r *Roles) ExactMirror(master replica.Peer) replica.ExactMirror {
-	r.Ops.ArchiveLedger().NoteMaster(false)
+	r.Ops.Archive().NoteMaster(false)
 	return &exactMirror{Roles: r, source: master, ofMaster: true}
 }
 
@@ -110,7 +110,7 @@ func (m *exactMirror) replaceTopics(ctx context.Context) error {
 		return err
 	}
 	req := ChangesRequest{OfMaster: m.ofMaster, Removals: true}
-	_, req.Archive = m.Ops.ArchiveLedger().Ledger() // it says how to restore the deleted topics
+	_, req.Archive = m.Ops.Archive().Ledger() // it says how to restore the deleted topics
 	c, err := askWithRemovals(ctx, m.source, req, m.removals)
 	if err != nil {
 		return err

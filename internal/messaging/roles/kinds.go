@@ -64,7 +64,7 @@ var kinds = []kind{{
 	ask: func(x *taking) {
 		x.req.Slave = x.Ops.StoreHost().String()
 		x.req.LogStart, _ = x.Store.Range()
-		x.req.FirstOffsets = x.Ops.ArchiveLedger().FirstOffsets()
+		x.req.FirstOffsets = x.Ops.Archive().FirstOffsets()
 	},
 	give: func(_ context.Context, x *giving) {
 		if x.req.OfMaster {
@@ -72,7 +72,7 @@ var kinds = []kind{{
 			x.c.RetriesFrom = x.Ops.Lifetime().RetriesForSlaves()
 		}
 		if x.req.OfMaster && x.req.Slave != "" {
-			x.Ops.ArchiveLedger().NoteSlaveLog(x.req.Slave, x.req.LogStart, x.req.FirstOffsets)
+			x.Ops.Archive().NoteSlaveLog(x.req.Slave, x.req.LogStart, x.req.FirstOffsets)
 		}
 	},
 	take: func(_ context.Context, x *taking) error {
@@ -198,16 +198,16 @@ var kinds = []kind{{
 	take: func(ctx context.Context, x *taking) error { return x.copyUsers(x.c.Users, x.req.Challenge) },
 }, {
 	files: []*statefile.Row{statefile.Archive}, withVersion: true,
-	ask: func(x *taking) { _, x.req.Archive = x.Ops.ArchiveLedger().Ledger() },
+	ask: func(x *taking) { _, x.req.Archive = x.Ops.Archive().Ledger() },
 	give: func(_ context.Context, x *giving) {
 		if x.req.Archive != "" {
-			if x.c.Archive, x.c.ArchiveDigest = x.Ops.ArchiveLedger().Ledger(); x.c.ArchiveDigest == x.req.Archive {
+			if x.c.Archive, x.c.ArchiveDigest = x.Ops.Archive().Ledger(); x.c.ArchiveDigest == x.req.Archive {
 				x.c.Archive = nil
 			}
 		}
 	},
 	take: func(_ context.Context, x *taking) error { return x.copyLedger(x.c) },
-	save: func(_ context.Context, m *exactMirror) error { return m.Ops.ArchiveLedger().ContinueUndone() },
+	save: func(_ context.Context, m *exactMirror) error { return m.Ops.Archive().ContinueUndone() },
 }, {
 	files: []*statefile.Row{statefile.Restored}, withVersion: true,
 	give: func(_ context.Context, x *giving) {

@@ -48,7 +48,7 @@ func (r *Roles) copyRestoredMark(theirs []byte) error {
 	// is repeated often, and must not have the archive read again each time.
 	defer func() {
 		if now, err := r.restoredMark(); (err == nil) != (ownErr == nil) || !bytes.Equal(now, own) {
-			r.Ops.ArchiveLedger().RestoredMarkChanged()
+			r.Ops.Archive().RestoredMarkChanged()
 		}
 	}()
 	if len(theirs) == 0 {

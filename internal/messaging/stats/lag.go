@@ -107,7 +107,7 @@ func (m *LagMeter) Measure(group, topic string) (lags []QueueLag) {
 		first, end := m.report.QueueRange(topic, id)
 		at := max(message.QueueOffset(committed[id]), first)
 		pulled := min(max(at, message.QueueOffset(m.Counters.PulledUpTo(group, topic, id))), end)
-		if popped := m.Ops.InFlight(group, topic, id); popped.Count > 0 {
+		if popped := m.Ops.Pops().InFlight(group, topic, id); popped.Count > 0 {
 			pulled, q.Given = max(at, popped.End), Backlog{int64(popped.Count), popped.First}
 		} else {
 			q.Given = m.between(topic, id, at, pulled, filter, byTag)

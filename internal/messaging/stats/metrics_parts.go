@@ -17,7 +17,7 @@ func popDesc(name, help string) *prometheus.Desc {
 }
 
 func (c collector) pops() {
-	for _, n := range c.Ops.PopCounts() {
+	for _, n := range c.Ops.Pops().Counts() {
 		c.counter(descPopAcked, float64(n.Acked), n.Topic, n.Group)
 		c.counter(descPopRedelivered, float64(n.Redelivered), n.Topic, n.Group)
 		c.counter(descPopStale, float64(n.Stale), n.Topic, n.Group)
@@ -57,9 +57,5 @@ func (c collector) access() {
 	for reason, n := range c.Access.Refusals() {
 		c.out <- prometheus.MustNewConstMetric(descRefusals, prometheus.CounterValue, float64(n), reason)
 	}
-	var stale float64
-	if c.Access.Stale() {
-		stale = 1
-	}
-	c.plain(descStaleRules, prometheus.GaugeValue, stale)
+	c.plain(descStaleRules, prometheus.GaugeValue, oneIf(c.Access.Stale()))
 }

@@ -25,7 +25,7 @@ func (r *Reporter) AddOwnInfo(table map[string]string) {
 		table[ownfield.BackupDamaged], table[ownfield.BackupDamage] = decimal(backup.Damaged), backup.Damage
 		table[ownfield.BackupHeld] = strconv.FormatBool(backup.PruningHeld)
 	}
-	archive := r.Ops.ArchiveStatus()
+	archive := r.Ops.Archive().Status()
 	addIncidents(table, ownfield.ArchiveFailures, archive.Failures)
 	addIncidents(table, ownfield.ArchiveHoles, archive.Holes)
 	addIncidents(table, ownfield.LeftOut, r.Ops.Lifetime().MissingTopics())
