@@ -10,11 +10,7 @@ import (
 
 // deleteTopic answers 216 DELETE_TOPIC_IN_NAMESRV. A broker that still has the
 // topic brings it back with its next registration.
-func (s *Server) deleteTopic(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	var h remoting.DeleteTopicRequest
-	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
-		return nil, err
-	}
+func (s *Server) deleteTopic(_ context.Context, _ *remoting.Conn, req *remoting.Command, h *remoting.DeleteTopicRequest) (*remoting.Command, error) {
 	s.routes.deleteTopic(h.Topic, h.ClusterName, req.Ext.Value(ownfield.OnlyBroker))
 	s.refused.Forget(h.Topic)
 	s.log.Info("topic deleted", "topic", clipped(h.Topic), "cluster", clipped(h.ClusterName))

@@ -16,11 +16,7 @@ func (s *Server) brokerHeartbeat(_ context.Context, h *remoting.BrokerHeartbeatR
 // queryDataVersion answers 322 QUERY_DATA_VERSION, by which a broker asks whether
 // it has to register again. It is a sign of life as well; brokers of 5.x that
 // want nothing else send it oneway.
-func (s *Server) queryDataVersion(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	var h remoting.BrokerIdentity
-	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
-		return nil, err
-	}
+func (s *Server) queryDataVersion(_ context.Context, _ *remoting.Conn, req *remoting.Command, h *remoting.BrokerIdentity) (*remoting.Command, error) {
 	var theirs remoting.DataVersion
 	if err := remoting.DecodeBody(req.Body, &theirs); err != nil {
 		return nil, err

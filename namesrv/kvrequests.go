@@ -9,10 +9,7 @@ import (
 
 // putKVConfig answers 100 PUT_KV_CONFIG.
 func (s *Server) putKVConfig(_ context.Context, h *remoting.PutKVRequest) (*remoting.Command, error) {
-	if err := s.kv.put(h.Namespace, h.Key, h.Value); err != nil {
-		return nil, err
-	}
-	return handler.Success(), nil
+	return handler.Success(), s.kv.put(h.Namespace, h.Key, h.Value)
 }
 
 // getKVConfig answers 101 GET_KV_CONFIG.
@@ -26,10 +23,7 @@ func (s *Server) getKVConfig(_ context.Context, h *remoting.KVRequest) (*remotin
 
 // deleteKVConfig answers 102 DELETE_KV_CONFIG. Deleting a missing key succeeds.
 func (s *Server) deleteKVConfig(_ context.Context, h *remoting.KVRequest) (*remoting.Command, error) {
-	if err := s.kv.remove(h.Namespace, h.Key); err != nil {
-		return nil, err
-	}
-	return handler.Success(), nil
+	return handler.Success(), s.kv.remove(h.Namespace, h.Key)
 }
 
 // getKVListByNamespace answers 219 GET_KVLIST_BY_NAMESPACE.

@@ -38,11 +38,8 @@ func checkName(what, name string, limit int) error {
 // lack its brackets, as Java clients do not need them.
 func checkAddr(what, addr string) error {
 	i := strings.LastIndexByte(addr, ':')
-	if i <= 0 || len(addr) > maxAddrLen {
-		return malformed.In(what, fmt.Errorf("%s %s is not host:port", what, quoteClipped(addr)))
-	}
 	port, err := strconv.ParseUint(addr[i+1:], 10, 16)
-	if err != nil || port == 0 || strings.ContainsFunc(addr[:i], notHost) {
+	if i <= 0 || len(addr) > maxAddrLen || err != nil || port == 0 || strings.ContainsFunc(addr[:i], notHost) {
 		return malformed.In(what, fmt.Errorf("%s %s is not host:port", what, quoteClipped(addr)))
 	}
 	return nil

@@ -104,9 +104,7 @@ const kvConfigFile = settings.KVConfigFile
 
 func (o Options) withDefaults() Options {
 	o.Logger = base.LoggerOrDiscard(o.Logger)
-	if o.FS == nil {
-		o.FS = vfs.OS()
-	}
+	o.FS = cmp.Or(o.FS, vfs.OS())
 	o.Listen = o.listen()
 	o.Limits.IdleTimeout = cmp.Or(o.Limits.IdleTimeout, settings.NamesrvIdleTimeout.Default())
 	o.BlackList = cmp.Or(o.BlackList, settings.NamesrvBlackList.Default())

@@ -2,11 +2,11 @@ package namesrv
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"math"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
@@ -22,16 +22,12 @@ const (
 )
 
 // registerBroker answers 103 REGISTER_BROKER.
-func (s *Server) registerBroker(_ context.Context, c *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	var h remoting.RegisterBrokerRequest
-	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
-		return nil, err
-	}
+func (s *Server) registerBroker(_ context.Context, c *remoting.Conn, req *remoting.Command, h *remoting.RegisterBrokerRequest) (*remoting.Command, error) {
 	if h.BodyCRC32 != 0 && h.BodyCRC32 != remoting.BodyCRC(req.Body) {
 		return nil, malformed.In("bodyCrc32", remoting.Errorf(remoting.CodeSystemError, "crc32 not match"))
 	}
 	opts := s.options.Load()
-	r, refused, err := newRegistration(&h, req, s.routes.bounds)
+	r, refused, err := newRegistration(h, req, s.routes.bounds)
 	if err != nil {
 		return nil, malformed.In("body", err)
 	}
@@ -61,14 +57,12 @@ func (s *Server) registerBroker(_ context.Context, c *remoting.Conn, req *remoti
 // newRegistration checks a request. Invalid topics are left out and the rest is
 // registered; refused describes one of them.
 func newRegistration(h *remoting.RegisterBrokerRequest, req *remoting.Command, b bounds) (r *registration, refused, err error) {
-	for _, err := range []error{
+	if err := cmp.Or(
 		checkName("brokerName", h.BrokerName, maxNameLen),
 		checkName("clusterName", h.ClusterName, maxNameLen),
 		checkAddr("brokerAddr", h.BrokerAddr),
-	} {
-		if err != nil {
-			return nil, nil, err
-		}
+	); err != nil {
+		return nil, nil, err
 	}
 	if h.BrokerID < 0 {
 		return nil, nil, malformed.In("brokerId", fmt.Errorf("brokerId is negative: %d", h.BrokerID))
@@ -106,7 +100,7 @@ func brokerTimeout(millis int64) time.Duration {
 	if millis <= 0 {
 		return defaultBrokerTimeout
 	}
-	return min(time.Duration(min(millis, math.MaxInt64/int64(time.Millisecond)))*time.Millisecond, maxBrokerTimeout)
+	return time.Duration(min(millis, maxBrokerTimeout.Milliseconds())) * time.Millisecond
 }
 
 func registrationBody(h *remoting.RegisterBrokerRequest, req *remoting.Command) (*remoting.RegisterBroker, error) {

@@ -9,11 +9,7 @@ import (
 
 // registerTopic answers 217 REGISTER_TOPIC_IN_NAMESRV: a single topic, of brokers
 // that are known.
-func (s *Server) registerTopic(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	var h remoting.TopicRequest
-	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
-		return nil, err
-	}
+func (s *Server) registerTopic(_ context.Context, _ *remoting.Conn, req *remoting.Command, h *remoting.TopicRequest) (*remoting.Command, error) {
 	var body remoting.TopicRouteData
 	if err := remoting.DecodeBody(req.Body, &body); err != nil {
 		return nil, err

@@ -35,9 +35,7 @@ func (s *Server) getRouteInfoByTopic(ctx context.Context, c *remoting.Conn, req 
 	if zone != "" || !handler.WantsStandardJSON(req) { // only the usual form is cached
 		data = s.routes.routeData(h.Topic, opts.SupportActingMaster, orderConf)
 	} else if body := s.routes.route(h.Topic, opts.SupportActingMaster, orderConf); body != nil {
-		resp := handler.Success()
-		resp.Body = body
-		return resp, nil
+		return handler.BytesResponse(body), nil
 	}
 	if data == nil && s.product != nil && req.Ext.Value(forwardedField) == "" {
 		data = s.product.route(ctx, h.Topic)
@@ -49,9 +47,7 @@ func (s *Server) getRouteInfoByTopic(ctx context.Context, c *remoting.Conn, req 
 	if zone != "" {
 		keepZone(data, zone)
 	}
-	resp := handler.Success()
-	resp.Body = handler.EncodeRoute(req, data)
-	return resp, nil
+	return handler.BytesResponse(handler.EncodeRoute(req, data)), nil
 }
 
 // noteNoRoute logs why a client gets no route. Its own error names no cause. Every

@@ -131,7 +131,7 @@ func TestRegisterOnClosedConnection(t *testing.T) {
 		}
 		c.Close()
 		h := &remoting.RegisterBrokerRequest{BrokerIdentity: remoting.BrokerIdentity{BrokerName: "b", BrokerAddr: "127.0.0.1:1", ClusterName: "C"}}
-		if _, err := tc.srv.registerBroker(c.Context(), c, remoting.NewRequest(remoting.ReqRegisterBroker, h)); err != nil {
+		if _, err := tc.srv.registerBroker(c.Context(), c, remoting.NewRequest(remoting.ReqRegisterBroker, h), h); err != nil {
 			t.Fatal(err)
 		}
 		if got := tc.srv.Stats(); got.Brokers != 0 {

@@ -1,6 +1,7 @@
 package namesrv
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/netip"
@@ -154,15 +155,7 @@ func (b *broker) master() *member {
 }
 
 func (b *broker) find(id int64) (int, bool) {
-	return slices.BinarySearchFunc(b.members, id, func(m *member, id int64) int {
-		switch {
-		case m.id < id:
-			return -1
-		case m.id > id:
-			return 1
-		}
-		return 0
-	})
+	return slices.BinarySearchFunc(b.members, id, func(m *member, id int64) int { return cmp.Compare(m.id, id) })
 }
 
 // member returns the member with id, or nil.

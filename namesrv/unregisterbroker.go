@@ -9,11 +9,7 @@ import (
 
 // unregisterBroker answers 104 UNREGISTER_BROKER. Cluster and id do not count,
 // as upstream: the name and the address say which member is meant.
-func (s *Server) unregisterBroker(_ context.Context, c *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	var h remoting.BrokerIdentity
-	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
-		return nil, err
-	}
+func (s *Server) unregisterBroker(_ context.Context, c *remoting.Conn, _ *remoting.Command, h *remoting.BrokerIdentity) (*remoting.Command, error) {
 	s.routes.unregister(h.BrokerName, h.BrokerAddr, c.ID())
 	return handler.Success(), nil
 }

@@ -18,9 +18,7 @@ func (a *API) setRequestMode(_ context.Context, m *remoting.RequestMode) (*remot
 
 // allRequestModes answers 402 GET_ALL_MESSAGE_REQUEST_MODE.
 func (a *API) allRequestModes(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-	resp := handler.Success()
-	resp.Body = a.Modes.Encode()
-	return resp, nil
+	return handler.BytesResponse(a.Modes.Encode()), nil
 }
 
 // queryAssignment answers 400 QUERY_ASSIGNMENT with queues of all brokers of the topic.
@@ -28,9 +26,7 @@ func (a *API) queryAssignment(ctx context.Context, req *remoting.QueryAssignment
 	mode := a.Ops.Mode(req.ConsumerGroup, req.Topic)
 	queues, ok := client.Assign(req, mode.Mode, int(mode.Share), a.routeOf(ctx, req.Topic), a.Clients.Members.ClientIDs(req.ConsumerGroup))
 	if !ok {
-		resp := handler.Success()
-		resp.Body = []byte("{}") // an empty list would make the consumer drop its queues
-		return resp, nil
+		return handler.BytesResponse([]byte("{}")), nil // an empty list would make the consumer drop its queues
 	}
 	var body remoting.Assignments
 	for _, q := range queues {

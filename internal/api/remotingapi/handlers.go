@@ -48,11 +48,11 @@ func (a *API) Mux() *remoting.Mux {
 		}
 	}
 	handle(a.sendMessage, remoting.ReqSendMessage, remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage)
-	handle(a.sendBack, remoting.ReqConsumerSendMsgBack)
+	handle(handler.WithRequest(a.sendBack), remoting.ReqConsumerSendMsgBack)
 	handle(a.sendReply, remoting.ReqSendReplyMessage, remoting.ReqSendReplyMessageV2)
 	handle(handler.WithHeader(a.endTransaction), remoting.ReqEndTransaction)
 	handle(handler.WithHeader(a.resumeCheck), remoting.ReqResumeCheckHalfMessage)
-	handle(a.recall, remoting.ReqRecallMessage)
+	handle(handler.WithRequest(a.recall), remoting.ReqRecallMessage)
 	handle(a.timerCheckpoint, remoting.ReqGetTimerCheckPoint)
 	handle(a.timerMetrics, remoting.ReqGetTimerMetrics)
 
@@ -66,7 +66,7 @@ func (a *API) Mux() *remoting.Mux {
 	handle(a.adminGated(a.batchAck), remoting.ReqBatchAckMessage)
 	handle(handler.WithHeader(a.changeInvisibleTime), remoting.ReqChangeMessageInvisibleTime)
 	handle(handler.WithHeader(a.peekMessage), remoting.ReqPeekMessage)
-	handle(a.notification, remoting.ReqNotification)
+	handle(handler.WithRequest(a.notification), remoting.ReqNotification)
 	handle(handler.WithHeader(a.pollingInfo), remoting.ReqPollingInfo)
 	handle(a.exportPops, remoting.ReqPopRollback)
 	handle(a.adminGated(handler.WithBody(a.queryAssignment)), remoting.ReqQueryAssignment)
@@ -83,7 +83,7 @@ func (a *API) Mux() *remoting.Mux {
 	handle(handler.WithHeader(a.triggerLiteDispatch), remoting.ReqTriggerLiteDispatch)
 
 	handle(a.heartBeat, remoting.ReqHeartBeat)
-	handle(a.unregisterClient, remoting.ReqUnregisterClient)
+	handle(handler.WithRequest(a.unregisterClient), remoting.ReqUnregisterClient)
 	handle(handler.WithHeader(a.consumerList), remoting.ReqGetConsumerListByGroup)
 	handle(a.gated(handler.WithBody(a.checkClientConfig)), remoting.ReqCheckClientConfig)
 	handle(a.gated(handler.WithBody(a.lockQueues)), remoting.ReqLockBatchMQ)
@@ -91,11 +91,11 @@ func (a *API) Mux() *remoting.Mux {
 
 	querying := a.querying()
 	handle(querying(handler.WithHeader(a.queryMessage)), remoting.ReqQueryMessage)
-	handle(a.viewMessage, remoting.ReqViewMessageByID)
+	handle(handler.WithRequest(a.viewMessage), remoting.ReqViewMessageByID)
 
 	handle(handler.WithHeader(a.createTopic), remoting.ReqUpdateAndCreateTopic)
 	handle(a.adminGated(handler.WithBody(a.createTopics)), remoting.ReqUpdateAndCreateTopicList)
-	handle(a.adminGated(a.updateStaticTopic), remoting.ReqUpdateAndCreateStaticTopic)
+	handle(a.adminGated(handler.WithRequest(a.updateStaticTopic)), remoting.ReqUpdateAndCreateStaticTopic)
 	handle(handler.WithHeader(a.deleteTopic), remoting.ReqDeleteTopicInBroker)
 	handle(a.adminGated(handler.WithBody(a.deleteTopics)), remoting.ReqDeleteTopicInBrokerList)
 	handle(a.building(tableMemory, handler.WithHeader(a.allTopics)), remoting.ReqGetAllTopicConfig)
@@ -112,19 +112,19 @@ func (a *API) Mux() *remoting.Mux {
 	handle(a.getConfig, remoting.ReqGetBrokerConfig)
 	handle(a.adminGated(a.updateConfig), remoting.ReqUpdateBrokerConfig)
 
-	handle(a.runningInfo, remoting.ReqGetConsumerRunningInfo)
-	handle(a.consumeDirectly, remoting.ReqConsumeMessageDirectly)
+	handle(handler.WithRequest(a.runningInfo), remoting.ReqGetConsumerRunningInfo)
+	handle(handler.WithRequest(a.consumeDirectly), remoting.ReqConsumeMessageDirectly)
 	handle(handler.WithHeader(a.consumerStatus), remoting.ReqInvokeBrokerToGetConsumerStatus)
 	handle(handler.WithHeader(a.resetOffset), remoting.ReqInvokeBrokerToResetOffset)
 
-	handle(a.consumerConnections, remoting.ReqGetConsumerConnectionList)
-	handle(a.producerConnections, remoting.ReqGetProducerConnectionList)
+	handle(handler.WithRequest(a.consumerConnections), remoting.ReqGetConsumerConnectionList)
+	handle(handler.WithRequest(a.producerConnections), remoting.ReqGetProducerConnectionList)
 	handle(a.allProducers, remoting.ReqGetAllProducerInfo)
-	handle(a.topicStats, remoting.ReqGetTopicStatsInfo)
-	handle(a.consumeStats, remoting.ReqGetConsumeStats)
-	handle(a.building(tableMemory, a.brokerConsumeStats), remoting.ReqGetBrokerConsumeStats)
+	handle(handler.WithRequest(a.topicStats), remoting.ReqGetTopicStatsInfo)
+	handle(handler.WithRequest(a.consumeStats), remoting.ReqGetConsumeStats)
+	handle(a.building(tableMemory, handler.WithRequest(a.brokerConsumeStats)), remoting.ReqGetBrokerConsumeStats)
 	handle(handler.WithHeader(a.topicConsumers), remoting.ReqQueryTopicConsumeByWho)
-	handle(a.consumeTimeSpan, remoting.ReqQueryConsumeTimeSpan)
+	handle(handler.WithRequest(a.consumeTimeSpan), remoting.ReqQueryConsumeTimeSpan)
 	handle(handler.WithHeader(a.groupTopics), remoting.ReqQueryTopicsByConsumer)
 	handle(handler.WithHeader(a.groupSubscription), remoting.ReqQuerySubscriptionByConsumer)
 	handle(querying(handler.WithHeader(a.consumeQueue)), remoting.ReqQueryConsumeQueue)
@@ -136,7 +136,7 @@ func (a *API) Mux() *remoting.Mux {
 	handle(handler.WithHeader(a.statsData), remoting.ReqViewBrokerStatsData)
 	handleNoOps(handle, a.Log)
 	handle(a.runtimeInfo, remoting.ReqGetBrokerRuntimeInfo)
-	handle(a.exchangeHAInfo, remoting.ReqExchangeBrokerHAInfo)
+	handle(handler.WithRequest(a.exchangeHAInfo), remoting.ReqExchangeBrokerHAInfo)
 	handle(handler.WithHeader(a.queueEnds), remoting.ReqGetQueueEnds)
 	handle(a.epochCache, remoting.ReqGetBrokerEpochCache)
 	handle(a.tablesVersion, remoting.ReqGetTablesVersion)
@@ -152,10 +152,10 @@ func (a *API) Mux() *remoting.Mux {
 func (a *API) offsetHandlers() map[int32]remoting.Handler {
 	return map[int32]remoting.Handler{
 		remoting.ReqQueryConsumerOffset:     a.savingFirst(handler.WithHeader(a.queryConsumerOffset)),
-		remoting.ReqUpdateConsumerOffset:    a.updateConsumerOffset,
-		remoting.ReqGetMaxOffset:            a.maxOffset,
+		remoting.ReqUpdateConsumerOffset:    handler.WithRequest(a.updateConsumerOffset),
+		remoting.ReqGetMaxOffset:            handler.WithRequest(a.maxOffset),
 		remoting.ReqGetMinOffset:            handler.WithHeader(a.minOffset),
-		remoting.ReqSearchOffsetByTimestamp: a.searchOffset,
+		remoting.ReqSearchOffsetByTimestamp: handler.WithRequest(a.searchOffset),
 		remoting.ReqGetEarliestMsgStoreTime: handler.WithHeader(a.earliestStoreTime),
 	}
 }

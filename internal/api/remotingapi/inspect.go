@@ -19,11 +19,7 @@ import (
 )
 
 // consumerConnections answers 203 GET_CONSUMER_CONNECTION_LIST.
-func (a *API) consumerConnections(_ context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.ConsumerGroupRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) consumerConnections(_ context.Context, c *remoting.Conn, cmd *remoting.Command, h *remoting.ConsumerGroupRequest) (*remoting.Command, error) {
 	body := a.Clients.Members.Connections(h.ConsumerGroup)
 	if body == nil {
 		return nil, remoting.Errorf(remoting.CodeConsumerNotOnline, "the consumer group[%s] not online", h.ConsumerGroup)
@@ -42,11 +38,7 @@ func (a *API) consumerConnections(_ context.Context, c *remoting.Conn, cmd *remo
 func wantsOwn(cmd *remoting.Command) bool { return cmd.Ext.Value(ownfield.WantsOwn) != "" }
 
 // producerConnections answers 204 GET_PRODUCER_CONNECTION_LIST.
-func (a *API) producerConnections(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.ProducerGroupRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) producerConnections(_ context.Context, _ *remoting.Conn, cmd *remoting.Command, h *remoting.ProducerGroupRequest) (*remoting.Command, error) {
 	body := a.Clients.Producers.Connections(h.ProducerGroup)
 	if body == nil {
 		return nil, &remoting.Error{Code: remoting.CodeSystemError, Remark: remark.NoProducerGroup(h.ProducerGroup)}
@@ -61,11 +53,7 @@ func (a *API) allProducers(context.Context, *remoting.Conn, *remoting.Command) (
 }
 
 // topicStats answers 202 GET_TOPIC_STATS_INFO.
-func (a *API) topicStats(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.TopicRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) topicStats(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command, h *remoting.TopicRequest) (*remoting.Command, error) {
 	topic, ok := a.Topics.Get(h.Topic)
 	if !ok {
 		return nil, remoting.Errorf(remoting.CodeTopicNotExist, "topic[%s] not exist", h.Topic)
@@ -98,11 +86,7 @@ func (a *API) queue(topic string, id int32) remoting.MessageQueue {
 
 // consumeStats answers 208 GET_CONSUME_STATS: how far a group has come in each
 // queue, and how far it could.
-func (a *API) consumeStats(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.ConsumeStatsRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) consumeStats(ctx context.Context, c *remoting.Conn, cmd *remoting.Command, h *remoting.ConsumeStatsRequest) (*remoting.Command, error) {
 	var topics []string
 	for t := range strings.SplitSeq(h.TopicList, ";") {
 		if t = strings.TrimSpace(t); t != "" {
@@ -179,11 +163,7 @@ func (a *API) addConsumeStats(r *ops.Report, cmd *remoting.Command, to *remoting
 }
 
 // brokerConsumeStats answers 317 GET_BROKER_CONSUME_STATS.
-func (a *API) brokerConsumeStats(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.BrokerConsumeStatsRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) brokerConsumeStats(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command, h *remoting.BrokerConsumeStatsRequest) (*remoting.Command, error) {
 	var body remoting.BrokerConsumeStats
 	a.Ops.Report(ctx, func(r *ops.Report) { body = a.allConsumeStats(r, cmd, h.IsOrder) })
 	return handler.BodyResponse(&body), nil
@@ -220,11 +200,7 @@ func (a *API) topicConsumers(_ context.Context, h *remoting.TopicRequest) (*remo
 }
 
 // consumeTimeSpan answers 303 QUERY_CONSUME_TIME_SPAN.
-func (a *API) consumeTimeSpan(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.TopicGroupRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) consumeTimeSpan(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command, h *remoting.TopicGroupRequest) (*remoting.Command, error) {
 	topic, ok := a.Topics.Get(h.Topic)
 	if !ok {
 		return nil, remoting.Errorf(remoting.CodeTopicNotExist, "topic[%s] not exist", h.Topic)
@@ -348,9 +324,8 @@ func (a *API) allDelayOffsets(context.Context, *remoting.Conn, *remoting.Command
 func (a *API) clean(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	switch cmd.Code {
 	case remoting.ReqDeleteExpiredCommitLog:
-		if _, err := a.Store.Clean(ctx, store.CleanOptions{AnyHour: true}); err != nil {
-			return nil, err
-		}
+		_, err := a.Store.Clean(ctx, store.CleanOptions{AnyHour: true})
+		return handler.Success(), err
 	case remoting.ReqCleanUnusedTopic:
 		return handler.Success(), a.Ops.RemoveUnusedTopics()
 	}

@@ -153,12 +153,8 @@ func dropNameless(hb *remoting.Heartbeat) (fault error) {
 var errNameless = errors.New("an entry of the heartbeat is left out, since this name is missing")
 
 // unregisterClient answers 35 UNREGISTER_CLIENT.
-func (a *API) unregisterClient(_ context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.UnregisterClientRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
-	a.Clients.Unregister(c, &h)
+func (a *API) unregisterClient(_ context.Context, c *remoting.Conn, _ *remoting.Command, h *remoting.UnregisterClientRequest) (*remoting.Command, error) {
+	a.Clients.Unregister(c, h)
 	return handler.Success(), nil
 }
 
@@ -181,16 +177,10 @@ func (a *API) checkClientConfig(_ context.Context, body *remoting.CheckClient) (
 // lockQueues answers 41 LOCK_BATCH_MQ.
 func (a *API) lockQueues(_ context.Context, body *remoting.LockBatch) (*remoting.Command, error) {
 	got, err := a.Clients.Locks.TryLock(body)
-	if err != nil {
-		return nil, err
-	}
-	return handler.BodyResponse(&remoting.LockBatchResult{Locked: got}), nil
+	return bodyOrError(&remoting.LockBatchResult{Locked: got}, err)
 }
 
 // unlockQueues answers 42 UNLOCK_BATCH_MQ.
 func (a *API) unlockQueues(_ context.Context, body *remoting.LockBatch) (*remoting.Command, error) {
-	if err := a.Clients.Locks.Unlock(body); err != nil {
-		return nil, err
-	}
-	return handler.Success(), nil
+	return handler.Success(), a.Clients.Locks.Unlock(body)
 }

@@ -84,9 +84,7 @@ func (n *noOps) coldData(*remoting.Command) (*remoting.Command, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	limits, err := json.Marshal(n.coldLimits)
-	resp := handler.Success()
-	resp.Body = fmt.Appendf(nil, `{"runtimeTable":{},"configTable":%s,"cgColdReadThreshold":%d,"globalColdReadThreshold":%d,"globalAcc":0}`, limits, 3<<20, 100<<20)
-	return resp, err
+	return handler.BytesResponse(fmt.Appendf(nil, `{"runtimeTable":{},"configTable":%s,"cgColdReadThreshold":%d,"globalColdReadThreshold":%d,"globalAcc":0}`, limits, 3<<20, 100<<20)), err
 }
 
 // setReadMode answers 2004 SET_COMMITLOG_READ_MODE.
@@ -112,9 +110,7 @@ func (n *noOps) resetMasterFlushOffset(cmd *remoting.Command) (*remoting.Command
 // checkRocksDB answers 354 CHECK_ROCKSDB_CQ_WRITE_PROGRESS. Status 2 refers mqadmin's user to the log.
 func (n *noOps) checkRocksDB(cmd *remoting.Command) (*remoting.Command, error) {
 	n.noEffect(cmd, "no consume queue is kept in RocksDB")
-	resp := handler.Success()
-	resp.Body = []byte(`{"checkStatus":2}`)
-	return resp, nil
+	return handler.BytesResponse([]byte(`{"checkStatus":2}`)), nil
 }
 
 // switchTimerEngine answers 5001 SWITCH_TIMER_ENGINE.

@@ -58,11 +58,7 @@ func offsetResponse(off int64) *remoting.Command {
 }
 
 // updateConsumerOffset answers 15 UPDATE_CONSUMER_OFFSET.
-func (a *API) updateConsumerOffset(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.UpdateOffsetRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) updateConsumerOffset(ctx context.Context, c *remoting.Conn, cmd *remoting.Command, h *remoting.UpdateOffsetRequest) (*remoting.Command, error) {
 	if cmd.Ext.Value(statictopic.FieldForget) == "true" {
 		return handler.Success(), a.Ops.ForgetOffset(h.ConsumerGroup, h.Topic, h.QueueID)
 	}
@@ -91,7 +87,7 @@ func (a *API) updateConsumerOffset(ctx context.Context, c *remoting.Conn, cmd *r
 	if err != nil {
 		return nil, err
 	}
-	return a.confirmCommit(ctx, c, cmd, &h), nil
+	return a.confirmCommit(ctx, c, cmd, h), nil
 }
 
 // confirmCommit returns the response to a commit that is stored. That to a first commit waits until
@@ -106,11 +102,7 @@ func (a *API) confirmCommit(ctx context.Context, c *remoting.Conn, cmd *remoting
 }
 
 // maxOffset answers 30 GET_MAX_OFFSET; that of a queue without messages is 0.
-func (a *API) maxOffset(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.MaxOffsetRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) maxOffset(ctx context.Context, c *remoting.Conn, _ *remoting.Command, h *remoting.MaxOffsetRequest) (*remoting.Command, error) {
 	end := a.Ops.QueueEnd(ctx, h.Topic, h.QueueID)
 	a.lookedUp(c, h.Topic, h.QueueID, end)
 	return offsetResponse(int64(end)), nil
@@ -123,11 +115,7 @@ func (a *API) minOffset(ctx context.Context, h *remoting.QueueRequest) (*remotin
 }
 
 // searchOffset answers 29 SEARCH_OFFSET_BY_TIMESTAMP as 5.x does.
-func (a *API) searchOffset(_ context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.SearchOffsetRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) searchOffset(_ context.Context, c *remoting.Conn, _ *remoting.Command, h *remoting.SearchOffsetRequest) (*remoting.Command, error) {
 	bound := store.Lower
 	if strings.EqualFold(h.BoundaryType, "upper") {
 		bound = store.Upper

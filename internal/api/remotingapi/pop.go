@@ -165,11 +165,7 @@ func (a *API) peekMessage(ctx context.Context, h *remoting.PeekMessageRequest) (
 }
 
 // notification answers 200054 NOTIFICATION.
-func (a *API) notification(_ context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.NotificationRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) notification(_ context.Context, c *remoting.Conn, cmd *remoting.Command, h *remoting.NotificationRequest) (*remoting.Command, error) {
 	req := ops.NotifyRequest{Lite: cmd.Ext.Value("isLiteConsumer") == "true", ClientID: cmd.Ext.Value("clientId"), PopRequest: ops.PopRequest{
 		Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, Ordered: h.Order, AttemptID: h.AttemptID, ExpressionType: h.ExpType, Expression: h.Exp,
 	}}

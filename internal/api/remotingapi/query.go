@@ -41,11 +41,7 @@ func (a *API) queryMessage(ctx context.Context, h *remoting.QueryMessageRequest)
 
 // viewMessage answers 33 VIEW_MESSAGE_BY_ID. Replicas, which sign as administrators, compare
 // their logs with it and set aside what it does not find.
-func (a *API) viewMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.ViewMessageRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) viewMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.Command, h *remoting.ViewMessageRequest) (*remoting.Command, error) {
 	read := a.Ops.RecordAt
 	if a.Access == nil && h.ForReplica || a.Access != nil && a.Access.FromAdministrator(c, cmd) {
 		read = func(ctx context.Context, at message.PhysicalOffset) ([]byte, error) {
@@ -55,8 +51,7 @@ func (a *API) viewMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 	at := message.PhysicalOffset(h.Offset)
 	loan := a.Ops.BorrowRecord(at)
 	rec, err := read(ctx, at)
-	resp := handler.Success()
-	resp.Body = rec
+	resp := handler.BytesResponse(rec)
 	passLoan(loan, resp, err)
 	return resp, err
 }

@@ -24,21 +24,13 @@ const (
 const MaxRelays = 16
 
 // runningInfo answers 307 GET_CONSUMER_RUNNING_INFO with what the client says.
-func (a *API) runningInfo(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.RunningInfoRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) runningInfo(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command, h *remoting.RunningInfoRequest) (*remoting.Command, error) {
 	return a.relay(ctx, cmd, h.ConsumerGroup, h.ClientID, nil)
 }
 
 // consumeDirectly answers 309 CONSUME_MESSAGE_DIRECTLY: the client gets the
 // message and says what its listener made of it.
-func (a *API) consumeDirectly(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.ConsumeDirectlyRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) consumeDirectly(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command, h *remoting.ConsumeDirectlyRequest) (*remoting.Command, error) {
 	_, at, err := message.ParseOffsetID(h.MsgID)
 	if err != nil {
 		return nil, remoting.Errorf(remoting.CodeSystemError, "message id %.64q: %v", h.MsgID, err)

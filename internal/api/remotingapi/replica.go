@@ -11,11 +11,7 @@ import (
 
 // exchangeHAInfo answers 906 EXCHANGE_BROKER_HA_INFO: a returning master announces itself,
 // or a slave introduces itself and asks for the addresses of its master.
-func (a *API) exchangeHAInfo(_ context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.HAInfo
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) exchangeHAInfo(_ context.Context, c *remoting.Conn, cmd *remoting.Command, h *remoting.HAInfo) (*remoting.Command, error) {
 	a.Replica.Introduce(cmd.Ext, c.RemoteAddr().Addr())
 	if h.MasterHAAddress != "" {
 		a.Replica.NoteAddresses(h.MasterAddress, h.MasterHAAddress)

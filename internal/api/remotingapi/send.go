@@ -134,11 +134,7 @@ func (r *responder) toResult(sent *ops.SendResult) *remoting.Command {
 var errDelayInBatch = malformed.In(message.PropDelay, errors.New("the batch is stored and delivered at once, although a message asks for a delay; send such a message alone"))
 
 // sendBack answers 36 CONSUMER_SEND_MSG_BACK.
-func (a *API) sendBack(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.SendBackRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) sendBack(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command, h *remoting.SendBackRequest) (*remoting.Command, error) {
 	return handler.Success(), a.Ops.SendBack(ctx, ops.SendBackRequest{
 		Group: h.Group, At: message.PhysicalOffset(h.Offset), Topic: h.OriginTopic, DelayLevel: h.DelayLevel,
 		MaxRetries: maxRetries(cmd, h.MaxReconsumeTimes), UnitMode: h.UnitMode, Tries: triesOf(cmd),

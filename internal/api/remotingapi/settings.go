@@ -13,8 +13,7 @@ import (
 // getConfig answers 26 GET_BROKER_CONFIG.
 func (a *API) getConfig(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
 	version := a.Topics.Version()
-	resp := handler.Success()
-	resp.SetHeader(&remoting.BrokerConfigResponse{Version: string(remoting.EncodeBody(&version))})
+	resp := handler.HeaderResponse(&remoting.BrokerConfigResponse{Version: string(remoting.EncodeBody(&version))})
 	resp.Body = remoting.AppendProperties(nil, a.ShowSettings())
 	return resp, nil
 }

@@ -29,16 +29,12 @@ type knownBrokers struct {
 }
 
 // updateStaticTopic answers 513 UPDATE_AND_CREATE_STATIC_TOPIC.
-func (a *API) updateStaticTopic(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.CreateTopicRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) updateStaticTopic(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command, h *remoting.CreateTopicRequest) (*remoting.Command, error) {
 	m, err := statictopic.ParseMapping(cmd.Body)
 	if err != nil {
 		return nil, malformed.In("body", remoting.Errorf(remoting.CodeInvalidParameter, "the body is no queue mapping: %v", err))
 	}
-	t, err := requestedTopic(&h)
+	t, err := requestedTopic(h)
 	if err != nil {
 		return nil, err
 	}

@@ -12,11 +12,7 @@ import (
 )
 
 // recall answers 370 RECALL_MESSAGE.
-func (a *API) recall(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	var h remoting.RecallMessageRequest
-	if err := remoting.DecodeHeader(cmd.Ext, &h); err != nil {
-		return nil, err
-	}
+func (a *API) recall(ctx context.Context, c *remoting.Conn, _ *remoting.Command, h *remoting.RecallMessageRequest) (*remoting.Command, error) {
 	key, err := a.Ops.Recall(ctx, ops.RecallRequest{Topic: h.Topic, Handle: h.RecallHandle, ProducerGroup: h.ProducerGroup, BornHost: c.RemoteAddr()})
 	resp := handler.Success()
 	if err != nil {
@@ -32,9 +28,7 @@ func (a *API) recall(ctx context.Context, c *remoting.Conn, cmd *remoting.Comman
 // and the master's queue offset from it.
 func (a *API) timerCheckpoint(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
 	st, precision := a.Store.Timers(), a.Store.Options().TimerPrecision.Milliseconds()
-	resp := handler.Success()
-	resp.Body = timer.Checkpoint{ReadTime: st.DeliveredTo / precision * precision, QueueOffset: st.Next, MasterOffset: st.Next}.Encode(a.Now())
-	return resp, nil
+	return handler.BytesResponse(timer.Checkpoint{ReadTime: st.DeliveredTo / precision * precision, QueueOffset: st.Next, MasterOffset: st.Next}.Encode(a.Now())), nil
 }
 
 // timerMetrics answers 61 GET_TIMER_METRICS.
@@ -43,7 +37,5 @@ func (a *API) timerMetrics(context.Context, *remoting.Conn, *remoting.Command) (
 	for _, t := range a.Store.Timers().Topics {
 		topics = append(topics, timer.TopicStats(t))
 	}
-	resp := handler.Success()
-	resp.Body = timer.EncodeMetrics(topics, a.Now())
-	return resp, nil
+	return handler.BytesResponse(timer.EncodeMetrics(topics, a.Now())), nil
 }

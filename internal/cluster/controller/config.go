@@ -54,7 +54,5 @@ func (s *Server) ReloadSettings() error {
 
 // getConfig answers 1010 GET_CONTROLLER_CONFIG.
 func (s *Server) getConfig(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-	resp := handler.Success()
-	resp.Body = remoting.AppendProperties(nil, s.options.Load().target().Show())
-	return resp, nil
+	return handler.BytesResponse(remoting.AppendProperties(nil, s.options.Load().target().Show())), nil
 }

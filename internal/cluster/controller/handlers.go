@@ -24,7 +24,7 @@ func (s *Server) handlers() *remoting.Mux {
 	m := remoting.NewMux()
 	// Every controller serves these requests.
 	m.Handle(s.metadata, remoting.ReqGetControllerMetadata)
-	m.Handle(s.heartbeat, remoting.ReqBrokerHeartbeat)
+	m.Handle(handler.WithRequest(s.heartbeat), remoting.ReqBrokerHeartbeat)
 	m.Handle(s.getConfig, remoting.ReqGetControllerConfig)
 	m.Handle(s.updateConfig, remoting.ReqUpdateControllerConfig)
 	m.Handle(ownreq.ControllerRaft.Serve(s.fromPeer))
@@ -59,11 +59,7 @@ func (s *Server) metadata(_ context.Context, c *remoting.Conn, req *remoting.Com
 	return release.Tell(req, handler.HeaderResponse(&h)), nil
 }
 
-func (s *Server) heartbeat(_ context.Context, c *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
-	var h remoting.ReplicaHeartbeatRequest
-	if err := remoting.DecodeHeader(req.Ext, &h); err != nil {
-		return nil, err
-	}
+func (s *Server) heartbeat(_ context.Context, c *remoting.Conn, req *remoting.Command, h *remoting.ReplicaHeartbeatRequest) (*remoting.Command, error) {
 	// The next election uses this epoch plus one, so reject an epoch that could overflow.
 	if h.BrokerID < 0 || h.Epoch > math.MaxInt32/2 {
 		return nil, remoting.Errorf(remoting.CodeInvalidRequest, "a heartbeat with brokerId %d and epoch %d", h.BrokerID, h.Epoch)
@@ -76,7 +72,7 @@ func (s *Server) heartbeat(_ context.Context, c *remoting.Conn, req *remoting.Co
 	if req.Language == remoting.LanguageGo {
 		back = c
 	}
-	s.beats.record(h, c.ID(), c.Context().Done(), back)
+	s.beats.record(*h, c.ID(), c.Context().Done(), back)
 	return handler.Success(), nil
 }
 
@@ -176,10 +172,8 @@ func (s *Server) clean(ctx context.Context, h *remoting.CleanBrokerDataRequest) 
 	if err != nil {
 		return nil, remoting.Errorf(remoting.CodeInvalidCleanBrokerMetadata, "brokerControllerIdsToClean is %v", err)
 	}
-	if _, err := s.updateGroup(ctx, h.BrokerName, func(g *group) error { return g.clean(ids, h.CleanLivingBroker, s.beats) }); err != nil {
-		return nil, err
-	}
-	return handler.Success(), nil
+	_, err = s.updateGroup(ctx, h.BrokerName, func(g *group) error { return g.clean(ids, h.CleanLivingBroker, s.beats) })
+	return handler.Success(), err
 }
 
 // parseIDs reads a list of broker ids, which may be empty.
