@@ -250,9 +250,7 @@ func newBroker(opts Options) (*Broker, error) {
 	if b.now == nil {
 		b.now = func() int64 { return time.Now().UnixMilli() }
 	}
-	if b.opts.FS == nil {
-		b.opts.FS = vfs.OS()
-	}
+	b.opts.FS = cmp.Or(b.opts.FS, vfs.OS())
 	if err := b.restoreSettings(); err != nil {
 		return nil, err
 	}

@@ -85,11 +85,10 @@ func (b *Broker) openPorts() (open []string) {
 	if !b.listens.IsLoopback() {
 		open = append(open, netip.AddrPortFrom(b.listens, uint16(b.listenPort)).String())
 	}
-	if at := b.grpcListens.Load(); at != nil && !at.IP.IsLoopback() {
-		open = append(open, at.String())
-	}
-	if at := b.relayListens.Load(); at != nil && !at.IP.IsLoopback() {
-		open = append(open, at.String())
+	for _, at := range []*net.TCPAddr{b.grpcListens.Load(), b.relayListens.Load()} {
+		if at != nil && !at.IP.IsLoopback() {
+			open = append(open, at.String())
+		}
 	}
 	return open
 }

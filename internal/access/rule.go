@@ -8,6 +8,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/base/malformed"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -112,21 +113,16 @@ func (r request) checkLightQueues(p message.Properties) error {
 	return nil
 }
 
-// poppedTopic checks the topic of an acknowledgement.
-func poppedTopic(r request) error {
-	return r.Check(Topic(originalTopic(r.cmd.Ext.Value("topic"), r.cmd.Ext.Value("consumerGroup")), Sub))
-}
-
-// readTopic checks the topic of a question about a group's reads.
-func readTopic(r request) error {
-	return r.Check(Topic(originalTopic(r.cmd.Ext.Value("topic"), r.cmd.Ext.Value("consumerGroup")), Get))
+// poppedTopic checks the topic of an acknowledgement, or of a question about a group's reads.
+func poppedTopic(actions Action) rule {
+	return func(r request) error {
+		return r.Check(Topic(originalTopic(r.cmd.Ext.Value("topic"), r.cmd.Ext.Value("consumerGroup")), actions))
+	}
 }
 
 // originalTopic returns T for the POP retry topics %RETRY%group_T and %RETRY%group+T.
 func originalTopic(topic, group string) string {
-	if rest, ok := strings.CutPrefix(topic, message.RetryPrefix+group); ok && len(rest) > 1 && (rest[0] == '_' || rest[0] == '+') {
-		return rest[1:]
-	}
+	topic, _ = popwire.Origin(group, topic)
 	return topic
 }
 

@@ -137,10 +137,7 @@ func (l *lane) enqueue(e *errand) {
 		l.finish(e, remoting.Response(remoting.ErrClosed))
 		return
 	}
-	select {
-	case l.queued <- struct{}{}:
-	default:
-	}
+	base.Signal(l.queued)
 }
 
 func (l *lane) finish(e *errand, resp *remoting.Command) {
