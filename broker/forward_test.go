@@ -141,7 +141,7 @@ func TestMasterJudgesAForwardedRequestAsTheClients(t *testing.T) {
 		claim := &remoting.BeginForwardingRequest{ClientAddr: "10.1.2.3:1"}
 		a.signedPeer(ann, "127.0.0.1").Refused(denied, remoting.ReqBeginForwarding, claim, nil)
 		root := access.Credentials{AccessKey: "root", SecretKey: "root-secret"}
-		if remark := a.signedPeer(root, "10.9.9.9").Refused(denied, remoting.ReqBeginForwarding, claim, nil); !strings.Contains(remark, "only a member") {
+		if remark := a.signedPeer(root, "10.9.9.9").Refused(denied, remoting.ReqBeginForwarding, claim, nil); !strings.Contains(remark, "only a replica") {
 			t.Errorf("an administrator that is no member: %s", remark)
 		}
 	})

@@ -112,7 +112,7 @@ func (t *routeTable) admitLocked(b *broker, r *registration) error {
 		// first; they send it within 30 s.
 		return remoting.Errorf(remoting.CodeSystemError, "register broker failed: the first registration has one topic only")
 	case t.mu.members >= t.bounds.members || b != nil && len(b.members) >= t.bounds.membersPerBroker:
-		return fmt.Errorf("the name server has %d members of brokers already", t.mu.members)
+		return fmt.Errorf("the name server has %d masters and slaves already", t.mu.members)
 	}
 	return nil
 }

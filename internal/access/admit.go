@@ -19,7 +19,7 @@ const (
 type MessageAt func(message.PhysicalOffset) (message.Ext, error)
 
 // ErrElsewhere is joined to the error of a MessageAt if another member of the group may have the message.
-var ErrElsewhere = errors.New("another member may have the message")
+var ErrElsewhere = errors.New("another replica may have the message")
 
 // Admit returns the check for remoting.Options.Admit, or nil if access control is
 // off. messageAt is nil for a server without a store.

@@ -118,7 +118,7 @@ func (c *Control) TakeUsers(sealed []byte, challenge string, age Age) error {
 	}
 	theirs, err := c.openUsers(sealed, challenge)
 	if err != nil {
-		return fmt.Errorf("the users of another member: %w", err)
+		return fmt.Errorf("the users of another replica: %w", err)
 	}
 	c.changing.Lock()
 	defer c.changing.Unlock()

@@ -100,7 +100,7 @@ func TestSlaveThatLacksAMessageDoesNotCallItGone(t *testing.T) {
 		}
 		view := remoting.NewRequest(remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{})
 		if resp, err := conn.Invoke(s.t.Context(), bob.Sign(view)); err != nil || resp.Code != remoting.CodeSystemError {
-			t.Errorf("a look-up got %v, %v; want to hear that this member lacks the message", resp, err)
+			t.Errorf("a look-up got %v, %v; want to hear that this replica lacks the message", resp, err)
 		}
 	})
 }

@@ -80,7 +80,7 @@ var (
 	ShortPolling = ofBroker("shortPollingTimeMills", millis(1), time.Second, live,
 		"How long such a pull waits when `longPollingEnable` is false.")
 	UseServerSideResetOffset = ofBroker("useServerSideResetOffset", boolean, true, live,
-		"The broker resets consumer offsets itself, instead of asking the clients to.")
+		"In a seek, the broker moves the consumer offsets itself, instead of asking the clients to.")
 	InMemoryMaxRatio = ofBroker("accessMessageInMemoryMaxRatio", number[int32](0, 100).in("%"), 40, live,
 		"Below 40, a new group starts at a queue's first message only if that lies within this percentage of the machine's memory from the end of the commit log. `slaveReadEnable` and `maxTransfer…` use the same distance.")
 	TransferCountInMemory = ofBroker("maxTransferCountOnMessageInMemory", number[int](0, maxInt), 32, live,
@@ -158,7 +158,7 @@ var (
 	HABindAddress = ofBroker("haBindAddress", text, "", atStart,
 		"Gantry's own. The address of the replication port, if not `bindAddress`.")
 	HAAdvertise = ofBroker("brokerIP2", text, "", live,
-		"The host at which the other members of the group reach this broker, if not `brokerIP1`. Under a controller it changes at the start only.")
+		"The host at which the other replicas reach this broker, if not `brokerIP1`. Under a controller it changes at the start only.")
 	HAAllowedAddresses = ofBroker("haAllowedAddresses", text, "", live,
 		"Gantry's own. Addresses and networks that may replicate besides the cluster's brokers: `10.0.0.7;10.1.0.0/16`.")
 	HAMasterAddress = ofBroker("haMasterAddress", text, "", atStart,

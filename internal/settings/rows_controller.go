@@ -17,7 +17,7 @@ var (
 	ControllerBlackList = declare(Controller, BlackList, text, "", atStart,
 		"Settings that requests may not change, separated by semicolons.")
 	ElectUnclean = declare(Controller, "enableElectUncleanMaster", boolean, false, live,
-		"Elects a broker outside the in-sync set when no member lives. Confirmed messages can be lost.")
+		"Elects a broker outside the in-sync set when no replica in that set lives. Confirmed messages can be lost.")
 	NotifyRoleChanged = declare(Controller, "notifyBrokerRoleChanged", boolean, true, live,
 		"Tells brokers of an election at once.")
 	_ = register(only(Controller, "controllerType", "DLedger", "the settings of jRaft are not read; name the group in controllerDLegerPeers"))

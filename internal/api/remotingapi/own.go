@@ -112,7 +112,7 @@ func (a *API) retireMember(ctx context.Context, _ *remoting.Conn, r rosterwire.R
 			return none{}, err
 		}
 	}
-	return none{}, remoting.Errorf(remoting.CodeQueryNotFound, "this broker knows no member of %.100q at %.100q", r.Broker, r.Addr)
+	return none{}, remoting.Errorf(remoting.CodeQueryNotFound, "this broker knows no replica of %.100q at %.100q", r.Broker, r.Addr)
 }
 
 func (a *API) setDrain(ctx context.Context, _ *remoting.Conn, mode drainwire.Mode) (none, error) {

@@ -145,7 +145,7 @@ func (a *API) resetOffset(_ context.Context, h *remoting.ResetOffsetRequest) (*r
 			return nil, err
 		}
 	}
-	a.Log.Info("consumer offsets reset", "topic", h.Topic, "group", h.Group, "queues", len(table))
+	a.Log.Info("a seek has moved consumer offsets", "topic", h.Topic, "group", h.Group, "queues", len(table))
 	return handler.BodyResponse(&remoting.ResetOffset{OffsetTable: table}), nil
 }
 
@@ -164,7 +164,7 @@ func (a *API) resetClients(h *remoting.ResetOffsetRequest, table map[remoting.Me
 			req.Body = body.EncodeList()
 		}
 		if err := m.Conn.(askable).InvokeOneway(req); err != nil {
-			a.Log.Info("client does not get the reset of its offsets", "group", h.Group, "client", m.ID, "err", err)
+			a.Log.Info("client does not get the offsets of a seek", "group", h.Group, "client", m.ID, "err", err)
 		}
 	}
 	return nil

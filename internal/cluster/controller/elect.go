@@ -192,12 +192,12 @@ func (e election) promoteBest(code int32) error {
 	case len(intact) > 0:
 		candidates = intact
 	case len(candidates) > 0 && e.mustWaitForAbsent(candidates):
-		return remoting.Errorf(code, "the live members of the in-sync set %v have crashed and may lack confirmed messages; start the others, or accept that with electMaster", e.Set)
+		return remoting.Errorf(code, "the live replicas in the in-sync set %v have crashed and may lack confirmed messages; start the others, or accept that with electMaster", e.Set)
 	case len(candidates) == 0 && e.unclean && !slices.ContainsFunc(e.Set, func(id int64) bool { return !e.beats.dead(e.brokerKey(id)) }):
 		candidates = e.liveHeartbeats(e.ids())
 	}
 	if len(candidates) == 0 {
-		return remoting.Errorf(code, "no member of the in-sync set %v of %s is alive", e.Set, e.Name)
+		return remoting.Errorf(code, "no replica in the in-sync set %v of %s is alive", e.Set, e.Name)
 	}
 	e.promote(e.best(candidates))
 	return nil

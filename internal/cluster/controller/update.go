@@ -79,7 +79,7 @@ func (s *Server) announce(old, g *group) {
 	case !g.exists():
 		log.Info("group removed")
 	case g.Epoch != old.Epoch && g.Master == 0:
-		log.Warn("no master until a member of the in-sync set is back")
+		log.Warn("no master until a replica in the in-sync set is back")
 	case g.Epoch != old.Epoch:
 		log.Info("master elected", "id", g.Master, "addr", g.Replicas[g.Master].Addr)
 		if old.Epoch > 0 && !slices.Contains(old.Set, g.Master) {

@@ -67,7 +67,7 @@ func (a *Agent) updateEligibility(ctx context.Context, v view) error {
 	case a.yieldsAfterCrash(v):
 		a.heartbeatID.Store(0)
 		if !follows {
-			return errors.New("this broker has crashed and waits for another member of the in-sync set to take over")
+			return errors.New("this broker has crashed and waits for another replica in the in-sync set to take over")
 		}
 	case follows && a.opts.Replica.Healthy() != nil:
 		a.heartbeatID.Store(0)
@@ -156,7 +156,7 @@ func (a *Agent) leaveIfBroken(ctx context.Context, v view) error {
 		return nil
 	}
 	if !v.fromJava {
-		return fmt.Errorf("this master cannot write and stays until another member can take over: %w", cause)
+		return fmt.Errorf("this master cannot write and stays until another replica can take over: %w", cause)
 	}
 	for _, id := range v.set.Members {
 		if id != a.identity.id && a.elect(ctx, id, true) == nil {

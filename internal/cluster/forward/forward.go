@@ -157,7 +157,7 @@ func (f *Forwarder) Begin(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 		return nil, remoting.Errorf(remoting.CodeNoPermission, "this connection is a client's already")
 	}
 	if err := f.env.Node.CheckMember(ctx, c.Source().Addr()); err != nil {
-		return nil, remoting.Errorf(remoting.CodeNoPermission, "only a member of the group may forward requests: %v", err)
+		return nil, remoting.Errorf(remoting.CodeNoPermission, "only a replica of this broker may forward requests: %v", err)
 	}
 	if f.env.Node.Duty().Epoch < h.Epoch {
 		f.env.Refresh()

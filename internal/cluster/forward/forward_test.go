@@ -52,7 +52,7 @@ func TestBeginForwarding(t *testing.T) {
 		const client = "10.9.9.9:1"
 		g.want(open("nowhere", 1), "clientAddr is")
 		g.b.stranger.Store(true)
-		g.want(open(client, 1), "only a member")
+		g.want(open(client, 1), "only a replica")
 		g.b.stranger.Store(false)
 		if took := g.want(open(client, 2), replica.ErrNotMaster.Error()); took < replica.SwitchTime || g.b.refreshes.Load() == 0 {
 			t.Errorf("it has waited %v for the epoch, and asked the controller %d times", took, g.b.refreshes.Load())

@@ -194,7 +194,7 @@ func (s *Store) TakeLedger(data []byte) error {
 	var theirs groupLedger
 	if data != nil {
 		if err := json.Unmarshal(data, &theirs); err != nil {
-			return fmt.Errorf("the %s of another member: %w", statefile.Archive.Rel(), err)
+			return fmt.Errorf("the %s of another replica: %w", statefile.Archive.Rel(), err)
 		}
 		theirs.dropInvalid()
 	}

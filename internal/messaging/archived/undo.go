@@ -204,7 +204,7 @@ func (q *queue) bringBack(ctx context.Context, notes archive.Notes, inherited []
 	}
 	q.checked = false // the first record, and what the log must keep, have changed
 	if first := q.view.Load().state.First; first < v.state.First {
-		q.s.env.Log.Info("archived messages that had ended are back; reset a group to read them", "topic", q.name, "queueID", q.id, "queueOffset", first, "messages", v.state.First-first)
+		q.s.env.Log.Info("archived messages that had ended are back; a group reads them after a seek", "topic", q.name, "queueID", q.id, "queueOffset", first, "messages", v.state.First-first)
 	}
 	return nil
 }

@@ -109,7 +109,7 @@ func (t *Topics) LiteParents() (names []string) {
 // topics, each of which has an offset of its own, so the reset would move nothing.
 func CheckResettable(g *remoting.GroupConfig, topic string) error {
 	if l, ok := LiteGroupOf(g); ok && l.Parent == topic {
-		return invalid("group ", g.GroupName, " reads the lite topics of ", topic, ", and a reset of the parent cannot move them: name one as the topic '",
+		return invalid("group ", g.GroupName, " reads the lite topics of ", topic, ", and a seek in the parent cannot move them: name one as the topic '",
 			message.LiteQueue(topic, "NAME"), "', or end the messages of all with purgeTopic")
 	}
 	return nil

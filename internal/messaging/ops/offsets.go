@@ -140,7 +140,7 @@ func (b *Broker) ResetOffsets(req ResetRequest) (offsets map[int32]int64, applie
 	// Only one pull of a queue learns of an applied reset, and each member that broadcasts has its own offsets.
 	if g, _ := b.env.Clients.Members.Group(req.Group); !pops && g.Members > 1 && g.Broadcasts() {
 		if g.PullsActively() {
-			return nil, false, errorf(ErrInvalid, "the pull consumers of group %s broadcast and keep their own offsets, which no reset can move; let each seek", req.Group)
+			return nil, false, errorf(ErrInvalid, "the pull consumers of group %s broadcast and keep their own offsets, which the broker cannot move; let each consumer seek by itself", req.Group)
 		}
 		applied = false
 	}
@@ -164,7 +164,7 @@ func (b *Broker) applyReset(req ResetRequest, offsets map[int32]int64) error {
 		moved := b.BeginReset(req.Group, req.Topic, id)
 		if err := b.pops.Reset(req.Group, req.Topic, id, func() error {
 			if !b.env.Offsets.AssignReset(req.Group, req.Topic, id, to) {
-				return errorf(metadata.ErrFull, "cannot reset queue %d to offset %d", id, to)
+				return errorf(metadata.ErrFull, "cannot seek in queue %d to offset %d", id, to)
 			}
 			return nil
 		}); err != nil {
@@ -195,7 +195,7 @@ func (b *Broker) resetTargets(req ResetRequest) (map[int32]int64, error) {
 		return nil, errOwnOffsets(req.Group)
 	}
 	if m := b.env.Static.Get(req.Topic); m != nil && m.HasMoved() {
-		return nil, errorf(ErrInvalid, "queues of static topic %s have moved, and a reset would reach only their newest parts; start a new group at that time", req.Topic)
+		return nil, errorf(ErrInvalid, "queues of static topic %s have moved, and a seek would reach only their newest parts; start a new group at that time", req.Topic)
 	}
 	if req.QueueID >= topic.ReadQueueNums {
 		return nil, errorf(ErrOutOfRange, "queueId[%d] is illegal: topic %s has %d queues to read", req.QueueID, req.Topic, topic.ReadQueueNums)

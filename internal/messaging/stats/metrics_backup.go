@@ -19,10 +19,10 @@ type BackupStatus struct {
 }
 
 var (
-	descBackupAge      = prometheus.NewDesc("gantry_backup_age_seconds", "Age of the newest whole copy of the continuous back-up; 0 on a slave, and without `backupLocation`.", nil, nil)
-	descBackupInterval = prometheus.NewDesc("gantry_backup_interval_seconds", "The time from one copy of the continuous back-up to the next: `backupIntervalMillis`.", nil, nil)
-	descBackupFailures = prometheus.NewDesc("gantry_backup_failures_total", "Failed attempts to add a copy to the continuous back-up, to read it or to prune it.", nil, nil)
-	descBackupBreaks   = prometheus.NewDesc("gantry_backup_breaks_total", "Copies that could not continue the one before them, because messages had expired or were lost.", nil, nil)
+	descBackupAge      = prometheus.NewDesc("gantry_backup_age_seconds", "Age of the newest whole restore point of the continuous back-up; 0 on a slave, and without `backupLocation`.", nil, nil)
+	descBackupInterval = prometheus.NewDesc("gantry_backup_interval_seconds", "The time from one restore point of the continuous back-up to the next: `backupIntervalMillis`.", nil, nil)
+	descBackupFailures = prometheus.NewDesc("gantry_backup_failures_total", "Failed attempts to add a restore point to the continuous back-up, to read it or to prune it.", nil, nil)
+	descBackupBreaks   = prometheus.NewDesc("gantry_backup_breaks_total", "Restore points that could not continue the one before them, because messages had expired or were lost.", nil, nil)
 	descBackupDamaged  = prometheus.NewDesc("gantry_backup_damaged_objects", "Objects of the continuous back-up that the master has found missing or damaged, and could not repair.", nil, nil)
 )
 

@@ -49,7 +49,7 @@ var (
 	// Restored marks a store that was restored from a back-up, and must not write where its original does.
 	Restored = add(Row{Name: "restored.json", By: Restore, Method: Atomic, Slave: Copied, Backup: Taken, Damage: Returned})
 	LeftOut  = add(Row{Name: "leftOut.json", By: Broker, Method: Atomic, Slave: Copied, Backup: Taken,
-		Damage: Warns, Text: "cannot read what this member has left out when it joined; it goes by the start of its log"})
+		Damage: Warns, Text: "cannot read what this replica has left out when it joined; it goes by the start of its log"})
 
 	// A store that has Replicas is a replica. It is not Rotated, because an operator removes it to
 	// forget members, and a crash that left only the .bak would look like that.
