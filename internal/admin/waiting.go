@@ -36,7 +36,7 @@ func gap(b Broker, reason string) []waitwire.Gap {
 func listWaiting[T any, P interface {
 	*T
 	Merge(T, int)
-}](ctx context.Context, a *Admin, r ownreq.Request[waitwire.Query, T], q waitwire.Query, otherwise func(context.Context, Broker, waitwire.Query) (T, error)) (all T, err error) {
+}](ctx context.Context, a *Admin, r *ownreq.Request[waitwire.Query, T], q waitwire.Query, otherwise func(context.Context, Broker, waitwire.Query) (T, error)) (all T, err error) {
 	ask := func(b Broker) ([]T, error) {
 		part, err := r.Call(ctx, a.Invoke, b.Addr, q)
 		if ownreq.IsUnknown(err) {

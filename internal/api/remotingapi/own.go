@@ -133,7 +133,7 @@ func (a *API) getDrain(ctx context.Context, _ *remoting.Conn, elsewhere drainwir
 const listingMemory = 4 << 20
 
 // listing serves a request for what waits.
-func listing[T any](a *API, r ownreq.Request[waitwire.Query, T], list func(context.Context, waitwire.Query) (T, error)) (remoting.Handler, int32) {
+func listing[T any](a *API, r *ownreq.Request[waitwire.Query, T], list func(context.Context, waitwire.Query) (T, error)) (remoting.Handler, int32) {
 	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 		q, err := r.Decode(cmd)
 		if err != nil {

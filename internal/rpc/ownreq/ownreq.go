@@ -7,7 +7,8 @@
 // remoting.Body in RocketMQ's JSON, a type with the method Encode or Decode as that method says,
 // and any other as a body of plain JSON.
 //
-// Every importer compiles the generic methods again, so they leave all work to Row.
+// Every importer compiles the generic methods again, and a wrapper for each method of Row. So they
+// leave all work to code that is not generic, and Row has few methods.
 package ownreq
 
 import (
@@ -65,45 +66,45 @@ func (r Row) Has(t Trait) bool { return slices.Contains(r.Traits, t) }
 // A Request is a row with the types of the request and of its response.
 type Request[In, Out any] struct{ Row }
 
-func define[In, Out any](code int32, name string, traits ...Trait) Request[In, Out] {
+func define[In, Out any](code int32, name string, traits ...Trait) *Request[In, Out] {
 	Rows = append(Rows, Row{code, name, traits})
-	return Request[In, Out]{Rows[len(Rows)-1]}
+	return &Request[In, Out]{Rows[len(Rows)-1]}
 }
 
 // New returns the command that asks for in.
-func (r Request[In, Out]) New(in In) *remoting.Command { return r.request(&in) }
+func (r *Request[In, Out]) New(in In) *remoting.Command { return request(&r.Row, &in) }
 
 // Call sends in to the server at addr and returns its response. See whenUnknown for a server that
 // does not know the request.
-func (r Request[In, Out]) Call(ctx context.Context, invoke call.Invoker, addr string, in In) (out Out, err error) {
+func (r *Request[In, Out]) Call(ctx context.Context, invoke call.Invoker, addr string, in In) (out Out, err error) {
 	err = r.Exchange(ctx, invoke, addr, &in, &out)
 	return out, err
 }
 
 // Result decodes a successful response, for a caller that has sent the result of New itself.
-func (r Request[In, Out]) Result(resp *remoting.Command) (out Out, err error) {
+func (r *Request[In, Out]) Result(resp *remoting.Command) (out Out, err error) {
 	err = decode(resp, &out)
 	return out, err
 }
 
 // Decode is the inverse of New, for a handler that needs more of the command than In has.
-func (r Request[In, Out]) Decode(cmd *remoting.Command) (in In, err error) {
+func (r *Request[In, Out]) Decode(cmd *remoting.Command) (in In, err error) {
 	err = decode(cmd, &in)
 	return in, err
 }
 
 // Respond is the inverse of Result. It returns err unless that is nil.
-func (r Request[In, Out]) Respond(out Out, err error) (*remoting.Command, error) {
+func (r *Request[In, Out]) Respond(out Out, err error) (*remoting.Command, error) {
 	return response(&out, err)
 }
 
 // Serve returns the arguments for remoting.Mux.Handle with which f serves the request.
-func (r Request[In, Out]) Serve(f func(context.Context, *remoting.Conn, In) (Out, error)) (remoting.Handler, int32) {
+func (r *Request[In, Out]) Serve(f func(context.Context, *remoting.Conn, In) (Out, error)) (remoting.Handler, int32) {
 	return r.Handler(f), r.Code
 }
 
 // Handler is Serve without the code, for a server that wraps the handler.
-func (r Request[In, Out]) Handler(f func(context.Context, *remoting.Conn, In) (Out, error)) remoting.Handler {
+func (r *Request[In, Out]) Handler(f func(context.Context, *remoting.Conn, In) (Out, error)) remoting.Handler {
 	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 		in, err := r.Decode(cmd)
 		if err != nil {
@@ -113,7 +114,7 @@ func (r Request[In, Out]) Handler(f func(context.Context, *remoting.Conn, In) (O
 	}
 }
 
-func (r Row) request(in any) *remoting.Command {
+func request(r *Row, in any) *remoting.Command {
 	req := remoting.NewRequest(r.Code, nil)
 	if err := encode(req, in); err != nil { // only a type that JSON cannot hold fails
 		panic(fmt.Sprintf("ownreq: %s: %v", r.Name, err))
@@ -131,7 +132,7 @@ func response(out any, err error) (*remoting.Command, error) {
 
 // Exchange is Request.Call for types that this package cannot import. out is a pointer.
 func (r Row) Exchange(ctx context.Context, invoke call.Invoker, addr string, in, out any) error {
-	resp, err := invoke.Call(ctx, addr, r.request(in), nil)
+	resp, err := invoke.Call(ctx, addr, request(&r, in), nil)
 	if IsUnknown(err) {
 		return whenUnknown(r.Code, addr, err)
 	}
