@@ -53,7 +53,7 @@ type Client struct {
 type connState struct {
 	// beating is held during a heartbeat or an unregistration, so that they arrive
 	// in order.
-	beating    chan struct{}
+	beating    base.Semaphore
 	registered uint64 // the registration that the last heartbeat sent; guarded by beating
 	watchdog   call.Watchdog
 }
@@ -203,10 +203,7 @@ func (c *Client) call(ctx context.Context, addr string, req *remoting.Command, t
 	if err != nil {
 		return nil, err
 	}
-	if err := call.Check(addr, req, resp, nil); err != nil {
-		return nil, err
-	}
-	return resp, nil
+	return resp, call.Check(addr, req, resp, nil)
 }
 
 // requestTo returns a request that names its broker, as Java's do. A relay has all brokers at one address.
@@ -229,7 +226,7 @@ func (c *Client) state(conn *remoting.Conn) *connState {
 	if s, ok := c.states.Load(conn); ok {
 		return s.(*connState)
 	}
-	s, _ := c.states.LoadOrStore(conn, &connState{beating: make(chan struct{}, 1)})
+	s, _ := c.states.LoadOrStore(conn, &connState{beating: make(base.Semaphore, 1)})
 	if conn.Context().Err() != nil { // OnClose may have been called before
 		c.states.Delete(conn)
 	}

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"sync"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
@@ -67,29 +66,10 @@ func (cs *Consumer) commitLocked(ctx context.Context, q *queue, offset int64) er
 		return nil
 	}
 	if cs.opts.Broadcast {
-		cs.local.set(q.mq, offset)
+		cs.local.Store(q.mq, offset)
 	} else if err := cs.c.CommitOffset(context.WithoutCancel(ctx), cs.opts.Group, q.mq, offset); err != nil {
 		return err
 	}
 	q.committed = offset
 	return nil
-}
-
-// localOffsets are the offsets of a broadcasting consumer.
-type localOffsets struct {
-	mu      sync.Mutex
-	offsets map[remoting.MessageQueue]int64
-}
-
-func (l *localOffsets) get(mq remoting.MessageQueue) (int64, bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	offset, ok := l.offsets[mq]
-	return offset, ok && offset >= 0
-}
-
-func (l *localOffsets) set(mq remoting.MessageQueue, offset int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.offsets[mq] = offset
 }

@@ -161,7 +161,7 @@ type Consumer struct {
 	slots        chan struct{}                    // handlers that run
 	cached       atomic.Int64                     // bytes of bodies that wait or are handled
 	rebalanceNow chan struct{}                    // of capacity 1
-	local        localOffsets                     // of a broadcasting consumer
+	local        base.Map                         // the offsets of a broadcasting consumer: remoting.MessageQueue to int64
 
 	stop      context.CancelFunc // ends everything but handlers
 	abandon   context.CancelFunc // ends handlers
@@ -240,7 +240,6 @@ func newConsumer(c *Client, opts ConsumerOptions) (*Consumer, error) {
 			return nil, err
 		}
 	}
-	cs.local.offsets = make(map[remoting.MessageQueue]int64)
 	cs.mu.queues = make(map[remoting.MessageQueue]*queue)
 	cs.mu.leaving = make(map[remoting.MessageQueue]struct{})
 	return cs, nil

@@ -1,10 +1,8 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -50,20 +48,10 @@ func (c *Client) beatAll(ctx context.Context, force bool) {
 
 // each calls f for each address, some at a time, and waits for all of them.
 func (c *Client) each(ctx context.Context, addrs []string, f func(addr string)) {
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	places := make(chan struct{}, maxParallel)
-	for _, addr := range addrs {
-		select {
-		case places <- struct{}{}:
-		case <-ctx.Done():
-			return
-		}
-		wg.Go(func() {
-			f(addr)
-			<-places
-		})
-	}
+	_ = base.Parallel(ctx, maxParallel, len(addrs), func(_, i int) error { // it fails only when ctx ends
+		f(addrs[i])
+		return nil
+	})
 }
 
 // beat sends a heartbeat to a broker. Without force it does nothing if the broker
@@ -76,12 +64,10 @@ func (c *Client) beat(ctx context.Context, addr string, force bool) error {
 		return err
 	}
 	state := c.state(conn)
-	select {
-	case state.beating <- struct{}{}:
-	case <-within.Done():
+	if !state.beating.Acquire(within.Done()) {
 		return fmt.Errorf("heartbeat to %s: %w", addr, within.Err())
 	}
-	defer func() { <-state.beating }()
+	defer state.beating.Release()
 	body, registration := c.heartbeat()
 	if !force && state.registered == registration {
 		return nil
@@ -104,14 +90,12 @@ func (c *Client) heartbeat() (*remoting.Heartbeat, uint64) {
 	h := &remoting.Heartbeat{ClientID: c.opts.ClientID}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for group := range c.mu.producers {
+	for _, group := range base.SortedKeys(c.mu.producers) {
 		h.Producers = append(h.Producers, remoting.ProducerData{GroupName: group})
 	}
-	for _, cs := range c.mu.consumers {
-		h.Consumers = append(h.Consumers, cs.data())
+	for _, group := range base.SortedKeys(c.mu.consumers) {
+		h.Consumers = append(h.Consumers, c.mu.consumers[group].data())
 	}
-	base.SortFunc(h.Producers, func(a, b remoting.ProducerData) int { return cmp.Compare(a.GroupName, b.GroupName) })
-	base.SortFunc(h.Consumers, func(a, b remoting.ConsumerData) int { return cmp.Compare(a.GroupName, b.GroupName) })
 	return h, c.mu.registration
 }
 
@@ -134,12 +118,10 @@ func (c *Client) unregisterAt(ctx context.Context, addr string, req *remoting.Co
 		return err
 	}
 	state := c.state(conn)
-	select {
-	case state.beating <- struct{}{}:
-	case <-within.Done():
+	if !state.beating.Acquire(within.Done()) {
 		return within.Err()
 	}
-	defer func() { <-state.beating }()
+	defer state.beating.Release()
 	if state.registered == 0 {
 		return nil // no heartbeat was sent on this connection, and the broker forgets closed ones
 	}

@@ -55,42 +55,38 @@ func (c *Client) consumerOffset(ctx context.Context, group string, q remoting.Me
 
 // CommitOffset sets the offset from which a group reads on in a queue.
 func (c *Client) CommitOffset(ctx context.Context, group string, q remoting.MessageQueue, offset int64) error {
-	addr, err := c.masterOf(ctx, q)
-	if err != nil {
-		return err
-	}
 	req := requestTo(q.BrokerName, remoting.ReqUpdateConsumerOffset,
 		&remoting.UpdateOffsetRequest{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID, CommitOffset: offset})
-	_, err = c.call(ctx, addr, req, c.opts.Timeout)
-	return err
+	return c.callMaster(ctx, q, req, nil)
 }
 
 // SaveOffsets makes the master of a queue save its consumer offsets now, if it is a
 // Gantry broker. The group must have an offset in the queue.
 func (c *Client) SaveOffsets(ctx context.Context, group string, q remoting.MessageQueue) error {
-	addr, err := c.masterOf(ctx, q)
-	if err != nil {
-		return err
-	}
 	req := requestTo(q.BrokerName, remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID})
 	req.Ext.Set(ownfield.SaveOffsets, "true")
-	_, err = c.call(ctx, addr, req, c.opts.Timeout)
-	return err
+	return c.callMaster(ctx, q, req, nil)
 }
 
 // offset asks the master of a queue for an offset.
 func (c *Client) offset(ctx context.Context, q remoting.MessageQueue, code int32, h remoting.Header) (int64, error) {
+	var answer remoting.OffsetResponse
+	err := c.callMaster(ctx, q, requestTo(q.BrokerName, code, h), &answer)
+	return answer.Offset, err
+}
+
+// callMaster sends a request to the master of a queue. It decodes the header of the response unless answer is nil.
+func (c *Client) callMaster(ctx context.Context, q remoting.MessageQueue, req *remoting.Command, answer remoting.Header) error {
 	addr, err := c.masterOf(ctx, q)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	resp, err := c.call(ctx, addr, requestTo(q.BrokerName, code, h), c.opts.Timeout)
-	if err != nil {
-		return 0, err
+	resp, err := c.call(ctx, addr, req, c.opts.Timeout)
+	if err != nil || answer == nil {
+		return err
 	}
-	var answer remoting.OffsetResponse
-	if err := remoting.DecodeHeader(resp.Ext, &answer); err != nil {
-		return 0, fmt.Errorf("answer to %s of %s: %w", remoting.RequestName(code), addr, err)
+	if err := remoting.DecodeHeader(resp.Ext, answer); err != nil {
+		return fmt.Errorf("answer to %s of %s: %w", remoting.RequestName(req.Code), addr, err)
 	}
-	return answer.Offset, nil
+	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -116,19 +117,12 @@ func (s SendStatus) String() string {
 	return fmt.Sprintf("SendStatus(%d)", int(s))
 }
 
-// sendStatus returns the status that an answer's code stands for.
-func sendStatus(code int32) (s SendStatus, ok bool) {
-	switch code {
-	case remoting.CodeSuccess:
-		return SendOK, true
-	case remoting.CodeFlushDiskTimeout:
-		return FlushDiskTimeout, true
-	case remoting.CodeFlushSlaveTimeout:
-		return FlushSlaveTimeout, true
-	case remoting.CodeSlaveNotAvailable:
-		return SlaveNotAvailable, true
-	}
-	return 0, false
+// sendStatuses has the codes with which a broker has taken a message.
+var sendStatuses = map[int32]SendStatus{
+	remoting.CodeSuccess:           SendOK,
+	remoting.CodeFlushDiskTimeout:  FlushDiskTimeout,
+	remoting.CodeFlushSlaveTimeout: FlushSlaveTimeout,
+	remoting.CodeSlaveNotAvailable: SlaveNotAvailable,
 }
 
 // SendResult says where a message is.
@@ -288,11 +282,7 @@ func (c *Client) avoidBroker(name string) {
 	now := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for n, until := range c.mu.avoid {
-		if now.After(until) {
-			delete(c.mu.avoid, n)
-		}
-	}
+	maps.DeleteFunc(c.mu.avoid, func(_ string, until time.Time) bool { return now.After(until) })
 	c.mu.avoid[name] = now.Add(brokerAvoided)
 }
 

@@ -67,13 +67,11 @@ func (cs *Consumer) waitRoom(ctx context.Context, q *queue) error {
 		case q.queued() < cs.opts.maxQueued && cs.cached.Load() < cs.opts.maxCacheBytes:
 			return nil
 		}
-		t := time.NewTimer(look)
 		select {
 		case <-ctx.Done():
 		case <-q.room:
-		case <-t.C:
+		case <-time.After(look):
 		}
-		t.Stop()
 	}
 	return ctx.Err()
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -180,12 +181,7 @@ func (q *query) matches(m *message.Ext) bool {
 	if q.opts.Unique {
 		return m.UniqKey() == q.key
 	}
-	for k := range m.Keys() {
-		if k == q.key {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(slices.Collect(m.Keys()), q.key)
 }
 
 // ViewMessage returns the message with an offset id, from the broker that the

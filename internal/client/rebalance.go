@@ -32,15 +32,12 @@ func (cs *Consumer) keepBalance(work, handle context.Context) {
 		} else {
 			wait, again = again, min(2*again, rebalanceInterval)
 		}
-		t := time.NewTimer(wait)
 		select {
 		case <-work.Done():
-			t.Stop()
 			return
 		case <-cs.rebalanceNow:
-		case <-t.C:
+		case <-time.After(wait):
 		}
-		t.Stop()
 	}
 }
 
@@ -119,10 +116,7 @@ func (cs *Consumer) members(ctx context.Context, route *Route) (ids []string, ad
 func (cs *Consumer) take(work, handle context.Context, topic string, share []remoting.MessageQueue) (complete bool) {
 	var gone []*queue
 	var fresh []remoting.MessageQueue
-	inShare := make(map[remoting.MessageQueue]bool, len(share))
-	for _, mq := range share {
-		inShare[mq] = true
-	}
+	inShare := base.SetOf(share)
 	complete = true
 	cs.mu.Lock()
 	for mq, q := range cs.mu.queues {
@@ -250,7 +244,8 @@ func (cs *Consumer) startOffset(ctx context.Context, mq remoting.MessageQueue) (
 	var ok bool
 	var err error
 	if cs.opts.Broadcast {
-		offset, ok = cs.local.get(mq)
+		stored, _ := cs.local.Load(mq)
+		offset, ok = stored.(int64)
 	} else {
 		offset, ok, err = cs.c.consumerOffset(ctx, cs.opts.Group, mq, !cs.opts.FromStrict)
 	}

@@ -234,7 +234,7 @@ func (p *Producer) try(ctx context.Context, route *Route, out *outgoing, q remot
 		p.failed(ctx, out, q.BrokerName, err)
 		return SendResult{}, err
 	}
-	status, ok := sendStatus(resp.Code)
+	status, ok := sendStatuses[resp.Code]
 	if !ok {
 		err := fmt.Errorf("send to topic %s at %s: %w", q.Topic, addr, resp.Err())
 		p.failed(ctx, out, "", err)
@@ -260,9 +260,7 @@ func (p *Producer) failed(ctx context.Context, out *outgoing, broker string, err
 	if broker != "" {
 		p.c.avoidBroker(broker)
 	}
-	switch code, ok := Code(err); {
-	case ok && (code == remoting.CodeSystemError || code == remoting.CodeSystemBusy):
-	default:
+	if !hasCode(err, remoting.CodeSystemError) && !hasCode(err, remoting.CodeSystemBusy) {
 		p.c.doubtRoute(out.header.Topic)
 	}
 }
