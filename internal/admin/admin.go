@@ -43,13 +43,27 @@ func New(c *client.Client) *Admin {
 // that does not exist.
 var ErrNotFound = errors.New("not found")
 
-type notFound struct{ error }
+// A marked error matches its mark for errors.Is, and keeps its own text.
+type marked struct {
+	error
+	mark error
+}
 
-func (e notFound) Is(target error) bool { return target == ErrNotFound }
-func (e notFound) Unwrap() error        { return e.error }
+func (e marked) Is(target error) bool { return target == e.mark }
+func (e marked) Unwrap() error        { return e.error }
 
 // NotFoundf returns an error that matches ErrNotFound.
-func NotFoundf(format string, args ...any) error { return notFound{phrase.Errorf(format, args...)} }
+func NotFoundf(format string, args ...any) error {
+	return marked{phrase.Errorf(format, args...), ErrNotFound}
+}
+
+// IgnoreNotFound returns nil for an error that matches ErrNotFound.
+func IgnoreNotFound(err error) error {
+	if errors.Is(err, ErrNotFound) {
+		return nil
+	}
+	return err
+}
 
 // HasCode reports whether err is a server's answer with the response code.
 func HasCode(err error, code int32) bool {
@@ -86,7 +100,7 @@ func (a *Admin) Invoke(ctx context.Context, addr string, req *remoting.Command) 
 	err = fmt.Errorf("%s answers: %w", addr, resp.Err())
 	switch resp.Code {
 	case remoting.CodeTopicNotExist, remoting.CodeQueryNotFound, remoting.CodeConsumerNotOnline, remoting.CodeSubscriptionGroupNotExist:
-		err = notFound{err}
+		err = marked{err, ErrNotFound}
 	}
 	return nil, err
 }
@@ -102,11 +116,17 @@ func Ask[T any, P interface {
 	*T
 	remoting.Body
 }](ctx context.Context, a *Admin, addr string, code int32, h remoting.Header) (body T, err error) {
-	resp, err := a.Call(ctx, addr, code, h, nil)
+	_, err = a.fetch(ctx, addr, remoting.NewRequest(code, h), P(&body))
+	return body, err
+}
+
+// fetch is Invoke that decodes the body of the response.
+func (a *Admin) fetch(ctx context.Context, addr string, req *remoting.Command, body remoting.Body) (*remoting.Command, error) {
+	resp, err := a.Invoke(ctx, addr, req)
 	if err != nil {
-		return body, err
+		return nil, err
 	}
-	return body, badAnswer(addr, code, remoting.DecodeBody(resp.Body, P(&body)))
+	return resp, badAnswer(addr, req.Code, remoting.DecodeBody(resp.Body, body))
 }
 
 // AskHeader sends a request without a body and returns the header of the answer.

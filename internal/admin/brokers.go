@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"maps"
 	"slices"
 	"strconv"
@@ -22,14 +23,14 @@ type Broker struct {
 	Addr    string `json:"brokerAddr"`
 }
 
-// Brokers returns all masters and slaves, ordered by cluster, name and id.
-func (a *Admin) Brokers(ctx context.Context) ([]Broker, error) {
-	return a.BrokersAt(ctx, AnyNameServer)
+// Compare orders brokers by cluster, name and id.
+func (b Broker) Compare(o Broker) int {
+	return cmp.Or(cmp.Compare(b.Cluster, o.Cluster), cmp.Compare(b.Name, o.Name), cmp.Compare(b.ID, o.ID))
 }
 
-// BrokersAt is Brokers for one name server.
-func (a *Admin) BrokersAt(ctx context.Context, addr string) ([]Broker, error) {
-	info, err := Ask[remoting.ClusterInfo](ctx, a, addr, remoting.ReqGetBrokerClusterInfo, nil)
+// Brokers returns all masters and slaves, ordered by cluster, name and id.
+func (a *Admin) Brokers(ctx context.Context) ([]Broker, error) {
+	info, err := Ask[remoting.ClusterInfo](ctx, a, AnyNameServer, remoting.ReqGetBrokerClusterInfo, nil)
 	return a.brokersIn(&info), err
 }
 
@@ -45,7 +46,7 @@ func (a *Admin) Within(ctx context.Context, name string) (*Admin, error) {
 		brokers, err = a.TopicBrokers(ctx, name)
 	}
 	if len(brokers) == 0 {
-		return nil, cmp.Or(ignoreNotFound(err), NotFoundf("no cluster or topic is named %q", name))
+		return nil, cmp.Or(IgnoreNotFound(err), NotFoundf("no cluster or topic is named %q", name))
 	}
 	return a.Only(brokers), nil
 }
@@ -63,9 +64,7 @@ func brokersOf(sets []remoting.BrokerData) []Broker {
 			all = append(all, Broker{set.Cluster, set.BrokerName, id, addr})
 		}
 	}
-	base.SortFunc(all, func(a, b Broker) int {
-		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
-	})
+	base.SortFunc(all, Broker.Compare)
 	return all
 }
 
@@ -101,9 +100,23 @@ func (r Runtime) Number(name string) float64 {
 	return n
 }
 
+// Decode reads an entry that is JSON. It leaves v as it is if there is no such entry.
+func (r Runtime) Decode(name string, v any) error {
+	if r[name] == "" {
+		return nil
+	}
+	return json.Unmarshal([]byte(r[name]), v)
+}
+
 // Runtime returns the figures of the broker at addr.
 func (a *Admin) Runtime(ctx context.Context, addr string) (Runtime, error) {
 	body, err := Ask[remoting.KVTable](ctx, a, addr, remoting.ReqGetBrokerRuntimeInfo, nil)
+	return body.Table, err
+}
+
+// FullRuntime is Runtime with Gantry's additions; see ownfield.WantsOwn.
+func (a *Admin) FullRuntime(ctx context.Context, addr string) (Runtime, error) {
+	body, _, err := AskWithAdditions[remoting.KVTable](ctx, a, addr, remoting.ReqGetBrokerRuntimeInfo, nil)
 	return body.Table, err
 }
 
@@ -135,12 +148,11 @@ func (a *Admin) statusOf(ctx context.Context, b Broker, additions bool) BrokerSt
 	if additions {
 		req.Ext.Set(ownfield.WantsOwn, "true")
 	}
-	resp, err := a.Invoke(ctx, b.Addr, req)
-	if err != nil {
+	var body remoting.KVTable
+	resp, err := a.fetch(ctx, b.Addr, req, &body)
+	if resp == nil {
 		return BrokerStatus{Broker: b, Err: err}
 	}
-	var body remoting.KVTable
-	err = badAnswer(b.Addr, req.Code, remoting.DecodeBody(resp.Body, &body))
 	r := Runtime(body.Table)
 	return BrokerStatus{
 		Broker: b, Runtime: r, Err: err,

@@ -102,26 +102,17 @@ func replicasNeeded(config map[string]string) int {
 
 // JudgeController counts the other controllers that follow a leader, or are one.
 func (a *Admin) JudgeController(ctx context.Context, addr string) (Verdict, error) {
-	ask := func(addr string) (remoting.ControllerMetadataResponse, error) {
-		return AskHeader[remoting.ControllerMetadataResponse](ctx, a, addr, remoting.ReqGetControllerMetadata, nil)
-	}
-	own, err := ask(addr)
+	own, err := AskHeader[remoting.ControllerMetadataResponse](ctx, a, addr, remoting.ReqGetControllerMetadata, nil)
 	if err != nil {
 		return Verdict{}, err
 	}
-	peers := SplitAddrs(own.Peers)
+	peers := peersIn(own)
 	majority := len(peers)/2 + 1
 	if len(peers)-1 < majority {
 		return never(phrase.Of("the others would be no majority, so no broker could be elected while it is down")), nil
 	}
-	leaders, _ := Gather(peers, func(peer string) ([]string, error) { // one that fails does not count
-		_, at, _ := strings.Cut(peer, ":")
-		if m, err := ask(at); err != nil || m.LeaderID == "" {
-			return nil, err
-		}
-		return []string{peer}, nil
-	})
-	remaining := len(leaders) - 1 // it cannot be told from the others by its address, which may be spelt otherwise
+	leaders := slices.DeleteFunc(a.askControllers(ctx, peers), func(s Server) bool { return s.Role == "" }) // one that fails does not count
+	remaining := len(leaders) - 1                                                                           // it cannot be told from the others by its address, which may be spelt otherwise
 	if own.LeaderID == "" || remaining < majority {
 		return notNow(phrase.Of("controllers with a leader: %d of %d, and %d must remain", len(leaders), len(peers), majority)), nil
 	}

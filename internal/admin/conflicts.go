@@ -2,14 +2,13 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // Conflicts are what differing subscriptions cost a group with subscription.conflict=wait.
@@ -23,12 +22,7 @@ type Conflicts struct {
 // GroupConflicts sums up the conflicts of a group on the brokers where it waits. It returns nil if
 // it waits on none of the copies.
 func (a *Admin) GroupConflicts(ctx context.Context, copies []GroupCopy) (*Conflicts, error) {
-	var waiting []GroupCopy
-	for _, c := range copies {
-		if metadata.SubscriptionWait(&c.Config) > 0 {
-			waiting = append(waiting, c)
-		}
-	}
+	waiting := slices.DeleteFunc(slices.Clone(copies), func(c GroupCopy) bool { return metadata.SubscriptionWait(&c.Config) <= 0 })
 	if len(waiting) == 0 {
 		return nil, nil
 	}
@@ -42,16 +36,14 @@ func (a *Admin) GroupConflicts(ctx context.Context, copies []GroupCopy) (*Confli
 }
 
 func (a *Admin) conflictsAt(ctx context.Context, b Broker, group string) (c Conflicts, err error) {
-	body, _, err := AskWithAdditions[remoting.KVTable](ctx, a, b.Addr, remoting.ReqGetBrokerRuntimeInfo, nil)
+	r, err := a.FullRuntime(ctx, b.Addr)
 	if err != nil {
 		return c, err
 	}
 	for key, sum := range map[string]*int64{ownfield.SubscriptionWaits: &c.WaitingQueues, ownfield.SubscriptionSkips: &c.Skipped} {
 		var all []base.Incident
-		if text := body.Table[key]; text != "" {
-			if err := json.Unmarshal([]byte(text), &all); err != nil {
-				return c, fmt.Errorf("%s of broker %s: %w", key, b.Name, err)
-			}
+		if err := r.Decode(key, &all); err != nil {
+			return c, fmt.Errorf("%s of broker %s: %w", key, b.Name, err)
 		}
 		for _, n := range all {
 			if n.Group == group {

@@ -96,14 +96,19 @@ func (a *Admin) ReplicaSetOf(ctx context.Context, addr string, config map[string
 	return g, err
 }
 
+// ReplicaSetAt is ReplicaSetOf for a caller that lacks the settings.
+func (a *Admin) ReplicaSetAt(ctx context.Context, addr string) (ReplicaSet, error) {
+	config, err := a.Config(ctx, addr, remoting.ReqGetBrokerConfig)
+	if err != nil {
+		return ReplicaSet{}, err
+	}
+	return a.ReplicaSetOf(ctx, addr, config)
+}
+
 // ElectAnother moves the master's role away from the broker at addr, and returns the address of
 // its successor. It returns "" if that broker is not the master of a group with controllers.
 func (a *Admin) ElectAnother(ctx context.Context, addr string) (successor string, err error) {
-	config, err := a.Config(ctx, addr, remoting.ReqGetBrokerConfig)
-	if err != nil {
-		return "", err
-	}
-	g, err := a.ReplicaSetOf(ctx, addr, config)
+	g, err := a.ReplicaSetAt(ctx, addr)
 	if err != nil || g.Controllers == nil || !g.IsSelf(g.MasterAddress) {
 		return "", err
 	}

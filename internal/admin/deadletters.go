@@ -60,12 +60,20 @@ type DeadLetter struct {
 	Queue QueueRef
 }
 
+// AppendTo appends d as a line of an export, in JSON or CSV.
+func (d DeadLetter) AppendTo(dst []byte, isCSV bool) []byte {
+	if isCSV {
+		return AppendCSV(dst, &d.Ext)
+	}
+	return append(msgtext.AppendJSON(dst, &d.Ext, false), '\n')
+}
+
 // DeadLetters yields the dead letters that a group has when the sequence starts,
 // queue by queue. After the error of one broker it goes on with the others.
 func (a *Admin) DeadLetters(ctx context.Context, group string, f Filter) iter.Seq2[DeadLetter, error] {
 	return func(yield func(DeadLetter, error) bool) {
 		queues, err := a.Queues(ctx, metadata.DLQTopic(group))
-		if ignoreNotFound(err) != nil && !yield(DeadLetter{}, err) {
+		if IgnoreNotFound(err) != nil && !yield(DeadLetter{}, err) {
 			return
 		}
 		for _, q := range queues {
@@ -141,11 +149,7 @@ func (a *Admin) ExportDeadLetters(ctx context.Context, w io.Writer, c DeadLetter
 		pending = []byte(CSVHeader)
 	}
 	return a.EachDeadLetter(ctx, c, func(d DeadLetter) error {
-		if isCSV {
-			pending = AppendCSV(pending, &d.Ext)
-		} else {
-			pending = append(msgtext.AppendJSON(pending, &d.Ext, false), '\n')
-		}
+		pending = d.AppendTo(pending, isCSV)
 		_, err := w.Write(pending)
 		pending = pending[:0]
 		return err

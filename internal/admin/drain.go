@@ -97,11 +97,11 @@ func ofDrain(master Broker, err error) error {
 // setDrain returns when the slaves that a send would wait for have the mode too.
 func (a *Admin) setDrain(ctx context.Context, name string, mode drainwire.Mode) error {
 	master, _, err := a.everywhere().masterToDrain(ctx, name)
-	if err == nil {
-		_, err = ownreq.SetDrain.Call(ctx, a.Invoke, master.Addr, mode)
-		err = ofDrain(master, err)
+	if err != nil {
+		return err
 	}
-	return err
+	_, err = ownreq.SetDrain.Call(ctx, a.Invoke, master.Addr, mode)
+	return ofDrain(master, err)
 }
 
 // Undrain gives a broker its producers back. It succeeds for a broker that does not drain.
@@ -182,21 +182,14 @@ const maxMembersAsked = 4
 // unstartedAt returns the groups of a broker that have no members, and that are not known to read
 // each of its topics.
 func (a *Admin) unstartedAt(ctx context.Context, b Broker, others []Broker, elsewhere drainwire.Readers) ([]string, error) {
-	table, err := a.GroupConfigs(ctx, b.Addr)
-	if err != nil {
+	h := &holdings{Broker: b}
+	if err := cmp.Or(a.addGroups(ctx, h), a.addTopics(ctx, h)); err != nil {
 		return nil, err
 	}
-	configs, err := a.TopicConfigs(ctx, b.Addr)
-	if err != nil {
-		return nil, err
-	}
-	topics, err := a.applicationsTopics(ctx, b, configs)
-	if err != nil {
-		return nil, err
-	}
+	topics := h.applicationsTopics()
 	here, _ := a.readersAmong(ctx, []Broker{b}) // a group about which the user may not ask is named too
-	groups := slices.DeleteFunc(base.SortedKeys(table.Groups), func(group string) bool {
-		return metadata.IsBuiltInGroup(group) || !slices.ContainsFunc(topics, func(topic string) bool {
+	groups := slices.DeleteFunc(base.SortedKeys(h.groups), func(group string) bool {
+		return !slices.ContainsFunc(topics, func(topic string) bool {
 			return !slices.Contains(here[topic], group) && !slices.Contains(elsewhere[topic], group)
 		})
 	})
@@ -210,14 +203,10 @@ func (a *Admin) unstartedAt(ctx context.Context, b Broker, others []Broker, else
 }
 
 // applicationsTopics returns in order the topics in a broker's table that are neither its own nor a group's.
-func (a *Admin) applicationsTopics(ctx context.Context, b Broker, table remoting.TopicConfigTable) ([]string, error) {
-	isSystem, err := a.SystemTopics(ctx, b.Addr)
-	if err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(base.SortedKeys(table.Topics), func(name string) bool {
-		return isSystem(name) || isOfGroup(name) || name == metadata.TransCheckMaxTimeTopic
-	}), nil
+func (h *holdings) applicationsTopics() []string {
+	return slices.DeleteFunc(base.SortedKeys(h.topics), func(name string) bool {
+		return h.isSystem(name) || IsOfGroup(name) || name == metadata.TransCheckMaxTimeTopic
+	})
 }
 
 // neededFor returns the topics that the other brokers would not serve without a broker.
@@ -247,16 +236,15 @@ func (a *Admin) neededFor(ctx context.Context, b Broker, others []Broker) (neede
 	for _, name := range base.SortedKeys(sealed) {
 		needed = append(needed, drainwire.Item{Kind: drainwire.SealedPart, Topic: name})
 	}
-	topics, err := a.applicationsTopics(ctx, b, tables[len(others)])
-	if err != nil {
+	own := &holdings{topics: tables[len(others)].Topics}
+	if own.isSystem, err = a.SystemTopics(ctx, b.Addr); err != nil {
 		return nil, err
 	}
 	takesSends := func(t remoting.TopicConfig) bool { return t.Perm&remoting.PermWrite != 0 && t.WriteQueueNums > 0 }
-	own := tables[len(others)].Topics
-	for _, name := range topics {
+	for _, name := range own.applicationsTopics() {
 		if !slices.ContainsFunc(open, func(table remoting.TopicConfigTable) bool {
 			t, has := table.Topics[name]
-			return has && (takesSends(t) || !takesSends(own[name]))
+			return has && (takesSends(t) || !takesSends(own.topics[name]))
 		}) {
 			needed = append(needed, drainwire.Item{Kind: drainwire.SoleTopic, Topic: name})
 		}
@@ -363,10 +351,6 @@ const (
 	drainStandstill = 35 * time.Second
 )
 
-type notDrained struct{ error }
-
-func (notDrained) Is(target error) bool { return target == ErrNotNow }
-
 // AwaitDrain goes on from the result of BeginDrain, and returns nil when the broker can be switched off.
 // Otherwise the error matches ErrNotNow, or is that of ctx.
 func (a *Admin) AwaitDrain(ctx context.Context, d Drain, w DrainWait) (Drain, error) {
@@ -397,9 +381,9 @@ func (d Drain) Err() error {
 	case d.Done:
 		return nil
 	case !d.Draining:
-		return notDrained{errors.New(d.Verdict().String())}
+		return marked{errors.New(d.Verdict().String()), ErrNotNow}
 	}
-	return notDrained{fmt.Errorf("%v It goes on draining; repeat the command to look again", d.Verdict())}
+	return marked{fmt.Errorf("%v It goes on draining; repeat the command to look again", d.Verdict()), ErrNotNow}
 }
 
 // PreviewErr is Err for a look that changes nothing. It also returns nil if a drain could begin.
@@ -408,7 +392,7 @@ func (d Drain) PreviewErr() error {
 	case d.Draining:
 		return d.Err()
 	case len(d.Obstacles())+len(d.Unknown) > 0:
-		return notDrained{fmt.Errorf("the drain of %s would be refused, for the reasons above", d.Broker)}
+		return marked{fmt.Errorf("the drain of %s would be refused, for the reasons above", d.Broker), ErrNotNow}
 	}
 	return nil
 }

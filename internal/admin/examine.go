@@ -27,11 +27,11 @@ func AskWithAdditions[T any, P interface {
 }](ctx context.Context, a *Admin, addr string, code int32, h remoting.Header) (body T, ext remoting.Fields, err error) {
 	req := remoting.NewRequest(code, h)
 	req.Ext.Set(ownfield.WantsOwn, "true")
-	resp, err := a.Invoke(ctx, addr, req)
+	resp, err := a.fetch(ctx, addr, req, P(&body))
 	if err != nil {
 		return body, nil, err
 	}
-	return body, resp.Ext, badAnswer(addr, code, remoting.DecodeBody(resp.Body, P(&body)))
+	return body, resp.Ext, nil
 }
 
 // AllQueuesAt is QueuesAt. A Gantry broker adds the queues beyond the topic's numbers that still have messages.
@@ -56,10 +56,6 @@ func (a *Admin) RunningInfo(ctx context.Context, addr, group, clientID string, s
 func IsOrderly(info *remoting.ConsumerRunningInfo) bool {
 	return info.Properties["PROP_CONSUMEORDERLY"] == "true"
 }
-
-// Measure sets Lag and Age in the queues of a result of Offsets or GroupOffsetsAt, which until then
-// have the distance to the end of the queue as their Lag.
-func (a *Admin) Measure(ctx context.Context, groups []Progress) error { return a.measure(ctx, groups) }
 
 // CountSince returns how many messages of q were stored since a time.
 func (a *Admin) CountSince(ctx context.Context, q Queue, t time.Time) (int64, error) {

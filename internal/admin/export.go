@@ -36,7 +36,7 @@ func (a *Admin) ExportAt(ctx context.Context, b Broker) (Export, error) {
 	}
 	for name, t := range h.topics {
 		switch policy := lifetime.PolicyOf(&t, reserved); {
-		case isOfGroup(name) && len(portableTopic(t).Attributes) > 0: // such as the retention of dead letters
+		case IsOfGroup(name) && len(portableTopic(t).Attributes) > 0: // such as the retention of dead letters
 			e.LeftOut = append(e.LeftOut, fmt.Sprintf("the attributes of topic %s, which a broker creates for its group", name))
 		case !h.isUsers(name):
 		case IsUnopened(t): // its permission is not the one that it is to have

@@ -31,11 +31,8 @@ type place struct {
 	topic string
 }
 
-func placesOn(b Broker, topics ...string) (places []place) {
-	for _, topic := range topics {
-		places = append(places, place{b, topic})
-	}
-	return places
+func placesOn(b Broker, topics ...string) []place {
+	return Map(topics, func(topic string) place { return place{b, topic} })
 }
 
 // Find returns the newest opts.Max messages that have text as offset id, else as key,
@@ -59,7 +56,7 @@ func (a *Admin) Find(ctx context.Context, topic, text string, opts client.QueryO
 		found, err = a.search(ctx, places, topic, text, opts)
 	}
 	if len(found.Messages) == 0 {
-		err = errors.Join(err, ignoreNotFound(idErr))
+		err = errors.Join(err, IgnoreNotFound(idErr))
 	}
 	return found, errors.Join(listErr, err)
 }

@@ -49,6 +49,12 @@ func Gather[I, T any](items []I, ask func(I) ([]T, error)) ([]T, error) {
 	return all, err
 }
 
+// atOnce is Gather for calls without a result.
+func atOnce[I any](items []I, do func(I) error) error {
+	_, err := Gather(items, func(item I) ([]struct{}, error) { return nil, do(item) })
+	return err
+}
+
 func joinDistinct(errs ...error) error {
 	var distinct []error
 	seen := make(map[string]bool)
@@ -96,10 +102,12 @@ func One[T any](v T, err error) ([]T, error) {
 }
 
 // Each calls do for one item after the other, also after an error, and joins the errors.
-func Each[T any](items []T, do func(T) error) error {
-	var errs []error
+func Each[T any](items []T, do func(T) error) error { return errors.Join(Map(items, do)...) }
+
+// Map returns the result of f for each item. It is nil if there are no items.
+func Map[I, T any](items []I, f func(I) T) (results []T) {
 	for _, item := range items {
-		errs = append(errs, do(item))
+		results = append(results, f(item))
 	}
-	return errors.Join(errs...)
+	return results
 }

@@ -54,10 +54,7 @@ func (a *Admin) PlanGrant(ctx context.Context, addr, user string, wanted []acces
 // Grant returns the request that carries out a plan of PlanGrant. Servers take it also for a user
 // who has no policy yet.
 func Grant(user string, changes []EntryChange) AccessChange {
-	var p access.PolicyInfo
-	for _, c := range changes {
-		p.Entries = append(p.Entries, c.After)
-	}
+	p := access.PolicyInfo{Entries: Map(changes, func(c EntryChange) access.EntryInfo { return c.After })}
 	return ACLs.Update(access.ACLInfo{Subject: SubjectOf(user), Policies: []access.PolicyInfo{p}})
 }
 

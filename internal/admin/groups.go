@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -32,15 +31,6 @@ func (a *Admin) GroupConfigAt(ctx context.Context, addr, group string) (g remoti
 	return g, ok, err
 }
 
-// fromGroupBrokers asks one broker of each name about a group.
-func fromGroupBrokers[T any](ctx context.Context, a *Admin, group string, ask func(Broker) ([]T, error)) ([]T, error) {
-	brokers, err := a.groupBrokers(ctx, group)
-	if err != nil {
-		return nil, err
-	}
-	return fromBrokers(brokers, ask)
-}
-
 // groupBrokers returns one broker of each name. For a user whom the name server does not
 // tell all brokers, it returns those that have the group's retry topic, as mqadmin does,
 // and those that create topics. A group that pops may have no such topic.
@@ -58,7 +48,11 @@ type Consumers struct {
 // Consumers returns the members of a group on all brokers. A group that is offline
 // has no Connections.
 func (a *Admin) Consumers(ctx context.Context, group string) (Consumers, error) {
-	parts, err := fromGroupBrokers(ctx, a, group, func(b Broker) ([]Consumers, error) { return a.ConsumersAt(ctx, b.Addr, group) })
+	brokers, err := a.groupBrokers(ctx, group)
+	if err != nil {
+		return Consumers{Group: group}, err
+	}
+	parts, err := fromBrokers(brokers, func(b Broker) ([]Consumers, error) { return a.ConsumersAt(ctx, b.Addr, group) })
 	if len(parts) == 0 {
 		return Consumers{Group: group}, err
 	}
@@ -82,18 +76,11 @@ func (a *Admin) ConsumersAt(ctx context.Context, addr string, groups ...string) 
 	online, err := Gather(groups, func(group string) ([]Consumers, error) {
 		body, err := Ask[remoting.ConsumerConnection](ctx, a, addr, remoting.ReqGetConsumerConnectionList, &remoting.ConsumerGroupRequest{ConsumerGroup: group})
 		if err != nil || len(body.Connections) == 0 {
-			return nil, ignoreNotFound(err)
+			return nil, IgnoreNotFound(err)
 		}
 		return []Consumers{{group, addr, body}}, nil
 	})
 	return mergeConsumers(online), err
-}
-
-func ignoreNotFound(err error) error {
-	if errors.Is(err, ErrNotFound) {
-		return nil
-	}
-	return err
 }
 
 func mergeConsumers(parts []Consumers) []Consumers {

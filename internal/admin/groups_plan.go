@@ -95,7 +95,7 @@ func weighLiteParent(w *groupWeighing) {
 	hidden := backlog(w, anyTopic)
 	if isLite {
 		hidden = w.a.stockAt(w.ctx, w.Broker, was.Parent).tally()
-		hidden.err = ignoreNotFound(hidden.err)
+		hidden.err = IgnoreNotFound(hidden.err)
 	}
 	w.stake(phrase.Of("another lite.bind.topic would hide %s from the group"), hidden)
 }
@@ -138,7 +138,7 @@ func weighKeeping(w *groupWeighing) {
 func (a *Admin) unreadBy(ctx context.Context, b Broker, group, topic string) tally {
 	s := stock{read: make(map[int32]int64)}
 	if s.queues, s.err = a.QueuesAt(ctx, b.Addr, topic); s.err != nil {
-		return tally{err: ignoreNotFound(s.err)}
+		return tally{err: IgnoreNotFound(s.err)}
 	}
 	p, err := a.GroupOffsetsAt(ctx, b.Addr, group, topic)
 	for _, q := range p.Queues {

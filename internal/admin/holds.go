@@ -1,15 +1,12 @@
 package admin
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // A Hold is a broker's hold on its commit log, with texts that the console can translate.
@@ -46,28 +43,14 @@ var holdTexts = map[lifetime.Kind]struct{ name, wayOut phrase.Phrase }{
 		phrase.Of("It is lifted when the group has consumed the messages. Start its consumers, reset its offsets, give it keep.unread=false, or delete it.")},
 }
 
-// Holds asks a broker what keeps its commit log. A Java broker and earlier releases tell of nothing.
-func (a *Admin) Holds(ctx context.Context, addr string) ([]Hold, error) {
-	body, _, err := AskWithAdditions[remoting.KVTable](ctx, a, addr, remoting.ReqGetBrokerRuntimeInfo, nil)
-	if err != nil {
-		return nil, err
-	}
-	return Runtime(body.Table).Holds()
-}
-
-// Holds returns the holds in statistics that were asked for with Gantry's additions, the oldest first.
+// Holds returns what keeps a broker's commit log, the oldest first. Only a FullRuntime has them; a Java
+// broker and earlier releases tell of none.
 func (r Runtime) Holds() ([]Hold, error) {
 	var told []lifetime.Hold
-	if text := r[ownfield.Holds]; text != "" {
-		if err := json.Unmarshal([]byte(text), &told); err != nil {
-			return nil, fmt.Errorf("%s in the broker's statistics: %w", ownfield.Holds, err)
-		}
+	if err := r.Decode(ownfield.Holds, &told); err != nil {
+		return nil, fmt.Errorf("%s in the broker's statistics: %w", ownfield.Holds, err)
 	}
-	holds := make([]Hold, len(told))
-	for i, h := range told {
-		holds[i] = describeHold(h)
-	}
-	return holds, nil
+	return Map(told, describeHold), nil
 }
 
 func describeHold(h lifetime.Hold) Hold {

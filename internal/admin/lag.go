@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 	"time"
 
@@ -178,9 +177,10 @@ func sum(group string, parts []Progress) Progress {
 	return p
 }
 
-// measure completes the queues that lag. It stops at the first error, so a broker that
-// falls silent costs one timeout.
-func (a *Admin) measure(ctx context.Context, groups []Progress) error {
+// Measure sets Lag and Age in the queues of a result of Offsets or GroupOffsetsAt, which until then
+// have the distance to the end of the queue as their Lag. It stops at the first error, so a
+// broker that falls silent costs one timeout.
+func (a *Admin) Measure(ctx context.Context, groups []Progress) error {
 	var lagging []Progress // their queues alias those of groups
 	for _, p := range groups {
 		for _, queues := range runs(p.Queues, func(a, b QueueProgress) int {
@@ -192,10 +192,7 @@ func (a *Admin) measure(ctx context.Context, groups []Progress) error {
 		}
 	}
 	return base.Parallel(ctx, maxParallel, len(lagging), func(_, i int) error {
-		if err := a.measureTopic(ctx, lagging[i].Group, lagging[i].Queues); !errors.Is(err, ErrNotFound) {
-			return err
-		}
-		return nil // the topic was deleted meanwhile
+		return IgnoreNotFound(a.measureTopic(ctx, lagging[i].Group, lagging[i].Queues)) // the topic was deleted meanwhile
 	})
 }
 

@@ -76,7 +76,7 @@ func (gaps Gaps) Explain(err error, note func(format string, args ...any)) error
 // vanishedGaps returns a gap for each broker that has vanished with topics, or with a certain one unless topic is "".
 func vanishedGaps(absent []Absence, topic string) (gaps Gaps) {
 	for _, b := range absent {
-		if b.Whole && b.TopicCount > 0 && (topic == "" || b.MayHave(topic)) {
+		if b.Hides(topic) {
 			gaps = append(gaps, Gap{Broker: b.Name, Kind: GapVanished, affects: b.MayHave})
 		}
 	}

@@ -61,7 +61,7 @@ func (a *Admin) survey(ctx context.Context, brokers []Broker, vanished Gaps, mea
 		if err := a.findLacking(ctx, sh, existing); err != nil || !measure {
 			return err
 		}
-		return a.measure(ctx, sh.parts)
+		return a.Measure(ctx, sh.parts)
 	})
 	var errs []error
 	for _, sh := range s.shares {
@@ -78,11 +78,11 @@ func (a *Admin) survey(ctx context.Context, brokers []Broker, vanished Gaps, mea
 
 // each calls do for the shares of the brokers that have not failed, so that a silent one costs one timeout.
 func (s *survey) each(do func(*share) error) {
-	_, _ = Gather(s.shares, func(sh *share) ([]struct{}, error) { // the shares keep the errors
+	_ = atOnce(s.shares, func(sh *share) error { // the shares keep the errors
 		if sh.err == nil {
 			sh.err = do(sh)
 		}
-		return nil, nil
+		return nil
 	})
 }
 
@@ -131,7 +131,7 @@ func (a *Admin) askByName(ctx context.Context, sh *share, topics map[string][]st
 			defer mu.Unlock()
 			sh.parts = append(sh.parts, p)
 		}
-		return ignoreNotFound(err)
+		return IgnoreNotFound(err)
 	})
 }
 

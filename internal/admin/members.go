@@ -29,14 +29,20 @@ func (a *Admin) AskMembers(ctx context.Context, c Consumers, stacks bool) ([]Mem
 	return Gather(c.Connections, func(m remoting.Connection) ([]Member, error) {
 		ctx, cancel := context.WithTimeout(ctx, RelayTimeout)
 		defer cancel()
-		for {
-			info, err := a.RunningInfo(ctx, c.Addr, c.Group, m.ClientID, stacks)
-			// A broker asks only so many clients at a time. Its refusal must not make this member look silent.
-			if !HasCode(err, remoting.CodeSystemBusy) || !base.Sleep(ctx, busyInterval) {
-				return One(Member{m, info}, err)
-			}
-		}
+		info, err := a.AskMember(ctx, c.Addr, c.Group, m.ClientID, stacks)
+		return One(Member{m, info}, err)
 	})
+}
+
+// AskMember is RunningInfo that repeats the question while the broker is busy. A broker asks only so
+// many clients at a time, and its refusal must not make this member look silent.
+func (a *Admin) AskMember(ctx context.Context, addr, group, clientID string, stacks bool) (remoting.ConsumerRunningInfo, error) {
+	for {
+		info, err := a.RunningInfo(ctx, addr, group, clientID, stacks)
+		if !HasCode(err, remoting.CodeSystemBusy) || !base.Sleep(ctx, busyInterval) {
+			return info, err
+		}
+	}
 }
 
 // A Holder is the member of a group that reads a queue.
@@ -97,10 +103,7 @@ func holdingsOf(c Consumers, members []Member, queues []QueueProgress) Holdings 
 
 // presume gives the silent members the queues of one topic that no other member has.
 func (h Holdings) presume(ofTopic []QueueProgress, ids []string) {
-	var queues []remoting.MessageQueue
-	for _, q := range ofTopic {
-		queues = append(queues, q.MessageQueue())
-	}
+	queues := Map(ofTopic, QueueProgress.MessageQueue)
 	for _, id := range h.Silent {
 		own := queues
 		if len(h.Silent) > 1 {

@@ -38,17 +38,14 @@ func (a *Admin) MessagesByKey(ctx context.Context, topic, key string, opts clien
 // unique key. The address in an offset id is dialled only if it is a registered broker's.
 func (a *Admin) MessageByID(ctx context.Context, topic, id string) (message.Ext, error) {
 	m, err := a.messageByOffsetID(ctx, topic, id)
-	if topic == "" || ignoreNotFound(err) != nil || err == nil {
+	if topic == "" || IgnoreNotFound(err) != nil || err == nil {
 		return m, err
 	}
 	found, err := a.MessagesByKey(ctx, topic, id, client.QueryOptions{Unique: true, Max: 1})
 	if len(found.Messages) > 0 {
 		return found.Messages[0], nil
 	}
-	if err == nil {
-		err = NotFoundf("topic %q has no message with id %q", topic, id)
-	}
-	return message.Ext{}, err
+	return message.Ext{}, cmp.Or(err, NotFoundf("topic %q has no message with id %q", topic, id))
 }
 
 func (a *Admin) messageByOffsetID(ctx context.Context, topic, id string) (message.Ext, error) {
@@ -62,7 +59,7 @@ func (a *Admin) messageByOffsetID(ctx context.Context, topic, id string) (messag
 	}
 	m, err := a.c.ViewMessage(ctx, topic, id)
 	if HasCode(err, remoting.CodeSystemError) { // brokers have no better code for it
-		err = notFound{err}
+		err = marked{err, ErrNotFound}
 	}
 	return m, err
 }

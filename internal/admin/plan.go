@@ -26,11 +26,7 @@ func Existing[T Config](copies []Copy[T]) []Copy[T] {
 
 // BrokersOf returns the brokers of copies.
 func BrokersOf[T Config](copies []Copy[T]) []Broker {
-	brokers := make([]Broker, len(copies))
-	for i, c := range copies {
-		brokers[i] = c.Broker
-	}
-	return brokers
+	return Map(copies, func(c Copy[T]) Broker { return c.Broker })
 }
 
 // copiesAt returns what each of some brokers has of a name. defaults stands in where one has nothing.

@@ -48,6 +48,11 @@ type Property[T Config] struct {
 	harm func(*weighing[T])
 }
 
+// plainField returns the property of a rare field of RocketMQ's, which only apply sets.
+func plainField[T Config](name string, v Value, field func(*T) any) *Property[T] {
+	return &Property[T]{Word: name, Value: v, NoFlag: true, NoField: true, Help: phrase.Of("RocketMQ's field of this name"), field: field}
+}
+
 // A listing says when the commands print a property.
 type listing int
 

@@ -112,16 +112,8 @@ var groupProperties = []*Property[groupConfig]{
 		field: func(g *groupConfig) any { return &g.RetryQueueNums },
 		harm:  weighRetryQueues, Risk: "to fewer",
 	},
-	{
-		Word: "consumeFromMinEnable", Value: Switch, NoFlag: true, NoField: true,
-		Help:  phrase.Of("RocketMQ's field of this name"),
-		field: func(g *groupConfig) any { return &g.ConsumeFromMinEnable },
-	},
-	{
-		Word: "consumeTimeoutMinute", Value: Number(0, math.MaxInt32), NoFlag: true, NoField: true,
-		Help:  phrase.Of("RocketMQ's field of this name"),
-		field: func(g *groupConfig) any { return &g.ConsumeTimeoutMinute },
-	},
+	plainField("consumeFromMinEnable", Switch, func(g *groupConfig) any { return &g.ConsumeFromMinEnable }),
+	plainField("consumeTimeoutMinute", Number(0, math.MaxInt32), func(g *groupConfig) any { return &g.ConsumeTimeoutMinute }),
 	{
 		Word: "brokerId", Value: Number(0, math.MaxInt64), NoFlag: true,
 		Label: phrase.Of("Replica to read from"), Help: phrase.Of("the replica that it reads from; 0 is the master"),
@@ -137,11 +129,7 @@ var groupProperties = []*Property[groupConfig]{
 		Label: phrase.Of("Tell members who joins and leaves"), Help: phrase.Of("let its members divide the queues at once when one joins or leaves"),
 		field: func(g *groupConfig) any { return &g.NotifyConsumerIDsChanged },
 	},
-	{
-		Word: "groupSysFlag", Value: Number(0, math.MaxInt32), NoFlag: true, NoField: true,
-		Help:  phrase.Of("RocketMQ's field of this name"),
-		field: func(g *groupConfig) any { return &g.GroupSysFlag },
-	},
+	plainField("groupSysFlag", Number(0, math.MaxInt32), func(g *groupConfig) any { return &g.GroupSysFlag }),
 }
 
 func putKeepUnread(d *groupDraft, on string) {

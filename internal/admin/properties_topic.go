@@ -96,11 +96,7 @@ var topicProperties = []*Property[topicConfig]{
 		field: func(t *topicConfig) any { return &t.Order },
 		harm:  weighFixedOrder, Risk: "to `false`, while the topic has messages",
 	},
-	{
-		Word: "topicFilterType", Value: OneOf(remoting.FilterTypeSingle, "MULTI_TAG"), NoFlag: true, NoField: true,
-		Help:  phrase.Of("RocketMQ's field of this name"),
-		field: func(t *topicConfig) any { return &t.TopicFilterType },
-	},
+	plainField("topicFilterType", OneOf(remoting.FilterTypeSingle, "MULTI_TAG"), func(t *topicConfig) any { return &t.TopicFilterType }),
 	{
 		Word: "topicSysFlag", Value: Number(0, math.MaxInt32), NoFlag: true, NoField: true,
 		Help:  phrase.Of("RocketMQ's field of this name"),

@@ -23,11 +23,6 @@ type Reach struct {
 // ErrMissingBroker matches the errors for a broker that has no master or is not running.
 var ErrMissingBroker = errors.New("a broker is missing")
 
-type missingBroker struct{ error }
-
-func (e missingBroker) Is(target error) bool { return target == ErrMissingBroker }
-func (e missingBroker) Unwrap() error        { return e.error }
-
 // RequireAll is the guard of every command that must reach all brokers. It fails if one has no master
 // or has vanished. Such a broker would return with the old settings, users or offsets, and the
 // command would have reported success. Partial is true of the error for a vanished broker.
@@ -42,7 +37,7 @@ func (a *Admin) RequireAll(ctx context.Context, r Reach) error {
 func requireMasters(brokers []Broker) error {
 	for _, b := range Leaders(brokers) {
 		if b.ID != 0 {
-			return missingBroker{phrase.Errorf("broker %s has no master, so nothing was changed; wait for one, or name only the other brokers", b.Name)}
+			return marked{phrase.Errorf("broker %s has no master, so nothing was changed; wait for one, or name only the other brokers", b.Name), ErrMissingBroker}
 		}
 	}
 	return nil
@@ -74,6 +69,6 @@ func (a *Admin) Vanished(ctx context.Context, r Reach) ([]Absence, error) {
 func notRunning(vanished []Absence) error {
 	return Each(vanished, func(b Absence) error {
 		err := phrase.Errorf(`broker %s is not running; start it, or run "gantry cluster retire %s" if it is gone for good`, b.Name, ShellWord(b.Name))
-		return partialError{missingBroker{err}}
+		return partialError{marked{err, ErrMissingBroker}}
 	})
 }

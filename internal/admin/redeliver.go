@@ -5,7 +5,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/base"
@@ -35,7 +34,7 @@ func (a *Admin) PlanRedelivery(ctx context.Context, m *message.Ext, group string
 	switch {
 	case destination(m) != m.Topic:
 		return r, phrase.Errorf("message %s waits for its time or its transaction, and has not been delivered to any group", traceID(m))
-	case strings.HasPrefix(r.Topic, message.RetryPrefix), strings.HasPrefix(r.Topic, message.DLQPrefix):
+	case IsOfGroup(r.Topic):
 		return r, phrase.Errorf("message %s is a copy that does not name its topic; redeliver the original", m.MsgID())
 	case m.SysFlag&message.NeedUnwrap != 0:
 		return r, phrase.Errorf("message %s is a batch in one record, which a retry topic cannot hold", m.MsgID())

@@ -1,12 +1,10 @@
 package admin
 
 import (
-	"context"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // A Relay is a port through which clients are connected to a broker. Relays register nowhere, so
@@ -19,13 +17,8 @@ type Relay struct {
 	Unnamed int `json:"withoutClientAddr"`
 }
 
-// Relays returns the relays of the broker at addr. A Java broker tells none.
-func (a *Admin) Relays(ctx context.Context, addr string) ([]Relay, error) {
-	body, _, err := AskWithAdditions[remoting.KVTable](ctx, a, addr, remoting.ReqGetBrokerRuntimeInfo, nil)
-	return relaysIn(body.Table), err
-}
-
-func relaysIn(r Runtime) (all []Relay) {
+// Relays returns the relays in a FullRuntime. A Java broker tells none.
+func (r Runtime) Relays() (all []Relay) {
 	for _, key := range base.SortedKeys(r) {
 		if addr, ok := strings.CutPrefix(key, ownfield.Relayed); ok {
 			all = append(all, Relay{addr, int(r.Number(key)), int(r.Number(ownfield.RelayedUnnamed + addr))})

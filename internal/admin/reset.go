@@ -110,7 +110,7 @@ func (a *Admin) planReset(ctx context.Context, b Broker, queues int32, r Reset) 
 func (a *Admin) committed(ctx context.Context, group string, q QueueRef) (int64, error) {
 	at, err := AskHeader[remoting.OffsetResponse](ctx, a, q.Addr, remoting.ReqQueryConsumerOffset,
 		&remoting.QueryOffsetRequest{ConsumerGroup: group, Topic: q.Topic, QueueID: q.QueueID})
-	return max(at.Offset, 0), ignoreNotFound(err)
+	return max(at.Offset, 0), IgnoreNotFound(err)
 }
 
 func (a *Admin) planMove(ctx context.Context, q QueueRef, r Reset) (Move, error) {

@@ -53,7 +53,7 @@ func (a *Admin) ResendRetries(ctx context.Context, s StrandedRetries, sent func(
 	// Name servers learn of POP's retry topics late, so each broker is asked.
 	queues, err := fromLeaders(ctx, a, func(b Broker) ([]Queue, error) {
 		queues, err := a.QueuesAt(ctx, b.Addr, s.RetryTopic)
-		return queues, ignoreNotFound(err)
+		return queues, IgnoreNotFound(err)
 	})
 	if len(queues) == 0 {
 		return cmp.Or(err, NotFoundf("no broker has %q", s.RetryTopic))
@@ -157,7 +157,7 @@ func (r *retryResender) holdersOf(ctx context.Context, topic string) ([]Broker, 
 		return brokers, nil
 	}
 	brokers, err := r.a.TopicBrokers(ctx, topic)
-	if err = ignoreNotFound(err); err == nil {
+	if err = IgnoreNotFound(err); err == nil {
 		r.holders[topic] = brokers
 	}
 	return brokers, err

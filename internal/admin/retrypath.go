@@ -127,7 +127,7 @@ func (c Consumers) ReadsRetries(name string) bool {
 func (a *Admin) latestRead(ctx context.Context, addr, group, topic string) (way string, hasOffsets bool, err error) {
 	progress, err := a.GroupOffsetsAt(ctx, addr, group, topic)
 	if err != nil {
-		return "", false, ignoreNotFound(err)
+		return "", false, IgnoreNotFound(err)
 	}
 	for _, q := range progress.Queues {
 		if q.ConsumerOffset <= 0 {
@@ -174,5 +174,5 @@ func (a *Admin) popRetryTopic(ctx context.Context, addr, group, topic string) (s
 
 func (a *Admin) hasTopic(ctx context.Context, addr, topic string) (bool, error) {
 	_, err := a.QueuesAt(ctx, addr, topic)
-	return err == nil, ignoreNotFound(err)
+	return err == nil, IgnoreNotFound(err)
 }

@@ -74,9 +74,7 @@ func parseDelays(text string) (stored string, err error) {
 		}
 		return fmt.Sprintf(`{"type":"EXPONENTIAL","exponentialRetryPolicy":{"initial":%s,"max":%s,"multiplier":%d}}`, initial, most, factor), err
 	}
-	for i, word := range words {
-		words[i] = millis(word)
-	}
+	words = Map(words, millis)
 	return `{"type":"CUSTOMIZED","customizedRetryPolicy":{"next":[` + strings.Join(words, ",") + `]}}`, err
 }
 
@@ -93,11 +91,7 @@ func showDelays(stored string) string {
 	case p.IsExponential:
 		return fmt.Sprintf("%s x%.0f %s", delayText(p.Initial), p.Multiplier, delayText(p.Max))
 	}
-	delays := make([]string, len(p.Next))
-	for i, ms := range p.Next {
-		delays[i] = delayText(ms)
-	}
-	return cmp.Or(strings.Join(delays, " "), "default")
+	return cmp.Or(strings.Join(Map(p.Next, delayText), " "), "default")
 }
 
 func explainDelays(stored string) phrase.Phrase {
@@ -130,11 +124,7 @@ func describeDelays(g *remoting.GroupConfig) string {
 	if p.IsExponential {
 		return fmt.Sprintf("from %s, times %v, up to %s", text(p.Initial), p.Multiplier, text(p.Max))
 	}
-	var delays []string
-	for _, ms := range p.Next {
-		delays = append(delays, text(ms))
-	}
-	return cmp.Or(strings.Join(delays, ", "), "default")
+	return cmp.Or(strings.Join(Map(p.Next, text), ", "), "default")
 }
 
 // storedPolicy returns a group's policy in one spelling, unless that would change its meaning.

@@ -85,6 +85,11 @@ type AbsentMember struct {
 	For time.Duration
 }
 
+// Hides reports whether the broker has vanished with a topic, or with any if topic is "".
+func (b Absence) Hides(topic string) bool {
+	return b.Whole && b.TopicCount > 0 && (topic == "" || b.MayHave(topic))
+}
+
 // isUnseen reports whether the name server has only missed the members since its own start.
 func (b Absence) isUnseen() bool {
 	return !slices.ContainsFunc(b.Gone, func(m AbsentMember) bool { return m.Gone != rosterwire.Unseen })
@@ -171,7 +176,7 @@ func (a *Admin) Retire(ctx context.Context, what string) (name string, err error
 	}
 	return name, errors.Join(unreached, Each(remembering, func(addr string) error {
 		_, err := ownreq.RetireBroker.Call(ctx, a.Invoke, addr, r)
-		return ignoreNotFound(err)
+		return IgnoreNotFound(err)
 	}))
 }
 
@@ -242,7 +247,7 @@ func (a *Admin) forgetAtMembers(ctx context.Context, registered []Broker, r rost
 		switch _, err := ownreq.RetireBroker.Call(ctx, a.Invoke, b.Addr, r); {
 		case err == nil:
 			known = true
-		case ignoreNotFound(err) != nil && !ownreq.IsUnknown(err):
+		case IgnoreNotFound(err) != nil && !ownreq.IsUnknown(err):
 			return known, err
 		}
 	}
@@ -271,7 +276,7 @@ func (a *Admin) Shrink(ctx context.Context, cluster string, keep []string, membe
 				r.Members = members
 			}
 			_, err := ownreq.RetireBroker.Call(ctx, a.Invoke, l.Addr, r)
-			if errs = append(errs, ignoreNotFound(err)); len(b.Members) > r.Members {
+			if errs = append(errs, IgnoreNotFound(err)); len(b.Members) > r.Members {
 				shrunk = append(shrunk, b.Name)
 			}
 		}

@@ -227,20 +227,14 @@ func (s *searcher) excerpt(text []byte) string {
 // sumUp says what is left. brokerMissing means that there are further queues.
 func (s *searcher) sumUp(queues []*searchQueue, brokerMissing bool) {
 	cursor := make(SearchCursor)
-	set := func(broker string, id int32, offset int64) {
-		if cursor[broker] == nil {
-			cursor[broker] = make(map[int32]int64)
-		}
-		cursor[broker][id] = offset
-	}
 	for broker, offsets := range s.Search.Cursor {
 		for id, offset := range offsets {
-			set(broker, id, offset)
+			putInner(cursor, broker, id, offset)
 		}
 	}
 	var reached []int64
 	for _, q := range queues {
-		set(q.BrokerName, q.QueueID, q.MinOffset)
+		putInner(cursor, q.BrokerName, q.QueueID, q.MinOffset)
 		if q.MinOffset < q.MaxOffset {
 			s.Left, reached = s.Left+q.MaxOffset-q.MinOffset, append(reached, q.reached)
 		}

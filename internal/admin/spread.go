@@ -115,11 +115,11 @@ func (a *Admin) createForSpread(ctx context.Context, p SpreadPlan) error {
 		}
 	}
 	addr := p.Target.Addr
-	_, err := Gather(p.groups, func(g remoting.GroupConfig) ([]struct{}, error) {
+	err := atOnce(p.groups, func(g remoting.GroupConfig) error {
 		if err := a.UpdateGroup(ctx, addr, g); err != nil {
-			return nil, fmt.Errorf(`group %s: %w; if the broker lacks a setting, create the group there without it by "gantry group create"`, g.GroupName, err)
+			return fmt.Errorf(`group %s: %w; if the broker lacks a setting, create the group there without it by "gantry group create"`, g.GroupName, err)
 		}
-		return nil, nil
+		return nil
 	})
 	if err != nil {
 		return err
@@ -128,13 +128,12 @@ func (a *Admin) createForSpread(ctx context.Context, p SpreadPlan) error {
 }
 
 func forTopics(topics []topicSpread, do func(topicSpread) error) error {
-	_, err := Gather(topics, func(t topicSpread) ([]struct{}, error) {
+	return atOnce(topics, func(t topicSpread) error {
 		if err := do(t); err != nil {
-			return nil, fmt.Errorf("topic %s: %w", t.config.TopicName, err)
+			return fmt.Errorf("topic %s: %w", t.config.TopicName, err)
 		}
-		return nil, nil
+		return nil
 	})
-	return err
 }
 
 // createClosed creates a topic with what its groups may do there. The consume modes follow at once:

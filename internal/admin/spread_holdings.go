@@ -154,9 +154,9 @@ func (a *Admin) addMembers(ctx context.Context, h *holdings) error {
 	return nil
 }
 
-func putInner[V any](table map[string]map[string]V, outer, inner string, v V) {
+func putInner[K comparable, V any](table map[string]map[K]V, outer string, inner K, v V) {
 	if table[outer] == nil {
-		table[outer] = make(map[string]V)
+		table[outer] = make(map[K]V)
 	}
 	table[outer][inner] = v
 }

@@ -107,9 +107,7 @@ func (a *Admin) PlanSpread(ctx context.Context, s Spread) (p SpreadPlan, err err
 	if err = cmp.Or(err, a.RequireAll(ctx, Reach{Brokers: members})); err != nil {
 		return p, fmt.Errorf("not every broker has responded; --broker limits the command to the others:\n%v", err) // not wrapped: there is no partial result
 	}
-	for _, h := range from {
-		p.Sources = append(p.Sources, h.Name)
-	}
+	p.Sources = Map(from, func(h *holdings) string { return h.Name })
 	if err := a.planUsers(ctx, &p, members, target, from); err != nil {
 		return p, err
 	}
@@ -186,11 +184,7 @@ func hasDefaults(g remoting.GroupConfig) bool {
 
 // wanted lists the settings that a model has instead of the target's.
 func wanted(differences []Difference) string {
-	var all []string
-	for _, d := range differences {
-		all = append(all, d.Name+"="+d.After)
-	}
-	return strings.Join(all, ", ")
+	return strings.Join(Map(differences, func(d Difference) string { return d.Name + "=" + d.After }), ", ")
 }
 
 func (p *SpreadPlan) noteModel(name, broker string) {

@@ -305,9 +305,7 @@ func (p topicPlanner) beginsIn(t remoting.TopicConfig, groups []string, offsets 
 func (p topicPlanner) planPresent(ctx context.Context, model *holdings, name string, groups []string) (SpreadItem, error) {
 	item := SpreadItem{Kind: SpreadTopic, Name: name, Action: SpreadNothing}
 	begins, err := p.planOpen(ctx, model, name, groups)
-	for _, b := range begins {
-		item.Groups = append(item.Groups, b.group)
-	}
+	item.Groups = Map(begins, func(b groupBegin) string { return b.group })
 	if differences := topicDifferences(p.target.topics[name], model.topics[name]); len(differences) > 0 && !model.static[name] {
 		item.Action, item.Why = SpreadKeep, phrase.Of("%s has %s", model.Name, wanted(differences))
 	} else if len(begins) > 0 {

@@ -53,7 +53,8 @@ type Server struct {
 
 	config  map[string]string
 	runtime Runtime
-	refusal error
+	listing Listing // of a name server
+	err     error   // why it is Down or Unknown, if it was asked
 }
 
 // Load is the main figures of a broker.
@@ -65,9 +66,9 @@ type Load struct {
 }
 
 func (s *Server) fail(err error) {
-	s.State, s.Detail = Down, err.Error()
+	s.State, s.Detail, s.err = Down, err.Error(), err
 	if call.Code(err) != call.NoResponse {
-		s.State, s.refusal = Unknown, err
+		s.State = Unknown
 	}
 }
 
@@ -99,7 +100,9 @@ func (a *Admin) ClusterStatus(ctx context.Context) ([]Server, error) {
 	}
 	var refusals []error
 	for _, s := range all {
-		refusals = append(refusals, s.refusal)
+		if s.State == Unknown {
+			refusals = append(refusals, s.err)
+		}
 	}
 	if err := errors.Join(refusals...); err != nil {
 		return all, partialError{err}
@@ -110,41 +113,30 @@ func (a *Admin) ClusterStatus(ctx context.Context) ([]Server, error) {
 // nameServerStatus returns the name servers, the brokers that any of them lists, and what
 // each has said.
 func (a *Admin) nameServerStatus(ctx context.Context) (names []Server, registered []Broker, listings []Listing, err error) {
-	type view struct {
-		Server
-		listing Listing
-		cause   error
-	}
-	var errs []error
-	views, _ := Gather(a.NameServers(), func(addr string) ([]view, error) {
-		v := view{Server: Server{Kind: KindNameServer, Addr: addr, State: Up}}
-		var err error
-		if v.listing, err = a.listingAt(ctx, addr, false); err != nil {
-			v.fail(err)
-			v.cause = err
+	names, _ = Gather(a.NameServers(), func(addr string) ([]Server, error) {
+		l, err := a.listingAt(ctx, addr, false)
+		s := Server{Kind: KindNameServer, Addr: addr, State: Up, Release: l.Release, listing: l}
+		if err != nil {
+			s.fail(err)
 		}
-		v.Release = v.listing.Release
-		return []view{v}, nil
+		return []Server{s}, nil
 	})
-	for _, v := range views {
-		registered, listings = append(registered, v.listing.Brokers...), append(listings, v.listing)
-		if v.cause != nil {
-			errs = append(errs, v.cause)
-		}
+	for _, s := range names {
+		registered, listings = append(registered, s.listing.Brokers...), append(listings, s.listing)
 	}
 	registered = distinct(registered, func(a, b Broker) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Addr, b.Addr)) })
 	base.SortStableFunc(registered, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
-	for _, v := range views {
-		if v.State == Up {
-			v.Detail = fmt.Sprintf("brokers: %d", len(v.listing.Brokers))
+	for i := range names {
+		switch s, known := &names[i], len(names[i].listing.Brokers); {
+		case s.State != Up:
+		case known < len(registered):
+			s.State, s.Detail = Degraded, fmt.Sprintf("it knows %d of %s", known, base.Plural(len(registered), "broker"))
+		default:
+			s.Detail = fmt.Sprintf("brokers: %d", known)
 		}
-		if v.State == Up && len(v.listing.Brokers) < len(registered) {
-			v.State, v.Detail = Degraded, fmt.Sprintf("it knows %d of %s", len(v.listing.Brokers), base.Plural(len(registered), "broker"))
-		}
-		names = append(names, v.Server)
 	}
-	if len(errs) == len(views) {
-		err = errors.Join(errs...)
+	if !slices.ContainsFunc(names, func(s Server) bool { return s.err == nil }) {
+		err = Each(names, func(s Server) error { return s.err })
 	}
 	return names, registered, listings, err
 }
@@ -179,7 +171,7 @@ func (a *Admin) brokerStatus(ctx context.Context, b Broker) Server {
 		s.runtime, s.Load = r.Runtime, &Load{r.Version, r.InTPS, r.OutTPS, r.DiskRatio}
 		s.Release = r.Release
 		s.Draining = r.Runtime.Draining()
-		s.Relays = relaysIn(r.Runtime)
+		s.Relays = r.Runtime.Relays()
 	}
 	return s
 }
@@ -207,10 +199,7 @@ func (a *Admin) controllerStatus(ctx context.Context, brokers []Server) (control
 		if leader < 0 {
 			continue
 		}
-		var names []string
-		for _, s := range same {
-			names = append(names, s.Name)
-		}
+		names := Map(same, func(s Server) string { return s.Name })
 		state, err := a.SyncState(ctx, []string{peers[leader].Addr}, distinct(names, strings.Compare))
 		if err != nil {
 			controllers[len(controllers)-len(peers)+leader].fail(err)
@@ -238,17 +227,24 @@ func addReplicas(brokers []Server, of Server, g remoting.ReplicasInfo) []Server 
 
 // controllersAt asks each peer of the controllers at addrs.
 func (a *Admin) controllersAt(ctx context.Context, addrs []string) []Server {
-	var peers []Server
 	known, _ := a.ControllerMetadata(ctx, addrs) // each row gets its own error
-	for _, peer := range SplitAddrs(known.Peers) {
-		id, addr, _ := strings.Cut(peer, ":")
-		peers = append(peers, Server{Name: id, Addr: addr})
-	}
+	peers := peersIn(known)
 	if len(peers) == 0 {
-		for _, addr := range addrs {
-			peers = append(peers, Server{Addr: addr})
-		}
+		peers = Map(addrs, func(addr string) Server { return Server{Addr: addr} })
 	}
+	return a.askControllers(ctx, peers)
+}
+
+// peersIn returns the names and addresses of all controllers, as one of them has told them.
+func peersIn(m remoting.ControllerMetadataResponse) []Server {
+	return Map(SplitAddrs(m.Peers), func(peer string) Server {
+		id, addr, _ := strings.Cut(peer, ":")
+		return Server{Name: id, Addr: addr}
+	})
+}
+
+// askControllers gives each controller its state, and a Role if it has a leader or is one.
+func (a *Admin) askControllers(ctx context.Context, peers []Server) []Server {
 	peers, _ = Gather(peers, func(s Server) ([]Server, error) {
 		s.Kind, s.State = KindController, Up
 		var m remoting.ControllerMetadataResponse

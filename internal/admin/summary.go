@@ -47,10 +47,7 @@ type GroupSummary struct {
 // Summary returns p without its queues.
 func (p Progress) Summary() GroupSummary {
 	s := GroupSummary{summarywire.Group{Name: p.Group, Lag: p.Lag, Age: p.Age.Milliseconds(), TPS: p.TPS, Limit: p.Limit()}, p.Gaps}
-	for _, q := range p.Queues {
-		s.Topics = append(s.Topics, q.Topic)
-	}
-	s.Topics = slices.Compact(s.Topics)
+	s.Topics = slices.Compact(Map(p.Queues, func(q QueueProgress) string { return q.Topic }))
 	return s
 }
 
@@ -112,7 +109,7 @@ func (a *Admin) TopicSummaries(ctx context.Context, topics []Topic) (map[string]
 			}
 			return Gather(names, func(name string) ([]TopicSummary, error) {
 				list, err := One(a.sampleTopic(ctx, b.Addr, name))
-				return list, ignoreNotFound(err)
+				return list, IgnoreNotFound(err)
 			})
 		})
 	})

@@ -30,11 +30,11 @@ type Topic struct {
 
 // IsUsers reports whether a topic is neither a broker's own nor one that it keeps for a group.
 func (t Topic) IsUsers() bool {
-	return !t.System && !metadata.IsSystemTopic(t.Name) && !isOfGroup(t.Name)
+	return !t.System && !metadata.IsSystemTopic(t.Name) && !IsOfGroup(t.Name)
 }
 
-// isOfGroup reports whether a topic has retries or dead letters, of which each broker has its own.
-func isOfGroup(topic string) bool {
+// IsOfGroup reports whether a topic has retries or dead letters, of which each broker has its own.
+func IsOfGroup(topic string) bool {
 	return strings.HasPrefix(topic, message.RetryPrefix) || strings.HasPrefix(topic, message.DLQPrefix)
 }
 
@@ -92,7 +92,7 @@ func (a *Admin) TopicConfigAt(ctx context.Context, addr, topic string) (t remoti
 		t, ok = table.Topics[topic]
 		return t, ok, err
 	}
-	return t, err == nil, ignoreNotFound(err)
+	return t, err == nil, IgnoreNotFound(err)
 }
 
 // allPages reads a table until a page is short or adds nothing. A broker whose table
@@ -135,10 +135,7 @@ func (a *Admin) UpdateTopic(ctx context.Context, addr string, t remoting.TopicCo
 // Route returns the name server's present route of a topic.
 func (a *Admin) Route(ctx context.Context, topic string) (remoting.TopicRouteData, error) {
 	var route remoting.TopicRouteData
-	resp, err := a.Invoke(ctx, AnyNameServer, nameservers.RouteRequest(topic))
-	if err == nil {
-		err = badAnswer(AnyNameServer, remoting.ReqGetRouteInfoByTopic, remoting.DecodeBody(resp.Body, &route))
-	}
+	_, err := a.fetch(ctx, AnyNameServer, nameservers.RouteRequest(topic), &route)
 	route.BrokerDatas = a.inScope(route.BrokerDatas)
 	return route, noSuchTopic(topic, err)
 }
@@ -167,8 +164,7 @@ func fromTopicBrokers[T any](ctx context.Context, a *Admin, topic string, ask fu
 // TopicGroups returns the groups that subscribe to a topic or have offsets in it.
 func (a *Admin) TopicGroups(ctx context.Context, topic string) ([]string, error) {
 	groups, err := fromTopicBrokers(ctx, a, topic, func(b Broker) ([]string, error) { return a.GroupsAt(ctx, b.Addr, topic) })
-	slices.Sort(groups)
-	return slices.Compact(groups), err
+	return distinct(groups, strings.Compare), err
 }
 
 // GroupsAt is TopicGroups for the broker at addr.

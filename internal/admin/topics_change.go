@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -49,7 +48,7 @@ func (a *Admin) PutOrder(ctx context.Context, topic, order string) error {
 // AddToOrder sets the entry of one broker and leaves the others in their places.
 func (a *Admin) AddToOrder(ctx context.Context, b Broker, t remoting.TopicConfig) error {
 	old, err := a.Order(ctx, t.TopicName)
-	if err != nil && !errors.Is(err, ErrNotFound) {
+	if IgnoreNotFound(err) != nil {
 		return err
 	}
 	entries := strings.FieldsFunc(old, func(r rune) bool { return r == ';' })

@@ -84,7 +84,7 @@ func traceID(m *message.Ext) string {
 // older broker does not tell, and yields its retry topic.
 func firstTopic(m *message.Ext) string {
 	topic := destination(m)
-	if !strings.HasPrefix(topic, message.RetryPrefix) && !strings.HasPrefix(topic, message.DLQPrefix) {
+	if !IsOfGroup(topic) {
 		return topic
 	}
 	group, _ := m.Properties.Get(propOriginGroup)
@@ -114,7 +114,7 @@ func (a *Admin) TraceMessage(ctx context.Context, m *message.Ext, traceTopic str
 	creditReports(t.Groups, t.Steps)
 	transaction, transactionErr := a.transactionOf(ctx, paths)
 	t.Transaction = transaction
-	if err = joinDistinct(err, statesErr, transactionErr, ignoreNotFound(linesErr)); err != nil {
+	if err = joinDistinct(err, statesErr, transactionErr, IgnoreNotFound(linesErr)); err != nil {
 		return t, partialError{err}
 	}
 	return t, nil
@@ -147,5 +147,5 @@ func (a *Admin) traceReported(ctx context.Context, q TraceQuery) (traces []Trace
 			traces = append(traces, t)
 		}
 	}
-	return traces, ignoreNotFound(err)
+	return traces, IgnoreNotFound(err)
 }

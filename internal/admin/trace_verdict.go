@@ -50,11 +50,9 @@ func (a *Admin) stateOf(ctx context.Context, topic string, p path) (state string
 		return stateUnknown, silent, err
 	}
 	// TopicList also gets an answer for a POP retry topic, which no client subscribes to.
-	resp, err := a.Call(ctx, p.Addr, remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: p.group, Topic: m.Topic, TopicList: m.Topic}, nil)
+	req := remoting.NewRequest(remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: p.group, Topic: m.Topic, TopicList: m.Topic})
 	var stats remoting.ConsumeStats
-	if err == nil {
-		err = badAnswer(p.Addr, remoting.ReqGetConsumeStats, remoting.DecodeBody(resp.Body, &stats))
-	}
+	resp, err := a.fetch(ctx, p.Addr, req, &stats)
 	at, ok := stats.OffsetTable[remoting.MessageQueue{Topic: m.Topic, BrokerName: p.Name, QueueID: m.QueueID}]
 	if len(online) > 0 && online[0].Model == remoting.Broadcasting {
 		return stateUnknown, phrase.Of("broadcasting consumers keep their offsets to themselves"), nil

@@ -42,10 +42,7 @@ func listWaiting[T any, P interface {
 		if ownreq.IsUnknown(err) {
 			part, err = otherwise(ctx, b, q)
 		}
-		if err != nil {
-			return nil, err
-		}
-		return []T{part}, nil
+		return One(part, err)
 	}
 	var parts []T
 	if q.Topic == "" {

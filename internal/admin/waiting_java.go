@@ -56,7 +56,7 @@ func (r *systemReader) read(ctx context.Context, q Queue, visit func(*message.Ex
 func (r *systemReader) readUnchecked(ctx context.Context, visit func(*message.Ext)) error {
 	at, err := AskHeader[remoting.OffsetResponse](ctx, r.a, r.b.Addr, remoting.ReqQueryConsumerOffset,
 		&remoting.QueryOffsetRequest{ConsumerGroup: metadata.TransactionGroup, Topic: r.topic})
-	if ignoreNotFound(err) != nil {
+	if IgnoreNotFound(err) != nil {
 		return err
 	}
 	q, err := r.queue(ctx, 0, at.Offset)
@@ -71,13 +71,12 @@ func (r *systemReader) readUnchecked(ctx context.Context, visit func(*message.Ex
 
 func (a *Admin) delayedOnJava(ctx context.Context, b Broker, q waitwire.Query) (waitwire.Delays, error) {
 	all, timersErr := a.timersOnJava(ctx, b, q)
-	offsets, err := a.Call(ctx, b.Addr, remoting.ReqGetAllDelayOffset, nil, nil)
+	next, err := Ask[remoting.DelayOffsets](ctx, a, b.Addr, remoting.ReqGetAllDelayOffset, nil)
 	if err != nil {
 		return all, err
 	}
-	var next remoting.DelayOffsets
 	config, err := a.Config(ctx, b.Addr, remoting.ReqGetBrokerConfig)
-	if err = cmp.Or(timersErr, err, badAnswer(b.Addr, remoting.ReqGetAllDelayOffset, remoting.DecodeBody(offsets.Body, &next))); err != nil {
+	if err = cmp.Or(timersErr, err); err != nil {
 		return all, err
 	}
 	levels, err := message.ParseDelayLevels(config["messageDelayLevel"])

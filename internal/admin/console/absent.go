@@ -45,7 +45,7 @@ func (v *visit) absentTable(absent []admin.Absence) table[absentRow] {
 // "". Routes drop such a broker, so that the page would otherwise look complete.
 func (v *visit) noteVanished(absent []admin.Absence, topic string) (noted bool) {
 	for _, b := range absent {
-		if b.Whole && b.TopicCount > 0 && (topic == "" || b.MayHave(topic)) {
+		if b.Hides(topic) {
 			v.note(phrase.Errorf("Broker %s has vanished. What it stores is missing from this page.", b.Name))
 			noted = true
 		}

@@ -7,13 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/remoting"
 )
-
-const subjectPrefix = "User:"
 
 // A userRow is a user as some brokers have it. It has no password.
 type userRow struct {
@@ -49,28 +46,29 @@ func (r realm) link(name string) string {
 	return "user?" + url.Values{"cluster": {r.Cluster}, "name": {name}}.Encode()
 }
 
-// realm returns the cluster of the parameter "cluster", or the first one. It refuses the visit
-// unless the user may send a request with the code.
-func (v *visit) realm(code int32) (r realm, ok bool) {
-	var all []admin.Broker
-	err := v.may(code, nil, nil)
-	if err == nil {
-		all, err = v.admin.Brokers(v.ctx())
-	}
-	for _, b := range all {
-		r.clusters, r.Cluster = append(r.clusters, b.Cluster), cmp.Or(r.Cluster, v.Field("cluster"), b.Cluster)
-		if b.Cluster == r.Cluster {
-			r.brokers = append(r.brokers, b)
+// inRealm wraps a page about the cluster of the parameter "cluster", or the first one. It refuses the
+// visit unless the user may send a request with the code.
+func inRealm(code int32, page func(*visit, realm)) func(*visit) {
+	return func(v *visit) {
+		if !v.needAll(v.may(code, nil)) {
+			return
+		}
+		all, err := v.admin.Brokers(v.ctx())
+		var r realm
+		for _, b := range all {
+			r.clusters, r.Cluster = append(r.clusters, b.Cluster), cmp.Or(r.Cluster, v.Field("cluster"), b.Cluster)
+			if b.Cluster == r.Cluster {
+				r.brokers = append(r.brokers, b)
+			}
+		}
+		r.clusters = slices.Compact(r.clusters)
+		if len(r.brokers) == 0 {
+			err = cmp.Or(err, admin.NotFoundf("no broker of this cluster is registered"))
+		}
+		if v.needAll(err) {
+			page(v, r)
 		}
 	}
-	r.clusters = slices.Compact(r.clusters)
-	if err == nil && len(r.brokers) == 0 {
-		err = admin.NotFoundf("no broker of this cluster is registered")
-	}
-	if err != nil {
-		v.refuse(err)
-	}
-	return r, err == nil
 }
 
 // sameRows reads rows from the masters of r, and joins the rows that several have.
@@ -115,7 +113,7 @@ func (v *visit) policyRows(r realm, name string) ([]policyRow, error) {
 	rows, err := sameRows(r, func(p *policyRow) *[]string { return &p.Brokers }, func(addr string) (rows []policyRow, err error) {
 		acls, err := admin.ACLs.Read(v.ctx(), v.admin, addr, nil, map[string]string{"subjectFilter": name})
 		for _, acl := range acls {
-			user := strings.TrimPrefix(acl.Subject, subjectPrefix)
+			user := strings.TrimPrefix(acl.Subject, admin.SubjectOf(""))
 			if name != "" && user != name {
 				continue
 			}
@@ -138,11 +136,7 @@ func (v *visit) hasNoUsers(r realm) bool {
 	})
 }
 
-func (v *visit) users() {
-	r, ok := v.realm(access.ReqListUsers)
-	if !ok {
-		return
-	}
+func (v *visit) users(r realm) {
 	var policies []policyRow
 	// A Java broker that has a store for users lets them be prepared before authentication is turned on.
 	users, err := v.userRows(r, "")
@@ -158,30 +152,26 @@ func (v *visit) users() {
 	})
 }
 
-// namedUser returns the user of the parameter "name" and its policies, or refuses the visit.
+// namedUser returns the user of the parameter "name" and its policies, or fails the visit.
 func (v *visit) namedUser(r realm) (copies []userRow, policies []policyRow, ok bool) {
 	name := v.required("name")
-	if v.OK() {
-		var err error
-		copies, err = v.userRows(r, name)
-		if v.need(err) && len(copies) == 0 {
-			v.fail(admin.NotFoundf("no broker has %q", name))
-		}
-	}
 	if !v.OK() {
-		v.refuse(nil)
 		return nil, nil, false
 	}
-	policies, err := v.policyRows(r, name)
+	copies, err := v.userRows(r, name)
+	if !v.need(err) {
+		return nil, nil, false
+	}
+	if len(copies) == 0 {
+		v.fail(admin.NotFoundf("no broker has %q", name))
+		return nil, nil, false
+	}
+	policies, err = v.policyRows(r, name)
 	v.note(err)
 	return copies, policies, true
 }
 
-func (v *visit) userPage() {
-	r, ok := v.realm(access.ReqListUsers)
-	if !ok {
-		return
-	}
+func (v *visit) userPage(r realm) {
 	if copies, policies, ok := v.namedUser(r); ok {
 		v.render("user", "users", phrase.Verbatim(copies[0].Name), data{"Cluster": r.Cluster, "Name": copies[0].Name, "Copies": copies, "Policies": tableOf(v, "", policies)})
 	}

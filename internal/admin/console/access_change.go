@@ -10,15 +10,15 @@ import (
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/base"
 )
 
-var policyActions = []string{"Pub", "Sub", "Get", "List", "Create", "Update", "Delete", "All"}
+var policyActions = slices.Concat(admin.Actions, []string{"All"})
 
 // askAccess asks for a change that goes to all masters and slaves of r, since each Java broker
 // keeps its own users. changeAt returns the request for one of them.
 func (v *visit) askAccess(r realm, c change, d data, changeAt func(v *visit, addr string) (admin.AccessChange, error)) {
-	if err := v.admin.RequireAll(v.ctx(), admin.Reach{Brokers: r.brokers}); err != nil {
-		v.refuse(err)
+	if !v.needAll(v.admin.RequireAll(v.ctx(), admin.Reach{Brokers: r.brokers})) {
 		return
 	}
 	c.run = func(v *visit) (done phrase.Phrase, err error) {
@@ -57,11 +57,7 @@ func (v *visit) oneOf(name string, values ...string) string {
 	return v.Field(name)
 }
 
-func (v *visit) userForm() {
-	r, ok := v.realm(access.ReqUpdateUser)
-	if !ok {
-		return
-	}
+func (v *visit) userForm(r realm) {
 	if v.Field("name") == "" {
 		v.showUserForm(r, access.UserInfo{}, true)
 	} else if copies, _, ok := v.namedUser(r); ok {
@@ -77,11 +73,7 @@ func (v *visit) showUserForm(r realm, u access.UserInfo, isNew bool) {
 	v.render("user form", "users", title, data{"cluster": r.Cluster, "new": isNew, "name": u.Name, "type": u.Type, "status": u.Status})
 }
 
-func (v *visit) askUser() {
-	r, ok := v.realm(access.ReqUpdateUser)
-	if !ok {
-		return
-	}
+func (v *visit) askUser(r realm) {
 	isNew := v.Field("new") != ""
 	u := access.UserInfo{Name: v.required("name"), Password: v.r.PostForm.Get("password"), Type: v.oneOf("type", "Normal", "Super"), Status: v.oneOf("status", "enable", "disable")}
 	if isNew || u.Password != "" {
@@ -131,11 +123,7 @@ func (v *visit) withOwnWarning(warnings []phrase.Phrase, name string) []phrase.P
 	return warnings
 }
 
-func (v *visit) askDeleteUser() {
-	r, ok := v.realm(access.ReqDeleteUser)
-	if !ok {
-		return
-	}
+func (v *visit) askDeleteUser(r realm) {
 	copies, policies, ok := v.namedUser(r)
 	if !ok {
 		return
@@ -148,13 +136,10 @@ func (v *visit) askDeleteUser() {
 }
 
 // namedEntry returns the user of the parameter "name", and the copies of its entry with the
-// parameters "resource" and "type". It refuses the visit unless the user may send a request with the code.
-func (v *visit) namedEntry(code int32) (r realm, user string, copies []policyRow, ok bool) {
-	if r, ok = v.realm(code); !ok {
-		return r, "", nil, false
-	}
+// parameters "resource" and "type".
+func (v *visit) namedEntry(r realm) (user string, copies []policyRow, ok bool) {
 	_, policies, ok := v.namedUser(r)
-	return r, v.Field("name"), slices.DeleteFunc(policies, func(p policyRow) bool {
+	return v.Field("name"), slices.DeleteFunc(policies, func(p policyRow) bool {
 		return resourceKey(p.Resource) != resourceKey(v.Field("resource")) || p.Type != cmp.Or(v.Field("type"), "Custom")
 	}), ok
 }
@@ -204,8 +189,8 @@ func countEntries(acl *access.ACLInfo, p policyRow) (n int) {
 	return n
 }
 
-func (v *visit) policyForm() {
-	r, user, copies, ok := v.namedEntry(access.ReqUpdateACL)
+func (v *visit) policyForm(r realm) {
+	user, copies, ok := v.namedEntry(r)
 	if ok {
 		v.fail(checkOneEntry(copies)) // the form is still shown, for its button that deletes
 		v.showPolicyForm(r, append(copies, policyRow{User: user, Type: "Custom"})[0], len(copies) > 0)
@@ -213,17 +198,13 @@ func (v *visit) policyForm() {
 }
 
 func (v *visit) showPolicyForm(r realm, p policyRow, exists bool) {
-	chosen := make(map[string]bool)
-	for _, action := range p.Actions {
-		chosen[action] = true
-	}
 	v.render("policy form", "users", phrase.Of("Policy of %s", p.User), data{
-		"cluster": r.Cluster, "entry": p, "exists": exists, "actions": policyActions, "chosen": chosen, "sources": strings.Join(p.Sources, ", "),
+		"cluster": r.Cluster, "entry": p, "exists": exists, "actions": policyActions, "chosen": base.SetOf(p.Actions), "sources": strings.Join(p.Sources, ", "),
 	})
 }
 
-func (v *visit) askPolicy() {
-	r, user, replaced, ok := v.namedEntry(access.ReqUpdateACL)
+func (v *visit) askPolicy(r realm) {
+	user, replaced, ok := v.namedEntry(r)
 	if !ok {
 		return
 	}
@@ -240,7 +221,7 @@ func (v *visit) askPolicy() {
 		v.showPolicyForm(r, p, len(replaced) > 0)
 		return
 	}
-	acl := access.ACLInfo{Subject: subjectPrefix + user, Policies: []access.PolicyInfo{{Type: p.Type, Entries: []access.EntryInfo{entry}}}}
+	acl := access.ACLInfo{Subject: admin.SubjectOf(user), Policies: []access.PolicyInfo{{Type: p.Type, Entries: []access.EntryInfo{entry}}}}
 	v.askAccess(r,
 		change{Question: phrase.Of("Set the policy of %s for %s?", user, p.Resource), Button: phrase.Of("Change"), Back: r.link(user), details: fmt.Sprint(entry)},
 		data{"Warnings": v.withOwnWarning(nil, user), "Removed": tableOf(v, "", replaced), "Added": tableOf(v, "", []policyRow{p})},
@@ -253,18 +234,18 @@ func (v *visit) askPolicy() {
 		})
 }
 
-func (v *visit) askDeletePolicy() {
-	r, user, copies, ok := v.namedEntry(access.ReqDeleteACL)
+func (v *visit) askDeletePolicy(r realm) {
+	user, copies, ok := v.namedEntry(r)
 	if !ok {
 		return
 	}
 	if len(copies) == 0 { // a request without a resource would delete all entries
-		v.refuse(admin.NotFoundf("%s has no policy for %q", user, v.Field("resource")))
+		v.fail(admin.NotFoundf("%s has no policy for %q", user, v.Field("resource")))
 		return
 	}
 	p := copies[0]
 	v.askAccess(r,
 		change{Question: phrase.Of("Delete the policy of %s for %s?", user, p.Resource), Button: phrase.Of("Delete"), Destroys: true, Back: r.link(user)},
 		data{"Warnings": v.withOwnWarning(nil, user), "Removed": tableOf(v, "", copies)},
-		everywhere(admin.DeletePolicyEntry(subjectPrefix+user, p.Type, p.Resource)))
+		everywhere(admin.DeletePolicyEntry(admin.SubjectOf(user), p.Type, p.Resource)))
 }

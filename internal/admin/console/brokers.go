@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"net/url"
 	"slices"
 	"strings"
@@ -28,24 +29,15 @@ func brokerRowOf(b admin.BrokerStatus) brokerRow {
 }
 
 func brokerTable(v *visit, name string, brokers []admin.BrokerStatus) table[brokerRow] {
-	var rows []brokerRow
-	for _, b := range brokers {
-		rows = append(rows, brokerRowOf(b))
-	}
-	return tableOf(v, name, rows)
+	return tableOf(v, name, admin.Map(brokers, brokerRowOf))
 }
 
-func namesOf(brokers []admin.Broker) (names []string) {
-	for _, b := range brokers {
-		names = append(names, b.Name)
-	}
-	return names
+func namesOf(brokers []admin.Broker) []string {
+	return admin.Map(brokers, func(b admin.Broker) string { return b.Name })
 }
 
 func (v *visit) brokers() {
-	v.fail(v.may(remoting.ReqGetBrokerRuntimeInfo, nil, nil))
-	if !v.OK() {
-		v.refuse(nil)
+	if !v.needAll(v.may(remoting.ReqGetBrokerRuntimeInfo, nil)) {
 		return
 	}
 	brokers, err := brokerStatus(v.ctx(), v.admin)
@@ -53,34 +45,28 @@ func (v *visit) brokers() {
 	v.render("brokers", "brokers", phrase.Of("Brokers"), data{"Brokers": brokerTable(v, "", brokers), "Absent": v.absentTable(v.absences())})
 }
 
-// namedBroker returns the broker of the parameter "addr" and all brokers, or refuses the
-// visit. The console connects only to addresses that the name server has.
-func (v *visit) namedBroker() (b admin.Broker, all []admin.Broker, ok bool) {
-	addr := v.required("addr")
-	v.fail(v.may(remoting.ReqGetBrokerConfig, nil, nil))
-	if v.OK() {
-		var err error
-		all, err = v.admin.Brokers(v.ctx())
-		v.fail(err)
+// onBroker wraps a page about the broker of the parameter "addr". The console connects only to
+// addresses that the name server has.
+func onBroker(page func(v *visit, b admin.Broker, all []admin.Broker)) func(*visit) {
+	return func(v *visit) {
+		addr := v.required("addr")
+		if !v.needAll(v.may(remoting.ReqGetBrokerConfig, nil)) {
+			return
+		}
+		all, err := v.admin.Brokers(v.ctx())
+		i := slices.IndexFunc(all, func(b admin.Broker) bool { return b.Addr == addr })
+		if i < 0 {
+			err = cmp.Or(err, admin.NotFoundf("no registered broker has the address %s", addr))
+		}
+		if v.needAll(err) {
+			page(v, all[i], all)
+		}
 	}
-	i := slices.IndexFunc(all, func(b admin.Broker) bool { return b.Addr == addr })
-	if v.OK() && i < 0 {
-		v.fail(admin.NotFoundf("no registered broker has the address %s", addr))
-	}
-	if !v.OK() {
-		v.refuse(nil)
-		return b, nil, false
-	}
-	return all[i], all, true
 }
 
 func brokerLink(b admin.Broker) string { return "broker?addr=" + url.QueryEscape(b.Addr) }
 
-func (v *visit) broker() {
-	b, all, ok := v.namedBroker()
-	if !ok {
-		return
-	}
+func (v *visit) broker(b admin.Broker, all []admin.Broker) {
 	replicas, err := v.admin.Status(v.ctx(), slices.DeleteFunc(all, func(r admin.Broker) bool { return r.Name != b.Name }))
 	v.note(err)
 	own := replicas[slices.IndexFunc(replicas, func(r admin.BrokerStatus) bool { return r.Addr == b.Addr })]
@@ -96,8 +82,10 @@ func (v *visit) broker() {
 				d["Stop"] = verdict
 			}
 		}
-		d["Disk"], d["Holds"] = diskOf(own, config), v.holds(b.Addr)
-		if relays, err := v.admin.Relays(v.ctx(), b.Addr); v.note(err) && len(relays) > 0 {
+		full, err := v.admin.FullRuntime(v.ctx(), b.Addr)
+		v.note(err)
+		d["Disk"], d["Holds"] = diskOf(own, config), v.holds(full)
+		if relays := full.Relays(); len(relays) > 0 {
 			d["Relays"] = relays
 		}
 	}
@@ -112,12 +100,11 @@ func (v *visit) broker() {
 }
 
 // holds returns what keeps the log of a broker, but for topics and groups that the user may not see.
-func (v *visit) holds(addr string) []admin.Hold {
-	holds, err := v.admin.Holds(v.ctx(), addr)
+func (v *visit) holds(r admin.Runtime) []admin.Hold {
+	holds, err := r.Holds()
 	v.note(err)
 	return slices.DeleteFunc(holds, func(h admin.Hold) bool {
-		return h.Group != "" && !v.user.allows(remoting.ReqGetConsumerConnectionList, &remoting.ConsumerGroupRequest{ConsumerGroup: h.Group}) ||
-			h.Topic != "" && !v.user.mayKnowTopic(h.Topic)
+		return h.Group != "" && !v.user.mayKnowGroup(h.Group) || h.Topic != "" && !v.user.mayKnowTopic(h.Topic)
 	})
 }
 

@@ -81,9 +81,9 @@ func changing(page func(*visit)) func(*visit) {
 	return func(v *visit) {
 		switch {
 		case v.c.opts.ReadOnly:
-			v.refuse(refusef(http.StatusForbidden, "This console changes nothing: it was started with --http-readonly."))
+			v.fail(refusef(http.StatusForbidden, "This console changes nothing: it was started with --http-readonly."))
 		case v.r.Method == http.MethodPost && !sameSecret(v.r.PostForm.Get("token"), v.Token()):
-			v.refuse(refusef(http.StatusForbidden, "The form's token is missing or from before a restart. Nothing was changed. Load the form again."))
+			v.fail(refusef(http.StatusForbidden, "The form's token is missing or from before a restart. Nothing was changed. Load the form again."))
 		default:
 			page(v)
 		}
@@ -100,7 +100,7 @@ func (v *visit) ask(template, section string, c change, d data) {
 func (v *visit) confirm() {
 	c, ok := v.c.asked.take(v.user.name, v.Field("ticket"))
 	if !ok {
-		v.refuse(refusef(http.StatusConflict, "This confirmation was used already or is too old. It has changed nothing now."))
+		v.fail(refusef(http.StatusConflict, "This confirmation was used already or is too old. It has changed nothing now."))
 		return
 	}
 	// A change on several brokers goes on when the browser leaves; each request has its own timeout.

@@ -33,13 +33,9 @@ var groupKind = &kind[remoting.GroupConfig]{admin.GroupKind, "groups", phrase.Of
 	return req
 }}
 
-func (k *kind[T]) readAll(v *visit, brokers []admin.Broker, name string) ([]admin.Copy[T], error) {
-	return k.CopiesAt(v.ctx(), v.admin, brokers, name)
-}
-
 // cards returns the settings of a name on the brokers that have it.
 func (k *kind[T]) cards(v *visit, brokers []admin.Broker, name string) (cards []settingsCard) {
-	all, err := k.readAll(v, brokers, name)
+	all, err := k.CopiesAt(v.ctx(), v.admin, brokers, name)
 	v.note(err)
 	for _, c := range admin.Existing(all) {
 		cards = withCard(cards, c.Broker.Name, k.values(nil, &c.Config))
@@ -90,9 +86,7 @@ func (k *kind[T]) formFields(v *visit, config T) (fields []formField) {
 				texts = append(slices.Clip(texts), own)
 			}
 		}
-		for _, text := range texts {
-			f.Choices = append(f.Choices, choice{text, admin.Translatable(text)})
-		}
+		f.Choices = admin.Map(texts, func(text string) choice { return choice{text, admin.Translatable(text)} })
 		fields = append(fields, f)
 	}
 	return append(fields, field(attributesField, k.otherAttributes(config), attributesLabel, phrase.Of("NAME=VALUE, separated by commas")))
@@ -123,10 +117,10 @@ func (k *kind[T]) form(v *visit) {
 	shown, title := admin.Copy[T]{Config: k.Defaults(name)}, k.newTitle
 	home := brokers[:min(len(brokers), 1)] // brokers of the clusters that the form is for
 	if !isNew {
-		present, err = k.readAll(v, brokers, name)
+		present, err = k.CopiesAt(v.ctx(), v.admin, brokers, name)
 		present = admin.Existing(present)
 		if !v.note(err) || len(present) == 0 {
-			v.refuse(cmp.Or(err, admin.NotFoundf("no broker has %q", name)))
+			v.fail(cmp.Or(err, admin.NotFoundf("no broker has %q", name)))
 			return
 		}
 		i := slices.IndexFunc(present, func(c admin.Copy[T]) bool { return c.Broker.Name == v.Field("from") })
@@ -270,7 +264,7 @@ func (k *kind[T]) model(v *visit, name string) (*T, error) {
 	if err != nil {
 		return nil, err
 	}
-	model, err := k.readAll(v, slices.DeleteFunc(admin.Leaders(all), func(b admin.Broker) bool { return b.Name != broker }), name)
+	model, err := k.CopiesAt(v.ctx(), v.admin, slices.DeleteFunc(admin.Leaders(all), func(b admin.Broker) bool { return b.Name != broker }), name)
 	if len(model) == 0 || !model[0].Exists {
 		return nil, cmp.Or(err, admin.NotFoundf("broker %s does not have %q", broker, name))
 	}
@@ -291,7 +285,7 @@ func (k *kind[T]) copiesOn(v *visit, names []string, name string) ([]admin.Copy[
 	if len(chosen) == 0 || !reach.Named {
 		return nil, invalidf("Choose at least one broker, and only brokers that are registered.")
 	}
-	return k.readAll(v, chosen, name)
+	return k.CopiesAt(v.ctx(), v.admin, chosen, name)
 }
 
 // plan returns what edits would do to those of the copies that they are for.
@@ -329,8 +323,7 @@ func (k *kind[T]) ask(v *visit) {
 		return
 	}
 	edits, plan, err := k.preview(v, name)
-	if err != nil {
-		v.fail(err)
+	if !v.needAll(err) {
 		k.form(v)
 		return
 	}
@@ -351,12 +344,7 @@ func (k *kind[T]) ask(v *visit) {
 }
 
 // warningsOf returns the words with which a command refuses the same change.
-func warningsOf(stakes admin.Stakes) (warnings []phrase.Phrase) {
-	for _, stake := range stakes {
-		warnings = append(warnings, stake.Phrase())
-	}
-	return warnings
-}
+func warningsOf(stakes admin.Stakes) []phrase.Phrase { return admin.Map(stakes, admin.Stake.Phrase) }
 
 // apply makes the edits on the brokers as they are now: since the preview a master may have
 // changed, and so may the settings that the user has left alone. It does no harm that the preview has not named.
@@ -380,10 +368,7 @@ func (k *kind[T]) apply(v *visit, name string, edits map[string]admin.Edit[T], p
 		}
 	}
 	steps, err := k.CarryOut(v.ctx(), v.admin, plan.Steps)
-	var saved []string
-	for _, s := range steps {
-		saved = append(saved, s.Broker.Name)
-	}
+	saved := admin.Map(steps, func(s admin.Revision[T]) string { return s.Broker.Name })
 	if len(saved) > 0 {
 		done = phrase.Of("%s is saved on %s.", name, strings.Join(saved, ", "))
 	}

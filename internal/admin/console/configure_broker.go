@@ -36,11 +36,8 @@ func configRowOf(config map[string]string, name string) configRow {
 	return row
 }
 
-func configRows(config map[string]string) (rows []configRow) {
-	for _, name := range base.SortedFunc(maps.Keys(config), compareNames) {
-		rows = append(rows, configRowOf(config, name))
-	}
-	return rows
+func configRows(config map[string]string) []configRow {
+	return admin.Map(base.SortedFunc(maps.Keys(config), compareNames), func(name string) configRow { return configRowOf(config, name) })
 }
 
 // changeableSetting returns the settings of a broker, or an error unless name is one that can be changed.
@@ -58,18 +55,12 @@ func (v *visit) changeableSetting(b admin.Broker, name string) (map[string]strin
 	return config, nil
 }
 
-func (v *visit) brokerSettingForm() {
-	b, all, ok := v.namedBroker()
-	if !ok {
-		return
-	}
+func (v *visit) brokerSettingForm(b admin.Broker, all []admin.Broker) {
 	name := v.required("name")
 	config, err := v.changeableSetting(b, name)
-	if err != nil {
-		v.refuse(err)
-		return
+	if v.needAll(err) {
+		v.showBrokerSetting(b, all, config[name], []string{b.Addr})
 	}
-	v.showBrokerSetting(b, all, config[name], []string{b.Addr})
 }
 
 func (v *visit) showBrokerSetting(b admin.Broker, all []admin.Broker, value string, chosen []string) {
@@ -91,14 +82,10 @@ var settingWarnings = map[string]phrase.Phrase{
 	"brokerPermission":            phrase.Of("With a value other than 6, the broker refuses producers or consumers."),
 }
 
-func (v *visit) askBrokerSetting() {
-	b, all, ok := v.namedBroker()
-	if !ok {
-		return
-	}
+func (v *visit) askBrokerSetting(b admin.Broker, all []admin.Broker) {
 	name, value := v.required("name"), v.Field("value")
 	chosen := slices.DeleteFunc(slices.Clone(all), func(b admin.Broker) bool { return !slices.Contains(v.r.PostForm["broker"], b.Addr) })
-	v.fail(v.may(remoting.ReqUpdateBrokerConfig, nil, nil))
+	v.fail(v.may(remoting.ReqUpdateBrokerConfig, nil))
 	if len(chosen) == 0 || len(chosen) < len(v.r.PostForm["broker"]) {
 		v.fail(invalidf("Choose at least one broker, and only brokers that are registered."))
 	}
@@ -109,8 +96,7 @@ func (v *visit) askBrokerSetting() {
 	}
 	for _, b := range chosen {
 		config, err := v.changeableSetting(b, name)
-		v.fail(err)
-		if !v.OK() {
+		if !v.needAll(err) {
 			v.showBrokerSetting(b, all, value, v.r.PostForm["broker"])
 			return
 		}

@@ -15,7 +15,7 @@
 // navigation. clients.go and pages/clients.html are a short example.
 //
 //   - The method reads parameters with Field, required, number and time, calls v.admin,
-//     and gives errors to need, note or fail. It ends with render or refuse.
+//     and gives errors to need, note or fail. It ends with render; to refuse the visit, it just returns.
 //   - What it passes to render is also the page's JSON (see data), whose field names
 //     scripts rely on. Pass structs that have just the fields shown, each with a JSON
 //     name. Times and durations are milliseconds.
@@ -37,6 +37,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/doctor"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
@@ -131,10 +132,10 @@ func (c *Console) routes() http.Handler {
 		"GET /findings":     (*visit).findings,
 		"GET /export":       (*visit).export,
 		"GET /brokers":      (*visit).brokers,
-		"GET /broker":       (*visit).broker,
-		"GET /users":        (*visit).users,
-		"GET /user":         (*visit).userPage,
-		"GET /":             func(v *visit) { v.refuse(admin.NotFoundf("There is no such page.")) },
+		"GET /broker":       onBroker((*visit).broker),
+		"GET /users":        inRealm(access.ReqListUsers, (*visit).users),
+		"GET /user":         inRealm(access.ReqListUsers, (*visit).userPage),
+		"GET /":             func(v *visit) { v.fail(admin.NotFoundf("There is no such page.")) },
 
 		"GET /send":     changing((*visit).sendForm),
 		"POST /send":    changing((*visit).askSend),
@@ -154,15 +155,15 @@ func (c *Console) routes() http.Handler {
 		"GET /group-settings":  changing(groupKind.form),
 		"POST /group-settings": changing(groupKind.ask),
 		"POST /delete-group":   changing((*visit).askDeleteGroup),
-		"GET /broker-setting":  changing((*visit).brokerSettingForm),
-		"POST /broker-setting": changing((*visit).askBrokerSetting),
-		"POST /switch":         changing((*visit).askSwitch),
-		"GET /user-settings":   changing((*visit).userForm),
-		"POST /user-settings":  changing((*visit).askUser),
-		"POST /delete-user":    changing((*visit).askDeleteUser),
-		"GET /policy":          changing((*visit).policyForm),
-		"POST /policy":         changing((*visit).askPolicy),
-		"POST /delete-policy":  changing((*visit).askDeletePolicy),
+		"GET /broker-setting":  changing(onBroker((*visit).brokerSettingForm)),
+		"POST /broker-setting": changing(onBroker((*visit).askBrokerSetting)),
+		"POST /switch":         changing(onBroker((*visit).askSwitch)),
+		"GET /user-settings":   changing(inRealm(access.ReqUpdateUser, (*visit).userForm)),
+		"POST /user-settings":  changing(inRealm(access.ReqUpdateUser, (*visit).askUser)),
+		"POST /delete-user":    changing(inRealm(access.ReqDeleteUser, (*visit).askDeleteUser)),
+		"GET /policy":          changing(inRealm(access.ReqUpdateACL, (*visit).policyForm)),
+		"POST /policy":         changing(inRealm(access.ReqUpdateACL, (*visit).askPolicy)),
+		"POST /delete-policy":  changing(inRealm(access.ReqDeleteACL, (*visit).askDeletePolicy)),
 	} {
 		mux.Handle(pattern, c.serve(page, weights[pattern]))
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/tools/msgtext"
 )
 
 func (v *visit) deadLetters() {
@@ -39,7 +38,6 @@ func (v *visit) export() {
 		v.fail(invalidf("format: %q is neither csv nor ndjson.", format))
 	}
 	if v.queues(metadata.DLQTopic(group)); !v.OK() {
-		v.refuse(nil)
 		return
 	}
 	var out []byte
@@ -54,13 +52,11 @@ func (v *visit) export() {
 			panic(http.ErrAbortHandler) // the browser reports a failed download instead of keeping a part
 		case err != nil:
 			v.w.Header().Del("Content-Disposition")
-			v.refuse(err)
+			v.responded = false
+			v.fail(err)
 			return
-		case format == "csv":
-			out = admin.AppendCSV(out, &d.Ext)
-		default:
-			out = append(msgtext.AppendJSON(out, &d.Ext, false), '\n')
 		}
+		out = d.AppendTo(out, format == "csv")
 		v.keepWriting()
 		if _, err := v.w.Write(out); err != nil {
 			return

@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -54,23 +53,20 @@ func deletion(name, topic string, brokers []admin.Broker, remove func(v *visit, 
 }
 
 func (v *visit) mayDeleteTopic(name string) error {
-	return v.may(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: name}, nil)
+	return v.may(remoting.ReqDeleteTopicInBroker, &remoting.TopicRequest{Topic: name})
 }
 
 // askDeleteTopic fails if any broker does not respond, since the preview would show too little.
 func (v *visit) askDeleteTopic() {
 	name := v.required("name")
-	v.fail(v.mayDeleteTopic(name))
-	if !v.OK() {
-		v.refuse(nil)
+	if !v.needAll(v.mayDeleteTopic(name)) {
 		return
 	}
 	brokers, err := v.admin.TopicBrokers(v.ctx(), name)
 	if err == nil {
 		_, err = v.clustersOf(brokers, name)
 	}
-	if err != nil {
-		v.refuse(err)
+	if !v.needAll(err) {
 		return
 	}
 	if isSystem, err := v.admin.SystemTopics(v.ctx(), brokers[0].Addr); err == nil && isSystem(name) { // else the broker refuses
@@ -80,16 +76,14 @@ func (v *visit) askDeleteTopic() {
 	v.fail(err)
 	groups, err := v.admin.TopicProgress(v.ctx(), name)
 	v.fail(err)
-	copies, err := topicKind.readAll(v, brokers, name)
-	v.fail(err)
-	if !v.OK() {
-		v.refuse(nil)
+	copies, err := topicKind.CopiesAt(v.ctx(), v.admin, brokers, name)
+	if !v.needAll(err) {
 		return
 	}
 	c := deletion(name, name, brokers, func(v *visit, cluster []admin.Broker) error { return v.admin.DeleteTopic(v.ctx(), cluster, name) })
 	c.Question, c.Back, c.cancel = phrase.Of("Delete the topic %s?", name), "topics", "topic?name="+url.QueryEscape(name)
 	v.ask("ask delete topic", "topics", c, data{
-		"Brokers": namesOf(brokers), "Messages": sizes[name].Messages, "Bytes": sizes[name].Bytes, "Groups": v.groupTable("", summariesOf(groups)),
+		"Brokers": namesOf(brokers), "Messages": sizes[name].Messages, "Bytes": sizes[name].Bytes, "Groups": v.groupTable("", admin.Map(groups, admin.Progress.Summary)),
 		"Warnings": warningsOf(v.admin.WeighTopicDeletion(v.ctx(), brokers, name)), "Archived": slices.ContainsFunc(copies, mayBeArchived),
 	})
 }
@@ -102,23 +96,18 @@ func mayBeArchived(c admin.TopicCopy) bool {
 
 func (v *visit) askDeleteGroup() {
 	name := v.required("name")
-	v.fail(cmp.Or(v.may(remoting.ReqDeleteSubscriptionGroup, &remoting.DeleteGroupRequest{GroupName: name}, nil), v.mayDeleteTopic(metadata.DLQTopic(name))))
+	v.fail(cmp.Or(v.may(remoting.ReqDeleteSubscriptionGroup, &remoting.DeleteGroupRequest{GroupName: name}), v.mayDeleteTopic(metadata.DLQTopic(name))))
 	if metadata.IsBuiltInGroup(name) {
 		v.fail(invalidf("%s is a system group and cannot be deleted.", name))
 	}
 	brokers := v.brokersOfGroup(name)
 	if !v.OK() {
-		v.refuse(nil)
 		return
 	}
 	progress, progressErr := v.admin.Progress(v.ctx(), name, "")
 	online, onlineErr := v.admin.Consumers(v.ctx(), name)
 	dead, deadErr := v.admin.Queues(v.ctx(), metadata.DLQTopic(name))
-	if errors.Is(deadErr, admin.ErrNotFound) {
-		deadErr = nil
-	}
-	if err := cmp.Or(progressErr, onlineErr, deadErr); err != nil {
-		v.refuse(err)
+	if !v.needAll(cmp.Or(progressErr, onlineErr, admin.IgnoreNotFound(deadErr))) {
 		return
 	}
 	retries := slices.DeleteFunc(slices.Clone(progress.Queues), func(q admin.QueueProgress) bool { return !strings.HasPrefix(q.Topic, message.RetryPrefix) })
@@ -141,7 +130,7 @@ func (v *visit) brokersOfGroup(name string) (brokers []admin.Broker) {
 		return nil
 	}
 	all, listErr := v.admin.Brokers(v.ctx())
-	present, err := groupKind.readAll(v, admin.Leaders(all), name)
+	present, err := groupKind.CopiesAt(v.ctx(), v.admin, admin.Leaders(all), name)
 	v.fail(cmp.Or(listErr, err))
 	brokers = admin.BrokersOf(admin.Existing(present))
 	if v.OK() && len(brokers) == 0 {

@@ -6,7 +6,6 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/doctor"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // findingsOnPage is the number of findings on a page that is about something else.
@@ -48,7 +47,7 @@ func (v *visit) addFindings(page, subject string, d data) {
 // credentials, so the user's rights are applied here.
 func (v *visit) mayKnow(f doctor.Finding) bool {
 	return (f.Topic+f.Group != "" || v.mayList()) &&
-		(f.Group == "" || v.user.allows(remoting.ReqGetConsumerConnectionList, &remoting.ConsumerGroupRequest{ConsumerGroup: f.Group})) &&
+		(f.Group == "" || v.user.mayKnowGroup(f.Group)) &&
 		!slices.ContainsFunc(f.Reveals(), func(topic string) bool { return !v.user.mayKnowTopic(topic) })
 }
 
@@ -100,7 +99,7 @@ func (v *visit) examination(concerns func(*doctor.Report, doctor.Finding) bool, 
 // findings lists all findings.
 func (v *visit) findings() {
 	if v.c.opts.Doctor == nil {
-		v.refuse(admin.NotFoundf("This server does not examine the cluster."))
+		v.fail(admin.NotFoundf("This server does not examine the cluster."))
 		return
 	}
 	var page table[doctor.Finding]

@@ -40,13 +40,11 @@ type memberRow struct {
 func (v *visit) group() {
 	name := v.required("name")
 	if !v.OK() {
-		v.refuse(nil)
 		return
 	}
 	progress, progressErr := v.admin.Progress(v.ctx(), name, "")
 	online, onlineErr := v.admin.Consumers(v.ctx(), name)
 	if !v.need(progressErr) || !v.need(onlineErr) {
-		v.refuse(nil)
 		return
 	}
 	var topics []subscriptionRow

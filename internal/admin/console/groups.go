@@ -44,13 +44,6 @@ type groupRow struct {
 	mark
 }
 
-func summariesOf(groups []admin.Progress) (summaries []admin.GroupSummary) {
-	for _, p := range groups {
-		summaries = append(summaries, p.Summary())
-	}
-	return summaries
-}
-
 // groupTable returns the table of groups, with the number of each group's clients.
 func (v *visit) groupTable(name string, groups []admin.GroupSummary) table[groupRow] {
 	v.noteGaps(gapsOf(groups))

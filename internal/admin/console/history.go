@@ -10,6 +10,7 @@ import (
 	"unique"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // The history takes about 4 MiB at most.
@@ -50,12 +51,7 @@ type history struct {
 // record takes samples until ctx ends. Where sampling takes long, it slows down to
 // about one a minute.
 func (h *history) record(ctx context.Context, a *admin.Admin) {
-	for pause := time.Second; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
+	for pause := time.Second; base.Sleep(ctx, pause); {
 		began := time.Now()
 		brokers, brokersErr := brokerStatus(ctx, a)
 		groups, groupsErr := a.GroupSummaries(ctx, false)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"html/template"
 	"io/fs"
+	"maps"
 	"net/http"
 	"regexp"
 	"strconv"
@@ -55,9 +56,7 @@ func catalogues() map[string]map[string]string {
 var chineseTexts = sync.OnceValue(func() map[string]string {
 	all := make(map[string]string)
 	for _, texts := range catalogues() {
-		for from, to := range texts {
-			all[from] = to
-		}
+		maps.Copy(all, texts)
 	}
 	return all
 })

@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"net/http"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -29,17 +28,13 @@ const (
 // borrow waits for the memory of a visit. The console as a whole gets only a borrower's share of
 // the budget, since the broker that it asks may need the rest to respond. Pages with tables have
 // a share of their own, so that they do not wait for a long export.
-func (v *visit) borrow(w weight) (*base.Loan, bool) {
+func (v *visit) borrow(w weight) (*base.Loan, error) {
 	n, as := int64(messagesMemory), &v.c.forMessages
 	if w == tables {
 		n, as = tablesMemory, &v.c.forTables
 	}
 	memory := v.c.opts.Memory
-	loan, err := memory.Borrow(v.ctx().Done(), as, min(n, memory.Size()/3), visitPatience)
-	if err != nil {
-		v.refuse(refusef(http.StatusServiceUnavailable, "The server is short of memory. Load the page again in a moment."))
-	}
-	return loan, err == nil
+	return memory.Borrow(v.ctx().Done(), as, min(n, memory.Size()/3), visitPatience)
 }
 
 // maxPlain returns up to how many bytes the bodies of one response are decompressed.

@@ -27,7 +27,7 @@ const (
 	maxBrackets   = 1000     // of JSON that is indented; the result grows with the square of the depth
 )
 
-// findMessage returns the message that the parameters name by its id or its place, or refuses the visit.
+// findMessage returns the message that the parameters name by its id or its place, or fails the visit.
 func (v *visit) findMessage() (m message.Ext, ok bool) {
 	var err error
 	if v.Field("id") == "" && v.Field("offset") != "" {
@@ -38,11 +38,7 @@ func (v *visit) findMessage() (m message.Ext, ok bool) {
 	if err == nil && v.OK() && v.mayRead(m.Topic) != nil {
 		err = refusef(http.StatusForbidden, "You may not read the topic of this message.")
 	}
-	if err != nil || !v.OK() {
-		v.refuse(err)
-		return message.Ext{}, false
-	}
-	return m, true
+	return m, v.needAll(err)
 }
 
 func (v *visit) messageInQueue() (message.Ext, error) {
@@ -105,6 +101,7 @@ func (v *visit) body() {
 
 // attach makes the answer a file that browsers save and do not show.
 func (v *visit) attach(contentType, name string) {
+	v.responded = true
 	v.w.Header().Set("Content-Type", contentType)
 	v.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 }

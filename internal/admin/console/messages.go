@@ -52,16 +52,14 @@ func (v *visit) messages() {
 // mayRead checks the visitor's right to a topic. A request by offset id needs this
 // afterwards too, because only the answer names the topic.
 func (v *visit) mayRead(topic string) error {
-	return v.user.check(remoting.NewRequest(remoting.ReqQueryMessage, &remoting.QueryMessageRequest{Topic: topic}))
+	return v.may(remoting.ReqQueryMessage, &remoting.QueryMessageRequest{Topic: topic})
 }
 
 // listByTime lists the messages between "from" and "to". A later page continues at the
 // millisecond "at", behind the "skip" messages of it that were shown.
 func (v *visit) listByTime(topic, key string) listing {
-	from, to, at, skip := v.time("from"), v.time("to"), v.time("at"), int(v.number("skip", maxSkip))
-	if v.OK() && !to.IsZero() && to.Before(from) {
-		v.fail(invalidf("The time under From is after the one under To."))
-	}
+	from, to := v.period()
+	at, skip := v.time("at"), int(v.number("skip", maxSkip))
 	var found []message.Ext
 	if !at.IsZero() {
 		found = v.newest(topic, key, at, at, skip+messagesPerPage+1)

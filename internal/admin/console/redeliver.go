@@ -23,8 +23,7 @@ func (v *visit) askRedeliver() {
 		return
 	}
 	plan, err := v.planRedelivery(&m, group)
-	if err != nil {
-		v.refuse(err)
+	if !v.needAll(err) {
 		return
 	}
 	// The change keeps the message's id and not its body, which would wait in memory for ten minutes.
@@ -51,9 +50,9 @@ func (v *visit) planRedelivery(m *message.Ext, group string) (admin.Redelivery, 
 	case err != nil:
 		return plan, err
 	case plan.Popped:
-		return plan, v.may(remoting.ReqSendMessage, &remoting.SendMessageRequest{Topic: plan.RetryTopic}, nil)
+		return plan, v.may(remoting.ReqSendMessage, &remoting.SendMessageRequest{Topic: plan.RetryTopic})
 	}
-	return plan, v.may(remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: group, Offset: int64(m.PhysicalOffset)}, nil)
+	return plan, v.may(remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: group, Offset: int64(m.PhysicalOffset)})
 }
 
 func (v *visit) redeliver(topic, id, group string) (done phrase.Phrase, err error) {

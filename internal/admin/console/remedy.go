@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/doctor"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/base"
@@ -114,9 +115,6 @@ func (k *kind[T]) describe(a doctor.Action) (all phrase.Phrase) {
 	return all
 }
 
-func repeated(name string, values []string) (fields []pair) {
-	for _, value := range values {
-		fields = append(fields, pair{name, value})
-	}
-	return fields
+func repeated(name string, values []string) []pair {
+	return admin.Map(values, func(value string) pair { return pair{name, value} })
 }

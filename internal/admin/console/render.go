@@ -54,6 +54,7 @@ var sections = []section{
 // render responds with a template inside the frame of all pages, or with d as JSON.
 // section is the link of the page's entry in the navigation.
 func (v *visit) render(name, section string, title phrase.Phrase, d data) {
+	v.responded = true
 	status := cmp.Or(v.status, http.StatusOK)
 	v.addFindings(name, title.String(), d)
 	if wantsJSON(v.r) {
@@ -114,12 +115,6 @@ var statusTitles = map[int]phrase.Phrase{
 	http.StatusConflict:           phrase.Of("Conflict"),
 	http.StatusBadGateway:         phrase.Of("Bad Gateway"),
 	http.StatusServiceUnavailable: phrase.Of("Service Unavailable"),
-}
-
-// refuse responds with a page that has nothing but the problems and err, which may be nil.
-func (v *visit) refuse(err error) {
-	v.fail(err)
-	v.render("refused", "", statusTitles[v.status], data{})
 }
 
 // A pair is an entry of a map whose keys are data, and so are no field names in JSON.

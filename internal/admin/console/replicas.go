@@ -56,10 +56,7 @@ func replicaRows(registered []admin.BrokerStatus, set admin.ReplicaSet) (rows []
 // successor returns the replica set of the broker at addr, and that broker's id in it if it can
 // become the master. The controllers would accept one that is behind if unclean elections are allowed.
 func (v *visit) successor(addr string) (set admin.ReplicaSet, id int64, err error) {
-	config, err := v.admin.Config(v.ctx(), addr, remoting.ReqGetBrokerConfig)
-	if err == nil {
-		set, err = v.admin.ReplicaSetOf(v.ctx(), addr, config)
-	}
+	set, err = v.admin.ReplicaSetAt(v.ctx(), addr)
 	if err != nil {
 		return set, 0, err
 	}
@@ -71,14 +68,9 @@ func (v *visit) successor(addr string) (set admin.ReplicaSet, id int64, err erro
 	return set, 0, refusef(http.StatusConflict, "%s is not a slave that is in sync under a controller, so it cannot take over. Nothing was changed.", addr)
 }
 
-func (v *visit) askSwitch() {
-	b, _, ok := v.namedBroker()
-	if !ok {
-		return
-	}
+func (v *visit) askSwitch(b admin.Broker, _ []admin.Broker) {
 	set, _, err := v.successor(b.Addr)
-	if err = cmp.Or(v.may(remoting.ReqElectMaster, nil, nil), err); err != nil {
-		v.refuse(err)
+	if !v.needAll(cmp.Or(v.may(remoting.ReqElectMaster, nil), err)) {
 		return
 	}
 	v.ask("ask switch", "brokers", change{

@@ -17,7 +17,6 @@ func (v *visit) askResend() {
 		v.fail(invalidf("No dead letter is selected. Go back and tick at least one."))
 	}
 	if !v.OK() {
-		v.refuse(nil)
 		return
 	}
 	letters := phrase.Count(count, "%s dead letter", "%s dead letters")

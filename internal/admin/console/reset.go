@@ -76,11 +76,8 @@ func moveRowOf(m admin.Move, end int64) moveRow {
 	return moveRow{m, max(min(m.From, end)-m.To, 0), max(m.To-m.From, 0)}
 }
 
-func moveRows(moves []admin.Move, err error) (rows []moveRow, _ error) {
-	for _, m := range moves {
-		rows = append(rows, moveRowOf(m, m.From))
-	}
-	return rows, err
+func moveRows(moves []admin.Move, err error) ([]moveRow, error) {
+	return admin.Map(moves, func(m admin.Move) moveRow { return moveRowOf(m, m.From) }), err
 }
 
 func resetDone(moves []moveRow, err error) (phrase.Phrase, error) {

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net/http"
@@ -37,10 +38,8 @@ func (r queueReset) run(v *visit, preview bool) (moves []moveRow, err error) {
 	all, listErr := v.admin.Queues(v.ctx(), r.Topic)
 	for _, name := range r.queues {
 		i := slices.IndexFunc(all, func(q admin.Queue) bool { return queueName(q.QueueRef) == name })
-		if i < 0 && listErr != nil {
-			return moves, listErr
-		} else if i < 0 {
-			return moves, admin.NotFoundf("%s has no queue %s", r.Topic, name)
+		if i < 0 {
+			return moves, cmp.Or(listErr, admin.NotFoundf("%s has no queue %s", r.Topic, name))
 		}
 		q := all[i]
 		m, err := v.admin.ResetQueue(v.ctx(), r.Reset, q, r.target(q), true)
@@ -58,17 +57,13 @@ func (r queueReset) run(v *visit, preview bool) (moves []moveRow, err error) {
 	return moves, nil
 }
 
-// preview returns the moves, or refuses the visit.
+// preview returns the moves, or fails the visit.
 func (r queueReset) preview(v *visit) (moves []moveRow, ok bool) {
-	if v.OK() {
-		var err error
-		moves, err = r.run(v, true)
-		v.fail(err)
-	}
 	if !v.OK() {
-		v.refuse(nil)
+		return nil, false
 	}
-	return moves, v.OK()
+	moves, err := r.run(v, true)
+	return moves, v.needAll(err)
 }
 
 // ask shows the moves. skipped is the address of the message that they skip, or "".

@@ -29,14 +29,9 @@ func (v *visit) requestedSearch() (s admin.Search, ok bool) {
 	if v.r.Form.Get("text") == "" {
 		return s, false
 	}
-	s = admin.Search{
-		Topic: v.required("topic"), Text: v.r.Form.Get("text"), IgnoreCase: v.Field("ignoreCase") != "",
-		Filter: admin.Filter{From: v.time("from"), To: v.time("to")}, Limits: admin.DefaultSearchLimits,
-	}
+	s = admin.Search{Topic: v.required("topic"), Text: v.r.Form.Get("text"), IgnoreCase: v.Field("ignoreCase") != "", Limits: admin.DefaultSearchLimits}
+	s.From, s.To = v.period()
 	s.Limits.Body = v.c.maxPlain()
-	if v.OK() && !s.To.IsZero() && s.To.Before(s.From) {
-		v.fail(invalidf("The time under From is after the one under To."))
-	}
 	var err error
 	if s.Cursor, err = admin.ParseSearchCursor(v.Field("cursor")); err == nil {
 		err = s.Validate()

@@ -19,7 +19,7 @@ func (v *visit) sendForm() {
 
 func (v *visit) askSend() {
 	m := v.typedMessage()
-	if !v.OK() || !v.need(v.may(remoting.ReqSendMessage, &remoting.SendMessageRequest{Topic: m.Topic}, nil)) {
+	if !v.OK() || !v.need(v.may(remoting.ReqSendMessage, &remoting.SendMessageRequest{Topic: m.Topic})) {
 		v.sendForm()
 		return
 	}

@@ -41,11 +41,7 @@ func (k *kind[T]) scriptAttributes(config T) string {
 }
 
 func listAttributes(attributes map[string]string) string {
-	var entries []string
-	for _, p := range pairsOf(attributes) {
-		entries = append(entries, p.Name+"="+p.Value)
-	}
-	return strings.Join(entries, ", ")
+	return strings.Join(admin.Map(pairsOf(attributes), func(p pair) string { return p.Name + "=" + p.Value }), ", ")
 }
 
 // parseAttributes returns all entries of a list, also beside an error.

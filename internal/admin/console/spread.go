@@ -28,17 +28,14 @@ func (v *visit) MaySpread() bool { return v.user.allows(remoting.ReqUpdateBroker
 func (v *visit) askSpread() {
 	names := func(field string) []string { return strings.Fields(strings.ReplaceAll(v.Field(field), ",", " ")) }
 	s := admin.Spread{Broker: v.required("broker"), Topics: names("topics"), Exclude: names("exclude")}
-	v.fail(v.may(remoting.ReqUpdateBrokerConfig, nil, nil))
-	if !v.OK() {
-		v.refuse(nil)
+	if !v.needAll(v.may(remoting.ReqUpdateBrokerConfig, nil)) {
 		return
 	}
 	p, err := v.admin.PlanSpread(v.ctx(), s)
 	if _, wrong := errors.AsType[admin.ChoiceError](err); wrong {
 		err = invalidf("The choice of topics is refused: %v", err)
 	}
-	if err != nil {
-		v.refuse(err)
+	if !v.needAll(err) {
 		return
 	}
 	var rows []spreadRow

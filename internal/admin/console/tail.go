@@ -19,13 +19,11 @@ const (
 func (v *visit) tail() {
 	began, topic := time.Now(), v.required("topic")
 	if !v.OK() || !v.need(v.mayRead(topic)) {
-		v.refuse(nil)
 		return
 	}
 	found := v.newest(topic, "", time.Time{}, time.Time{}, messagesPerPage)
 	// A tail outlasts a broker's restart, and waits for a topic that its first message will create.
 	if v.status == http.StatusForbidden || v.status == http.StatusBadRequest {
-		v.refuse(nil)
 		return
 	}
 	interval := min(max(tailInterval, 10*time.Since(began)), longestTailInterval)

@@ -2,18 +2,16 @@ package console
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/message"
 )
 
 // isInternal reports whether a broker, not an application, has made the topic.
 func isInternal(t admin.Topic) bool {
-	return t.System || strings.HasPrefix(t.Name, message.RetryPrefix) || strings.HasPrefix(t.Name, message.DLQPrefix)
+	return t.System || admin.IsOfGroup(t.Name)
 }
 
 // contents sums up some queues.
@@ -53,18 +51,14 @@ func (v *visit) topics() {
 	}
 	topics = matching(v, topics, func(t admin.Topic) string { return t.Name })
 	base.SortFunc(topics, func(a, b admin.Topic) int { return compareNames(a.Name, b.Name) })
-	rows := make([]topicRow, len(topics))
-	for i, t := range topics {
-		rows[i] = topicRow{Name: t.Name, Perm: t.Perm, Brokers: namesOf(t.Brokers), Queues: t.ReadQueues, on: t.Brokers}
-	}
+	rows := admin.Map(topics, func(t admin.Topic) topicRow {
+		return topicRow{Name: t.Name, Perm: t.Perm, Brokers: namesOf(t.Brokers), Queues: t.ReadQueues, on: t.Brokers}
+	})
 	v.render("topics", "topics", phrase.Of("Topics"), data{"Topics": lazyTableOf(v, "", rows, v.countContents, "messages", "bytes", "lastTimestamp", "storedPerSecond", "findings", "critical")})
 }
 
 func (v *visit) countContents(rows []topicRow) {
-	topics := make([]admin.Topic, len(rows))
-	for i, row := range rows {
-		topics[i] = admin.Topic{Name: row.Name, Brokers: row.on}
-	}
+	topics := admin.Map(rows, func(row topicRow) admin.Topic { return admin.Topic{Name: row.Name, Brokers: row.on} })
 	summaries, err := v.admin.TopicSummaries(v.ctx(), topics)
 	v.note(err)
 	for i := range rows {
@@ -114,7 +108,6 @@ func (v *visit) topic() {
 	name := v.required("name")
 	queues := v.queues(name)
 	if !v.OK() {
-		v.refuse(nil)
 		return
 	}
 	groups, err := v.admin.TopicProgress(v.ctx(), name)
@@ -129,7 +122,7 @@ func (v *visit) topic() {
 	v.countContents(whole)
 	c := contentsOf(queues)
 	v.render("topic", "topics", phrase.Verbatim(name), data{
-		"Name": name, "Messages": c.Messages, "LastTimestamp": c.Newest, "Groups": v.groupTable("groups", summariesOf(groups)), "Queues": tableOf(v, "", rows),
+		"Name": name, "Messages": c.Messages, "LastTimestamp": c.Newest, "Groups": v.groupTable("groups", admin.Map(groups, admin.Progress.Summary)), "Queues": tableOf(v, "", rows),
 		"Bytes": whole[0].Bytes, "StoredPerSecond": whole[0].TPS, "Settings": topicKind.cards(v, brokers, name),
 	})
 }
@@ -150,9 +143,7 @@ const maxSuggestions = 500
 // TopicNames returns suggestions for a field that takes a topic.
 func (v *visit) TopicNames() (names []string) {
 	topics, _ := v.admin.Topics(v.ctx()) // the field works without them
-	for _, t := range slices.DeleteFunc(topics, isInternal) {
-		names = append(names, t.Name)
-	}
+	names = admin.Map(slices.DeleteFunc(topics, isInternal), func(t admin.Topic) string { return t.Name })
 	if len(names) > maxSuggestions { // a part would make the others look missing
 		return nil
 	}

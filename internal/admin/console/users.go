@@ -65,14 +65,17 @@ func (u user) mayKnowTopic(topic string) bool {
 	return u.allows(remoting.ReqGetTopicStatsInfo, &remoting.TopicRequest{Topic: topic})
 }
 
+// mayKnowGroup reports whether the user may see the state of a group.
+func (u user) mayKnowGroup(group string) bool {
+	return u.allows(remoting.ReqGetConsumerConnectionList, &remoting.ConsumerGroupRequest{ConsumerGroup: group})
+}
+
 // mayList reports whether the user may read the cluster, and not just some topics and groups.
 func (v *visit) mayList() bool { return v.user.allows(remoting.ReqGetBrokerRuntimeInfo, nil) }
 
 // may checks the user's right to a request, so that a preview is refused like its change.
-func (v *visit) may(code int32, h remoting.Header, body []byte) error {
-	req := remoting.NewRequest(code, h)
-	req.Body = body
-	return v.user.check(req)
+func (v *visit) may(code int32, h remoting.Header) error {
+	return v.user.check(remoting.NewRequest(code, h))
 }
 
 // identify returns the user of a request, or asks for one and returns false.

@@ -36,11 +36,13 @@ type visit struct {
 
 	language *language
 
-	status   int             // of the first failure; 0: none
-	Problems []phrase.Phrase // shown above the page
+	status    int             // of the first failure; 0: none
+	Problems  []phrase.Phrase // shown above the page
+	responded bool            // the page has begun its response
 }
 
-// serve returns the handler of a page.
+// serve returns the handler of a page. A page that returns without a response has refused the visit,
+// which then gets nothing but its problems.
 func (c *Console) serve(page func(*visit), holds weight) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		u, ok := c.opts.Users.identify(w, r)
@@ -48,33 +50,41 @@ func (c *Console) serve(page func(*visit), holds weight) http.HandlerFunc {
 			return
 		}
 		v := &visit{c: c, w: w, r: r, user: u, language: chooseLanguage(w, r)}
-		r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-		if err := r.ParseForm(); err != nil {
-			v.refuse(invalidf("The request cannot be read: %v. In an address, write %% as %%25; a form may have %d KiB.", err, maxForm>>10))
-			return
+		v.run(page, holds)
+		if !v.responded {
+			v.render("refused", "", statusTitles[v.status], data{})
 		}
-		loan, ok := v.borrow(holds)
-		if !ok {
-			return
-		}
-		defer loan.Return()
-		opts := c.opts.Client
-		opts.MaxPlain = c.maxPlain()
-		if holds == previews {
-			opts.Trim = c.keepPreview
-		}
-		if u.rights != nil {
-			opts.Credentials, opts.Check = access.OnBehalfOf(u.name, u.password), u.check
-		}
-		own, err := client.New(opts)
-		if err != nil {
-			v.refuse(err)
-			return
-		}
-		defer own.Close()
-		v.admin = admin.New(own)
-		page(v)
 	}
+}
+
+// run calls a page when the visit has its parameters, its memory and a client that signs as the user.
+func (v *visit) run(page func(*visit), holds weight) {
+	v.r.Body = http.MaxBytesReader(v.w, v.r.Body, maxForm)
+	if err := v.r.ParseForm(); err != nil {
+		v.fail(invalidf("The request cannot be read: %v. In an address, write %% as %%25; a form may have %d KiB.", err, maxForm>>10))
+		return
+	}
+	loan, err := v.borrow(holds)
+	if err != nil {
+		v.fail(refusef(http.StatusServiceUnavailable, "The server is short of memory. Load the page again in a moment."))
+		return
+	}
+	defer loan.Return()
+	opts := v.c.opts.Client
+	opts.MaxPlain = v.c.maxPlain()
+	if holds == previews {
+		opts.Trim = v.c.keepPreview
+	}
+	if u := v.user; u.rights != nil {
+		opts.Credentials, opts.Check = access.OnBehalfOf(u.name, u.password), u.check
+	}
+	own, err := client.New(opts)
+	if !v.needAll(err) {
+		return
+	}
+	defer own.Close()
+	v.admin = admin.New(own)
+	page(v)
 }
 
 func (v *visit) ctx() context.Context { return v.r.Context() }
@@ -111,6 +121,15 @@ func (v *visit) time(name string) time.Time {
 		v.fail(invalidf("%s: %v.", name, err))
 	}
 	return time.UnixMilli(max(ms, 0)) // the year 1 would count as missing
+}
+
+// period returns the parameters "from" and "to".
+func (v *visit) period() (from, to time.Time) {
+	from, to = v.time("from"), v.time("to")
+	if v.OK() && !to.IsZero() && to.Before(from) {
+		v.fail(invalidf("The time under From is after the one under To."))
+	}
+	return from, to
 }
 
 // With returns the address of this page with some parameters changed, given as name
@@ -186,6 +205,12 @@ func (v *visit) need(err error) bool {
 	if !v.note(err) {
 		v.fail(err)
 	}
+	return v.OK()
+}
+
+// needAll is need for a call whose result is of no use if a broker has failed.
+func (v *visit) needAll(err error) bool {
+	v.fail(err)
 	return v.OK()
 }
 

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 )
@@ -57,9 +58,6 @@ type flightQueueRow struct {
 func (v *visit) inFlight() {
 	all, err := v.admin.InFlight(v.ctx(), v.waitingQuery())
 	v.need(err)
-	var queues []flightQueueRow
-	for _, q := range all.Queues {
-		queues = append(queues, flightQueueRow{q.Oldest, q.Count, q.Behind})
-	}
+	queues := admin.Map(all.Queues, func(q waitwire.FlightQueue) flightQueueRow { return flightQueueRow{q.Oldest, q.Count, q.Behind} })
 	v.renderWaiting(waitingTabs[2], len(all.Messages), all.Total, all.Gaps, data{"Queues": tableOf(v, "queues", queues), "Messages": tableOf(v, "", all.Messages)})
 }

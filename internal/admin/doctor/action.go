@@ -69,9 +69,13 @@ func (f *Finding) offer(a Action) {
 	f.Actions[i].Queues = slices.Concat(f.Actions[i].Queues, a.Queues)
 }
 
-// changeTopic returns the action that gives a topic of s the queues, permission and type of want.
-// It names only what differs.
-func changeTopic(s *server, want remoting.TopicConfig) Action {
+// offerTopic adds the command and the action that give a topic of s the queues, permission and type of
+// want. They name only what differs.
+func (e *exam) offerTopic(f *Finding, s *server, want remoting.TopicConfig) {
+	f.Commands = append(f.Commands, e.updateTopic(s, want))
+	if want.Order != s.topics[want.TopicName].Order { // no action sets the flag order
+		return
+	}
 	settings := func(t remoting.TopicConfig) map[string]string {
 		return map[string]string{
 			"readQueueNums": strconv.Itoa(int(t.ReadQueueNums)), "writeQueueNums": strconv.Itoa(int(t.WriteQueueNums)),
@@ -80,32 +84,36 @@ func changeTopic(s *server, want remoting.TopicConfig) Action {
 	}
 	before, after := settings(s.topics[want.TopicName]), settings(want)
 	maps.DeleteFunc(after, func(name, value string) bool { return before[name] == value })
-	return Action{Kind: ChangeTopic, Topic: want.TopicName, Brokers: []string{s.Name}, Settings: after}
+	f.offer(Action{Kind: ChangeTopic, Topic: want.TopicName, Brokers: []string{s.Name}, Settings: after})
 }
 
-// keepFor returns the action that sets the reserve.time of a topic of s.
-func keepFor(s *server, topic string, hours int64) Action {
-	return Action{Kind: ChangeTopic, Topic: topic, Brokers: []string{s.Name}, Attributes: map[string]string{metadata.AttrReserveTime: strconv.FormatInt(hours, 10)}}
+// offerRetention adds those that give a topic of s a reserve.time, or the broker's time for -1.
+func (e *exam) offerRetention(f *Finding, s *server, topic string, hours int64) {
+	retention := "default"
+	if hours >= int64(forEver.Hours()) {
+		retention = "forever"
+	} else if hours > 0 {
+		retention = fmt.Sprint(hours, "h")
+	}
+	f.Commands = append(f.Commands, e.line("topic update", topic, "--retention", retention, "--broker", s.Name))
+	f.offer(Action{Kind: ChangeTopic, Topic: topic, Brokers: []string{s.Name}, Attributes: map[string]string{metadata.AttrReserveTime: strconv.FormatInt(hours, 10)}})
 }
 
 // mastersOf returns the names of the brokers of a cluster that have a master.
-func (e *exam) mastersOf(cluster string) (names []string) {
-	for _, s := range e.leaders {
-		if s.Cluster == cluster && s.ID == 0 {
-			names = append(names, s.Name)
-		}
-	}
-	return names
+func (e *exam) mastersOf(cluster string) []string {
+	return serverNames(only(e.leaders, func(s *server) bool { return s.Cluster == cluster && s.ID == 0 }))
 }
 
-// changeBroker returns the action that changes a setting of the broker at addr.
-func changeBroker(addr, name string, value any) Action {
-	return Action{Kind: ChangeBroker, Brokers: []string{addr}, Settings: map[string]string{name: fmt.Sprint(value)}}
+// offerSetting adds the command and the action that change a setting of s.
+func (e *exam) offerSetting(f *Finding, s *server, name string, value any) {
+	f.Commands = append(f.Commands, e.command("updateBrokerConfig", "-b", s.Addr, "-k", name, "-v", value))
+	f.offer(Action{Kind: ChangeBroker, Brokers: []string{s.Addr}, Settings: map[string]string{name: fmt.Sprint(value)}})
 }
 
-// skipMessage returns the action that moves a group past a message.
-func skipMessage(g *group, q *queue, offset int64) Action {
-	return Action{Kind: SkipMessage, Group: g.name, Topic: q.Topic, Queues: []admin.QueueRef{q.QueueRef}, Offset: offset}
+// offerSkip adds those that move a group past a message.
+func (e *exam) offerSkip(f *Finding, g *group, q *queue, offset int64) {
+	f.Commands = append(f.Commands, e.command("resetOffsetByTime", "-g", g.name, "-t", q.Topic, "-b", q.Addr, "-q", q.QueueID, "-s", "now", "-o", offset+1))
+	f.offer(Action{Kind: SkipMessage, Group: g.name, Topic: q.Topic, Queues: []admin.QueueRef{q.QueueRef}, Offset: offset})
 }
 
 // A Message is one of which a finding tells. In a Text it stands for its id.

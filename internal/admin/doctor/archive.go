@@ -28,51 +28,47 @@ const (
 	lastingFailures = 3
 )
 
-func archiveFails(e *exam) {
-	for _, s := range e.described() {
-		for _, n := range e.incidents(s, ownfield.ArchiveFailures, archiveQuiet) {
-			hasOwnFinding := n.Error == s.runtime[1][ownfield.ArchiveDispute] ||
-				slices.ContainsFunc(e.incidents(s, ownfield.ArchiveHoles, archiveQuiet), func(hole base.Incident) bool { return hole.Topic == n.Topic })
-			if hasOwnFinding {
-				continue
-			}
-			f := Finding{
-				Severity: Warning, Broker: s.Name, Topic: n.Topic,
-				Summary:  textf("The broker at %s cannot use its archive.", s.Addr),
-				Evidence: []Text{textf("Failed attempts: %d, the last one %s ago: %s", n.Count, span(e.since(n.At)), n.Error)},
-				Harm:     textf("Readers of archived messages wait. What cannot be copied stays in the log until the disk is full, and is then lost."),
-				Remedy:   textf("Make archiveLocation reachable, or put back what is missing. Run the command on the broker's machine; it names the damage."),
-				Commands: []string{s.archiveCommand("verify")},
-			}
-			if n.Topic != "" {
-				f.Summary = textf("The broker at %s cannot use the archive of %s.", s.Addr, n.Topic)
-				f.Commands[0] += " --topic " + admin.ShellWord(n.Topic)
-			}
-			if n.Count >= lastingFailures {
-				f.Severity = Critical
-			} else if e.leader(s.Name).policyOf(n.Topic).Compacted && strings.Contains(n.Error, "does not exist") {
-				f.Severity = Note // a reader may have met a segment that compaction was just replacing
-			}
-			e.add(f)
+func archiveFails(e *exam, s *server) {
+	for _, n := range e.incidents(s, ownfield.ArchiveFailures, archiveQuiet) {
+		hasOwnFinding := n.Error == s.runtime[1][ownfield.ArchiveDispute] ||
+			slices.ContainsFunc(e.incidents(s, ownfield.ArchiveHoles, archiveQuiet), func(hole base.Incident) bool { return hole.Topic == n.Topic })
+		if hasOwnFinding {
+			continue
 		}
+		f := Finding{
+			Severity: Warning, Broker: s.Name, Topic: n.Topic,
+			Summary:  textf("The broker at %s cannot use its archive.", s.Addr),
+			Evidence: []Text{textf("Failed attempts: %d, the last one %s ago: %s", n.Count, span(e.since(n.At)), n.Error)},
+			Harm:     textf("Readers of archived messages wait. What cannot be copied stays in the log until the disk is full, and is then lost."),
+			Remedy:   textf("Make archiveLocation reachable, or put back what is missing. Run the command on the broker's machine; it names the damage."),
+			Commands: []string{s.archiveCommand("verify")},
+		}
+		if n.Topic != "" {
+			f.Summary = textf("The broker at %s cannot use the archive of %s.", s.Addr, n.Topic)
+			f.Commands[0] += " --topic " + admin.ShellWord(n.Topic)
+		}
+		if n.Count >= lastingFailures {
+			f.Severity = Critical
+		} else if e.leader(s.Name).policyOf(n.Topic).Compacted && strings.Contains(n.Error, "does not exist") {
+			f.Severity = Note // a reader may have met a segment that compaction was just replacing
+		}
+		e.add(f)
 	}
 }
 
-func archiveLacks(e *exam) {
-	for _, s := range e.described() {
-		for _, n := range e.incidents(s, ownfield.ArchiveHoles, archiveQuiet) {
-			e.add(Finding{
-				Severity: Critical, Broker: s.Name, Topic: n.Topic,
-				Summary:  textf("The archive of %s lacks messages for the broker at %s.", n.Topic, s.Addr),
-				Evidence: []Text{textf("Missing offsets: %d. The first are in %s", n.Count, n.Error)},
-				Harm:     textf("Consumers and queries get an error there. Nothing is skipped or deleted."),
-				Remedy:   textf("Put back what is missing, or start the member that has these messages in its log. The first command names them, on the broker's machine. The second gives them up, after it has listed them."),
-				Commands: []string{s.archiveCommand("verify") + " --topic " + admin.ShellWord(n.Topic), e.command("giveUpArchive", "-t", n.Topic)},
-			})
-		}
-		for _, n := range e.incidents(s, ownfield.LeftOut, archiveQuiet) {
-			e.add(e.leftOut(s, n))
-		}
+func archiveLacks(e *exam, s *server) {
+	for _, n := range e.incidents(s, ownfield.ArchiveHoles, archiveQuiet) {
+		e.add(Finding{
+			Severity: Critical, Broker: s.Name, Topic: n.Topic,
+			Summary:  textf("The archive of %s lacks messages for the broker at %s.", n.Topic, s.Addr),
+			Evidence: []Text{textf("Missing offsets: %d. The first are in %s", n.Count, n.Error)},
+			Harm:     textf("Consumers and queries get an error there. Nothing is skipped or deleted."),
+			Remedy:   textf("Put back what is missing, or start the member that has these messages in its log. The first command names them, on the broker's machine. The second gives them up, after it has listed them."),
+			Commands: []string{s.archiveCommand("verify") + " --topic " + admin.ShellWord(n.Topic), e.command("giveUpArchive", "-t", n.Topic)},
+		})
+	}
+	for _, n := range e.incidents(s, ownfield.LeftOut, archiveQuiet) {
+		e.add(e.leftOut(s, n))
 	}
 }
 
@@ -98,18 +94,16 @@ func (e *exam) leftOut(s *server, n base.Incident) Finding {
 	return f
 }
 
-func archiveDisputed(e *exam) {
-	for _, s := range e.described() {
-		if why := s.runtime[1][ownfield.ArchiveDispute]; why != "" {
-			e.add(Finding{
-				Severity: Critical, Broker: s.Name,
-				Summary:  textf("Another broker uses the archive of the broker at %s.", s.Addr),
-				Evidence: []Text{textf("The broker says: %s", why)},
-				Harm:     textf("This broker does not archive, purge or compact. Its log grows until the disk is full."),
-				Remedy:   textf("A directory was copied, or a snapshot was put back. Stop the copy. If this is the broker that stays, run the command."),
-				Commands: []string{e.command("ownArchive", "-b", s.Addr)},
-			})
-		}
+func archiveDisputed(e *exam, s *server) {
+	if why := s.runtime[1][ownfield.ArchiveDispute]; why != "" {
+		e.add(Finding{
+			Severity: Critical, Broker: s.Name,
+			Summary:  textf("Another broker uses the archive of the broker at %s.", s.Addr),
+			Evidence: []Text{textf("The broker says: %s", why)},
+			Harm:     textf("This broker does not archive, purge or compact. Its log grows until the disk is full."),
+			Remedy:   textf("A directory was copied, or a snapshot was put back. Stop the copy. If this is the broker that stays, run the command."),
+			Commands: []string{e.command("ownArchive", "-b", s.Addr)},
+		})
 	}
 }
 

@@ -21,58 +21,52 @@ func backupCommand(verb string, config map[string]string) string {
 	return "gantry store backups " + verb + " " + admin.ShellWord(cmp.Or(config["backupLocation"], "LOCATION"))
 }
 
-func backupBehind(e *exam) {
-	for _, s := range e.described() {
-		age, failure := after(s.runtime[1].Number(ownfield.BackupAge)/1000), s.runtime[1][ownfield.BackupError]
-		fails := failure != "" && s.runtime[0][ownfield.BackupError] != ""
-		if !fails && age <= after(s.number("backupIntervalMillis", 0)/1000)+2*e.Patience {
-			continue
-		}
-		f := Finding{
-			Severity: Warning, Broker: s.Name,
-			Summary:  textf("The back-up of broker %s is behind.", s.Name),
-			Evidence: []Text{textf("It has got no whole copy for %s.", span(age))},
-			Harm:     textf("Newer messages cannot be restored. They do not expire either, so the log grows."),
-			Remedy:   textf("See that backupLocation is reachable, fast enough and this broker's own, and that the archive can be read. Run the command on the broker's machine; it shows what can be restored."),
-			Commands: []string{backupCommand("list", s.config)},
-		}
-		if fails {
-			f.Severity, f.Summary = Critical, textf("The back-up of broker %s fails.", s.Name)
-			f.Evidence = append(f.Evidence, textf("The last attempt has failed: %s", failure))
-		}
-		e.add(f)
+func backupBehind(e *exam, s *server) {
+	age, failure := after(s.runtime[1].Number(ownfield.BackupAge)/1000), s.runtime[1][ownfield.BackupError]
+	fails := failure != "" && s.runtime[0][ownfield.BackupError] != ""
+	if !fails && age <= after(s.number("backupIntervalMillis", 0)/1000)+2*e.Patience {
+		return
 	}
+	f := Finding{
+		Severity: Warning, Broker: s.Name,
+		Summary:  textf("The back-up of broker %s is behind.", s.Name),
+		Evidence: []Text{textf("It has got no whole copy for %s.", span(age))},
+		Harm:     textf("Newer messages cannot be restored. They do not expire either, so the log grows."),
+		Remedy:   textf("See that backupLocation is reachable, fast enough and this broker's own, and that the archive can be read. Run the command on the broker's machine; it shows what can be restored."),
+		Commands: []string{backupCommand("list", s.config)},
+	}
+	if fails {
+		f.Severity, f.Summary = Critical, textf("The back-up of broker %s fails.", s.Name)
+		f.Evidence = append(f.Evidence, textf("The last attempt has failed: %s", failure))
+	}
+	e.add(f)
 }
 
-func backupDamaged(e *exam) {
-	for _, s := range e.described() {
-		count := s.runtime[1].Number(ownfield.BackupDamaged)
-		if count == 0 {
-			continue
-		}
-		e.add(Finding{
-			Severity: Warning, Broker: s.Name,
-			Summary:  textf("The back-up of broker %s is damaged.", s.Name),
-			Evidence: []Text{textf("Objects that are missing or damaged, and not repaired: %s. One is in %s", fmt.Sprint(int64(count)), s.runtime[1][ownfield.BackupDamage])},
-			Harm:     textf("A restore of the copies that need them has holes, which it names."),
-			Remedy:   textf("Find out what deletes or changes objects there, such as a lifecycle rule. The command lists the damage. Put the objects back, or prune those copies; the finding ends with them."),
-			Commands: []string{backupCommand("check", s.config)},
-		})
+func backupDamaged(e *exam, s *server) {
+	count := s.runtime[1].Number(ownfield.BackupDamaged)
+	if count == 0 {
+		return
 	}
+	e.add(Finding{
+		Severity: Warning, Broker: s.Name,
+		Summary:  textf("The back-up of broker %s is damaged.", s.Name),
+		Evidence: []Text{textf("Objects that are missing or damaged, and not repaired: %s. One is in %s", fmt.Sprint(int64(count)), s.runtime[1][ownfield.BackupDamage])},
+		Harm:     textf("A restore of the copies that need them has holes, which it names."),
+		Remedy:   textf("Find out what deletes or changes objects there, such as a lifecycle rule. The command lists the damage. Put the objects back, or prune those copies; the finding ends with them."),
+		Commands: []string{backupCommand("check", s.config)},
+	})
 }
 
-func backupHeld(e *exam) {
-	for _, s := range e.described() {
-		if s.runtime[1][ownfield.BackupHeld] != "true" {
-			continue
-		}
-		e.add(Finding{
-			Severity: Warning, Broker: s.Name,
-			Summary:  textf("The back-up of broker %s is not pruned.", s.Name),
-			Evidence: []Text{textf("A second broker has used the location, or this one has gone back to an older log.")},
-			Harm:     textf("The back-up grows."),
-			Remedy:   textf("Make sure that this broker is the original, and that no copy of it uses the location. The second command then deletes the old copies, and lets the broker prune again."),
-			Commands: []string{backupCommand("list", s.config), fmt.Sprintf("%s --before -%dh", backupCommand("prune", s.config), int64(s.number("backupReservedTime", 72)))},
-		})
+func backupHeld(e *exam, s *server) {
+	if s.runtime[1][ownfield.BackupHeld] != "true" {
+		return
 	}
+	e.add(Finding{
+		Severity: Warning, Broker: s.Name,
+		Summary:  textf("The back-up of broker %s is not pruned.", s.Name),
+		Evidence: []Text{textf("A second broker has used the location, or this one has gone back to an older log.")},
+		Harm:     textf("The back-up grows."),
+		Remedy:   textf("Make sure that this broker is the original, and that no copy of it uses the location. The second command then deletes the old copies, and lets the broker prune again."),
+		Commands: []string{backupCommand("list", s.config), fmt.Sprintf("%s --before -%dh", backupCommand("prune", s.config), int64(s.number("backupReservedTime", 72)))},
+	})
 }

@@ -62,9 +62,9 @@ func (e *exam) addBlocked(g *group, q *queue, offset int64, how Text) {
 		Evidence: []Text{how, blocking, q.describeBacklog()},
 		Harm:     textf("No later message of the queue is consumed until this one succeeds or has used up its retries."),
 		Remedy:   textf("Mend what makes the listener fail, or limit its retries with maxReconsumeTimes. The first command shows the message. The second skips it, and the group then never gets it."),
-		Commands: []string{e.showMessage(g, blocking), e.skip(g, q, offset)},
-		Actions:  []Action{skipMessage(g, q, offset)},
+		Commands: []string{e.showMessage(g, blocking)},
 	}
+	e.offerSkip(&f, g, q, offset)
 	if e.leader(q.BrokerName).isBefore(5, 0) {
 		f.Remedy = textf("Mend what makes the listener fail, or limit its retries with maxReconsumeTimes. The first command shows the message. The second skips it, and the group then never gets it; on RocketMQ 4, stop all members first.")
 	}
@@ -73,11 +73,6 @@ func (e *exam) addBlocked(g *group, q *queue, offset int64, how Text) {
 
 func (q *queue) describeBacklog() Text {
 	return textf("Waiting messages in queue %s: %d, the oldest for %s.", q.String(), q.waiting(), span(q.Age))
-}
-
-// skip returns the command that moves a group past a message.
-func (e *exam) skip(g *group, q *queue, offset int64) string {
-	return e.command("resetOffsetByTime", "-g", g.name, "-t", q.Topic, "-b", q.Addr, "-q", q.QueueID, "-s", "now", "-o", offset+1)
 }
 
 // popper names the client that has popped a message, as far as the broker knows it.

@@ -12,14 +12,12 @@ const WrongClock Cause = "wrong-clock"
 // clockTolerance is how many seconds a broker's clock may differ from the doctor's.
 const clockTolerance = 60
 
-func wrongClock(e *exam) {
-	for _, s := range e.described() {
-		switch ahead := s.runtime[1].Number(ownfield.StoreTimesAhead) / 1000; {
-		case s.hasWrongClock():
-			e.add(clockDiffers(s))
-		case ahead > 0:
-			e.storeTimesAhead(s, ahead)
-		}
+func wrongClock(e *exam, s *server) {
+	switch ahead := s.runtime[1].Number(ownfield.StoreTimesAhead) / 1000; {
+	case s.hasWrongClock():
+		e.add(clockDiffers(s))
+	case ahead > 0:
+		e.storeTimesAhead(s, ahead)
 	}
 }
 

@@ -48,9 +48,7 @@ func (e *exam) createTopic(topic string) string {
 	return e.inCluster(e.servers[0].Cluster, "topic create", topic)
 }
 
-func permissionName(perm int32) string {
-	return [...]string{"none", "write-only", "read-only", "read-write"}[perm&(remoting.PermRead|remoting.PermWrite)/remoting.PermWrite]
-}
+func permissionName(t remoting.TopicConfig) string { return admin.SettingOf(t, "permission") }
 
 // updateTopic returns the command that gives a topic of s the queues, permission, type and order of want.
 func (e *exam) updateTopic(s *server, want remoting.TopicConfig) string {
@@ -70,7 +68,7 @@ func (e *exam) updateTopic(s *server, want remoting.TopicConfig) string {
 		}
 	}
 	if want.Perm != t.Perm {
-		args = append(args, "--permission", permissionName(want.Perm))
+		args = append(args, "--permission", permissionName(want))
 	}
 	if messageType(want) != messageType(t) {
 		args = append(args, "--type", strings.ToLower(messageType(want)))
@@ -92,17 +90,6 @@ func (e *exam) orderTopic(s *server, t remoting.TopicConfig) string {
 		args = append(args, "-a", "+message.type="+messageType(t))
 	}
 	return e.command("updateTopic", args...)
-}
-
-// keepTopic returns the command that gives a topic of s a reserve.time, or the broker's time for hours below 1.
-func (e *exam) keepTopic(s *server, topic string, hours int64) string {
-	retention := "default"
-	if hours >= int64(forEver.Hours()) {
-		retention = "forever"
-	} else if hours > 0 {
-		retention = fmt.Sprint(hours, "h")
-	}
-	return e.line("topic update", topic, "--retention", retention, "--broker", s.Name)
 }
 
 // rewind returns the command that shows what moving a group back to a time would deliver again.

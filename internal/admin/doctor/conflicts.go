@@ -13,18 +13,16 @@ import (
 // one of its subscriptions wanted them.
 const SubscriptionSkips Cause = "subscription-skips"
 
-func subscriptionSkips(e *exam) {
-	for _, s := range e.described() {
-		for _, n := range e.incidents(s, ownfield.SubscriptionSkips, recent) {
-			e.add(Finding{
-				Severity: Critical, Broker: s.Name, Topic: n.Topic, Group: n.Group,
-				Summary:  textf("Group %s has skipped messages of %s that one of its subscriptions wanted.", n.Group, n.Topic),
-				Evidence: []Text{textf("Skipped on %s: %d, the last ones %s ago.", s.Name, n.Count, span(e.since(n.At)))},
-				Harm:     textf("No member that wanted them read them within subscription.wait. They count as consumed. A broker that cannot ask the topic's other brokers for subscriptions counts every skip, and its log says so."),
-				Remedy:   textf("If the tag was dropped on purpose, nothing is to do. Otherwise give all members the same subscription, and move the group back with group seek; the broker's log names the offsets. Set subscription.wait above the time that a deployment takes."),
-				Commands: []string{e.line("group describe", n.Group)},
-			})
-		}
+func subscriptionSkips(e *exam, s *server) {
+	for _, n := range e.incidents(s, ownfield.SubscriptionSkips, recent) {
+		e.add(Finding{
+			Severity: Critical, Broker: s.Name, Topic: n.Topic, Group: n.Group,
+			Summary:  textf("Group %s has skipped messages of %s that one of its subscriptions wanted.", n.Group, n.Topic),
+			Evidence: []Text{textf("Skipped on %s: %d, the last ones %s ago.", s.Name, n.Count, span(e.since(n.At)))},
+			Harm:     textf("No member that wanted them read them within subscription.wait. They count as consumed. A broker that cannot ask the topic's other brokers for subscriptions counts every skip, and its log says so."),
+			Remedy:   textf("If the tag was dropped on purpose, nothing is to do. Otherwise give all members the same subscription, and move the group back with group seek; the broker's log names the offsets. Set subscription.wait above the time that a deployment takes."),
+			Commands: []string{e.line("group describe", n.Group)},
+		})
 	}
 }
 

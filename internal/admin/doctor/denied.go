@@ -3,7 +3,6 @@ package doctor
 import (
 	"slices"
 
-	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 )
 
@@ -11,11 +10,8 @@ import (
 const ConsumerDenied Cause = "consumer-denied"
 
 func consumerDenied(e *exam) {
-	byGroup := make(map[string][]refusal)
-	for _, r := range only(e.refusals, func(r refusal) bool { return r.Kind == refused.LeftOut && e.goesOn(r) }) {
-		byGroup[r.Group] = append(byGroup[r.Group], r)
-	}
-	for _, name := range base.SortedKeys(byGroup) {
+	groups, byGroup := e.refusalsBy(refusal.group, func(r refusal) bool { return r.Kind == refused.LeftOut && e.goesOn(r) })
+	for _, name := range groups {
 		all := byGroup[name]
 		f := Finding{
 			Severity: Critical, Group: name, Broker: all[0].broker,

@@ -24,58 +24,55 @@ type growth struct {
 	observed  time.Duration
 }
 
-func diskFills(e *exam) {
-	for _, s := range e.described() {
-		r := s.runtime[1]
-		ratio, total := r.Number("commitLogDiskRatio"), diskBytes(r)
-		if r["commitLogDiskRatio"] == "" || ratio < 0 || total == 0 {
-			e.cannotTell(s.Name, textf("The broker at %s does not tell the size of its disk.", s.Addr), DiskFills)
-			continue
-		}
-		deletes, refuses := s.number("diskSpaceCleanForciblyRatio", 85), s.number("diskSpaceWarningLevelRatio", 90)
-		if !s.isGantry() { // Java's brokers keep both within bounds
-			deletes, refuses = min(max(deletes, 30), 85), min(max(refuses, 35), 90)
-		}
-		f := Finding{
-			Severity: Critical, Broker: s.Name,
-			Evidence: []Text{textf("The disk of %s has %s, and %.0f %% are used. Messages are kept for %s.", s.Addr, size(total), 100*ratio, span(s.retention()))},
-			Harm:     textf("Above %.0f %% the broker deletes messages before they expire, consumed or not. Above %.0f %% it refuses sends.", deletes, refuses),
-			Remedy:   textf("Enlarge the disk, free it of other files, or keep messages for a shorter time. That deletes the older ones, consumed or not, so look at the lag first."),
-		}
-		limit := min(deletes, refuses)
-		if strings.EqualFold(s.config["cleanFileForciblyEnable"], "false") {
-			limit, f.Harm = refuses, textf("Above %.0f %% the broker refuses sends.", refuses)
-		}
-		logBytes := r.Number("commitLogMaxOffset") - r.Number("commitLogMinOffset")
-		room := (limit/100 - ratio) * total
-		fastest, left := e.forecast(s, logBytes, room)
-		switch {
-		case room <= 0:
-			f.Summary = textf("The disk of broker %s is above its limit of %.0f %%.", s.Name, limit)
-		case left > 0:
-			f.Summary = textf("The disk of broker %s will reach its limit of %.0f %% in about %s.", s.Name, limit, span(left))
-			f.Due = e.now().Add(left).UnixMilli()
-			if left > 24*time.Hour {
-				f.Severity = Warning
-			}
-		default:
-			continue
-		}
-		f.Evidence = append(f.Evidence, textf("The commit log has %s and grows by %s an hour.", size(logBytes), size(3600*fastest)))
-		hours := s.retention().Hours() / 2
-		if logBytes+room <= 0 { // other files fill the disk
-			hours = 0
-		} else if fastest > 0 { // a fifth is left for consume queues and the index
-			hours = min(0.8*(logBytes+room)/fastest/3600, 0.8*s.retention().Hours())
-		}
-		// A time that does not fit either, or that a group is behind, would only delete messages.
-		f.Commands = []string{e.line("lag")}
-		if whole := time.Duration(hours) * time.Hour; whole > e.oldestUnconsumed(s.Name) {
-			f.Commands = append(f.Commands, e.command("updateBrokerConfig", "-b", s.Addr, "-k", "fileReservedTime", "-v", int64(hours)))
-			f.offer(changeBroker(s.Addr, "fileReservedTime", int64(hours)))
-		}
-		e.add(f)
+func diskFills(e *exam, s *server) {
+	r := s.runtime[1]
+	ratio, total := r.Number("commitLogDiskRatio"), diskBytes(r)
+	if r["commitLogDiskRatio"] == "" || ratio < 0 || total == 0 {
+		e.cannotTell(s.Name, textf("The broker at %s does not tell the size of its disk.", s.Addr), DiskFills)
+		return
 	}
+	deletes, refuses := s.number("diskSpaceCleanForciblyRatio", 85), s.number("diskSpaceWarningLevelRatio", 90)
+	if !s.isGantry() { // Java's brokers keep both within bounds
+		deletes, refuses = min(max(deletes, 30), 85), min(max(refuses, 35), 90)
+	}
+	f := Finding{
+		Severity: Critical, Broker: s.Name,
+		Evidence: []Text{textf("The disk of %s has %s, and %.0f %% are used. Messages are kept for %s.", s.Addr, size(total), 100*ratio, span(s.retention()))},
+		Harm:     textf("Above %.0f %% the broker deletes messages before they expire, consumed or not. Above %.0f %% it refuses sends.", deletes, refuses),
+		Remedy:   textf("Enlarge the disk, free it of other files, or keep messages for a shorter time. That deletes the older ones, consumed or not, so look at the lag first."),
+	}
+	limit := min(deletes, refuses)
+	if strings.EqualFold(s.config["cleanFileForciblyEnable"], "false") {
+		limit, f.Harm = refuses, textf("Above %.0f %% the broker refuses sends.", refuses)
+	}
+	logBytes := r.Number("commitLogMaxOffset") - r.Number("commitLogMinOffset")
+	room := (limit/100 - ratio) * total
+	fastest, left := e.forecast(s, logBytes, room)
+	switch {
+	case room <= 0:
+		f.Summary = textf("The disk of broker %s is above its limit of %.0f %%.", s.Name, limit)
+	case left > 0:
+		f.Summary = textf("The disk of broker %s will reach its limit of %.0f %% in about %s.", s.Name, limit, span(left))
+		f.Due = e.now().Add(left).UnixMilli()
+		if left > 24*time.Hour {
+			f.Severity = Warning
+		}
+	default:
+		return
+	}
+	f.Evidence = append(f.Evidence, textf("The commit log has %s and grows by %s an hour.", size(logBytes), size(3600*fastest)))
+	hours := s.retention().Hours() / 2
+	if logBytes+room <= 0 { // other files fill the disk
+		hours = 0
+	} else if fastest > 0 { // a fifth is left for consume queues and the index
+		hours = min(0.8*(logBytes+room)/fastest/3600, 0.8*s.retention().Hours())
+	}
+	// A time that does not fit either, or that a group is behind, would only delete messages.
+	f.Commands = []string{e.line("lag")}
+	if whole := time.Duration(hours) * time.Hour; whole > e.oldestUnconsumed(s.Name) {
+		e.offerSetting(&f, s, "fileReservedTime", int64(hours))
+	}
+	e.add(f)
 }
 
 // oldestUnconsumed returns the age of the oldest message that a group still has to consume at a broker.

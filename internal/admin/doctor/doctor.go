@@ -73,20 +73,20 @@ var diagnoses = []diagnosis{
 	{NoMaster, noMaster},
 	{NameServersDiffer, nameServersDiffer},
 	{ReplicaBehind, replicaBehind},
-	{WrongClock, wrongClock},
-	{DiskFills, diskFills},
-	{ArchiveDisputed, archiveDisputed},
-	{ArchiveLacks, archiveLacks},
-	{ArchiveFails, archiveFails},
-	{BackupBehind, backupBehind},
-	{BackupDamaged, backupDamaged},
-	{BackupHeld, backupHeld},
+	{WrongClock, perBroker(wrongClock)},
+	{DiskFills, perBroker(diskFills)},
+	{ArchiveDisputed, perBroker(archiveDisputed)},
+	{ArchiveLacks, perBroker(archiveLacks)},
+	{ArchiveFails, perBroker(archiveFails)},
+	{BackupBehind, perBroker(backupBehind)},
+	{BackupDamaged, perBroker(backupDamaged)},
+	{BackupHeld, perBroker(backupHeld)},
 	{LogHeld, logHeld},
-	{LostUnarchived, lostUnarchived},
-	{ArchiveErased, archiveErased},
-	{ExpiredUnread, expiredUnread},
+	{LostUnarchived, perBroker(lostUnarchived)},
+	{ArchiveErased, perBroker(archiveErased)},
+	{ExpiredUnread, perBroker(expiredUnread)},
 	{CertificateExpires, certificateExpires},
-	{OpenPorts, openPorts},
+	{OpenPorts, perBroker(openPorts)},
 	{MalformedRequests, malformedRequests},
 	{NoRoute, noRoute},
 	{SendsRefused, sendsRefused},
@@ -97,20 +97,20 @@ var diagnoses = []diagnosis{
 	{UnreadableQueues, unreadableQueues},
 	{HotQueue, hotQueue},
 	{UnansweredTransactions, unansweredTransactions},
-	{SharedClientID, sharedClientID},
+	{SharedClientID, perGroup(sharedClientID)},
 	{PullAndPop, pullAndPop},
 	{SubscriptionsDiffer, subscriptionsDiffer},
-	{SubscriptionSkips, subscriptionSkips},
+	{SubscriptionSkips, perBroker(subscriptionSkips)},
 	{ConsumerDenied, consumerDenied},
 	{MissingGroup, missingGroup},
-	{GroupDisabled, groupDisabled},
+	{GroupDisabled, perGroup(groupDisabled)},
 	{MissingTopic, missingTopic},
-	{FIFOUnordered, fifoUnordered},
+	{FIFOUnordered, perGroup(fifoUnordered)},
 	{OffsetBeyondEnd, offsetBeyondEnd},
 	{FilterMatchesNothing, filterMatchesNothing},
 	{GroupPaused, groupPaused},
-	{IdleMembers, idleMembers},
-	{StrandedRetries, strandedRetries},
+	{IdleMembers, perGroup(idleMembers)},
+	{StrandedRetries, askingPerGroup(strandedRetries)},
 	{UnheldQueue, unheldQueue},
 	{OrderBlocked, orderBlocked},
 	{StuckMember, stuckMember},
@@ -119,17 +119,37 @@ var diagnoses = []diagnosis{
 	{UnreadQueues, unreadQueues},
 	{GroupOffline, groupOffline},
 	{SlowGroup, slowGroup},
-	{RetriesGrow, retriesGrow},
-	{DeadLettersGrow, deadLettersGrow},
+	{RetriesGrow, askingPerGroup(retriesGrow)},
+	{DeadLettersGrow, askingPerGroup(deadLettersGrow)},
+}
+
+// perBroker returns a diagnosis that judges each broker which has told its settings and statistics.
+func perBroker(judge func(*exam, *server)) func(*exam) {
+	return func(e *exam) {
+		for _, s := range e.described() {
+			judge(e, s)
+		}
+	}
+}
+
+// perGroup returns a diagnosis that judges each group.
+func perGroup(judge func(*exam, *group)) func(*exam) {
+	return func(e *exam) {
+		for _, g := range e.groups {
+			judge(e, g)
+		}
+	}
+}
+
+// askingPerGroup is perGroup for a diagnosis that sends requests. It judges several groups at a time.
+func askingPerGroup(judge func(*exam, *group) error) func(*exam) {
+	return func(e *exam) {
+		e.failed(each(e, e.groups, func(g *group) error { return judge(e, g) }), "", e.cause)
+	}
 }
 
 // Causes returns all causes that an examination looks for.
-func Causes() (all []Cause) {
-	for _, d := range diagnoses {
-		all = append(all, d.cause)
-	}
-	return all
-}
+func Causes() []Cause { return admin.Map(diagnoses, func(d diagnosis) Cause { return d.cause }) }
 
 // An exam is one examination. Its diagnoses run one after the other.
 type exam struct {

@@ -67,10 +67,7 @@ func (e *exam) judgeFilter(s selection, groups []*group) error {
 	if err != nil {
 		return err
 	}
-	var tags []string
-	for _, tag := range newest.values(message.PropTags) {
-		tags = append(tags, strconv.Quote(tag))
-	}
+	tags := admin.Map(newest.values(message.PropTags), strconv.Quote)
 	severity, evidence := Note, []Text{textf("%q matches none of the newest %d messages.", s.filter.Text, tried), textf("The last messages have the tags %s.", list(tags))}
 	if slip := newest.slipIn(s.filter); !slip.IsZero() {
 		severity, evidence = Warning, append(evidence, slip)

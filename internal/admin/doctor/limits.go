@@ -3,6 +3,7 @@ package doctor
 import (
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/internal/rpc/summarywire"
@@ -24,9 +25,7 @@ const (
 func (e *exam) heldBack(limit summarywire.Limit, judge func(g *group, held []*queue) Finding) {
 	isHeld := func(_ *group, q *queue) bool { return q.Limit == limit && !q.explained }
 	e.unexplained(isHeld, func(g *group, _, held []*queue) {
-		for _, q := range held {
-			q.explained = true
-		}
+		explain(held)
 		count, age := backlog(held)
 		if age < e.Patience {
 			return
@@ -42,11 +41,8 @@ func (e *exam) heldBack(limit summarywire.Limit, judge func(g *group, held []*qu
 }
 
 // brokersOf returns the names of the brokers of ordered queues of one topic.
-func brokersOf(queues []*queue) (names []string) {
-	for _, q := range queues {
-		names = append(names, q.BrokerName)
-	}
-	return slices.Compact(names)
+func brokersOf(queues []*queue) []string {
+	return slices.Compact(admin.Map(queues, func(q *queue) string { return q.BrokerName }))
 }
 
 func groupPaused(e *exam) {
@@ -90,7 +86,7 @@ func rateLimited(e *exam) {
 }
 
 func sendsLimited(e *exam) {
-	topics, byTopic := e.refusalsByTopic(func(r refusal) bool { return r.Kind == refused.OverLimit && r.Count >= minRefused && e.goesOn(r) })
+	topics, byTopic := e.refusalsBy(refusal.topic, func(r refusal) bool { return r.Kind == refused.OverLimit && r.Count >= minRefused && e.goesOn(r) })
 	for _, topic := range topics {
 		f := Finding{
 			Severity: Warning, Topic: topic, Broker: byTopic[topic][0].broker,

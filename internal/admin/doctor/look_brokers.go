@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -97,8 +96,7 @@ func (s *server) isImpostor() bool {
 
 // isUserTopic reports whether applications send to a topic of s.
 func (s *server) isUserTopic(name string) bool {
-	return !metadata.IsSystemTopic(name) && name != s.Name && name != s.Cluster && name != s.Cluster+"_REPLY_TOPIC" &&
-		!strings.HasPrefix(name, message.RetryPrefix) && !strings.HasPrefix(name, message.DLQPrefix)
+	return !metadata.IsSystemTopic(name) && name != s.Name && name != s.Cluster && name != s.Cluster+"_REPLY_TOPIC" && !admin.IsOfGroup(name)
 }
 
 // lookAtNameServers returns the brokers that any name server lists, ordered as admin.Brokers.
@@ -113,9 +111,7 @@ func (e *exam) lookAtNameServers() ([]admin.Broker, error) {
 	for _, l := range listings {
 		all = append(all, l.Brokers...)
 	}
-	base.SortStableFunc(all, func(a, b admin.Broker) int {
-		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
-	})
+	base.SortStableFunc(all, admin.Broker.Compare)
 	return slices.CompactFunc(all, func(a, b admin.Broker) bool { return a.Name == b.Name && a.ID == b.ID }), nil
 }
 
@@ -130,9 +126,7 @@ func (e *exam) lookAgainAtNameServers() {
 }
 
 func (e *exam) lookAtBrokers(brokers []admin.Broker) {
-	for _, b := range brokers {
-		e.servers = append(e.servers, &server{Broker: b})
-	}
+	e.servers = admin.Map(brokers, func(b admin.Broker) *server { return &server{Broker: b} })
 	leaders := admin.Leaders(brokers)
 	atOnce(e.servers, func(s *server) {
 		var err error
@@ -162,10 +156,10 @@ func (e *exam) lookAgainAtBrokers() {
 }
 
 func (e *exam) readRuntime(s *server, look int) {
-	body, _, err := admin.AskWithAdditions[remoting.KVTable](e.ctx, e.admin, s.Addr, remoting.ReqGetBrokerRuntimeInfo, nil)
+	r, err := e.admin.FullRuntime(e.ctx, s.Addr)
 	if !e.failed(err, s.Name, brokerCauses...) {
-		s.runtime[look], s.at[look] = body.Table, e.now()
-		if clock := s.runtime[look].Number(ownfield.Clock); clock > 0 {
+		s.runtime[look], s.at[look] = r, e.now()
+		if clock := r.Number(ownfield.Clock); clock > 0 {
 			s.clockLead[look] = time.Until(time.UnixMilli(int64(clock))).Seconds()
 		}
 	}
@@ -174,7 +168,7 @@ func (e *exam) readRuntime(s *server, look int) {
 // incidents returns those in an entry of the statistics that are younger than an age.
 func (e *exam) incidents(s *server, key string, age time.Duration) []base.Incident {
 	var all []base.Incident
-	if text := s.runtime[1][key]; text == "" || e.failed(json.Unmarshal([]byte(text), &all), s.Name, e.cause) {
+	if e.failed(s.runtime[1].Decode(key, &all), s.Name, e.cause) {
 		return nil
 	}
 	return only(all, func(n base.Incident) bool { return e.since(n.At) < age })
@@ -272,11 +266,12 @@ func (e *exam) leader(name string) *server {
 // atLeaders returns an Admin that leaves out the brokers which did not respond, so that each costs one timeout.
 func (e *exam) atLeaders() *admin.Admin { return e.admin.Only(e.leadingBrokers()) }
 
-func (e *exam) leadingBrokers() (brokers []admin.Broker) {
-	for _, s := range e.leaders {
-		brokers = append(brokers, s.Broker)
-	}
-	return brokers
+func (e *exam) leadingBrokers() []admin.Broker {
+	return admin.Map(e.leaders, func(s *server) admin.Broker { return s.Broker })
+}
+
+func serverNames(servers []*server) []string {
+	return admin.Map(servers, func(s *server) string { return s.Name })
 }
 
 // countRecent returns how many messages the queues have got within recent.

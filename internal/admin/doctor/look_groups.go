@@ -102,8 +102,13 @@ func (e *exam) unexplained(keep func(*group, *queue) bool, judge func(g *group, 
 
 // explain marks the queues of a group in a topic as accounted for.
 func (g *group) explain(topic string) {
-	for _, q := range g.queues {
-		q.explained = q.explained || q.Topic == topic
+	explain(only(g.queues, func(q *queue) bool { return q.Topic == topic }))
+}
+
+// explain marks queues as accounted for.
+func explain(queues []*queue) {
+	for _, q := range queues {
+		q.explained = true
 	}
 }
 
@@ -115,13 +120,7 @@ func backlog(queues []*queue) (count int64, age time.Duration) {
 	return count, age
 }
 
-func namesOf(queues []*queue) string {
-	var names []string
-	for _, q := range queues {
-		names = append(names, q.String())
-	}
-	return list(names)
-}
+func namesOf(queues []*queue) string { return list(admin.Map(queues, (*queue).String)) }
 
 func (e *exam) lookAtGroups() {
 	byName := make(map[string]*group)
@@ -345,7 +344,7 @@ func (e *exam) readOffsetsAgain(s *server, g *group) error {
 
 // addLagGaps completes Report.LagGaps with the brokers that were not asked for offsets.
 func (e *exam) addLagGaps(brokers []admin.Broker) {
-	for _, b := range only(e.absent, func(b admin.Absence) bool { return b.Whole && b.TopicCount > 0 }) {
+	for _, b := range only(e.absent, func(b admin.Absence) bool { return b.Hides("") }) {
 		e.report.LagGaps = append(e.report.LagGaps, admin.Gap{Broker: b.Name, Kind: admin.GapVanished})
 	}
 	for _, b := range only(admin.Leaders(brokers), func(b admin.Broker) bool { return e.leader(b.Name).topics == nil }) {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -194,12 +193,7 @@ func (e *exam) askMember(ctx context.Context, g *group, m *member) (info remotin
 	}
 	within, cancel := context.WithTimeout(ctx, e.memberTimeout)
 	defer cancel()
-	for {
-		info, err = e.admin.RunningInfo(within, m.via.Addr, g.name, m.ClientID, false)
-		if !admin.HasCode(err, remoting.CodeSystemBusy) || !base.Sleep(within, 50*time.Millisecond) {
-			break
-		}
-	}
+	info, err = e.admin.AskMember(within, m.via.Addr, g.name, m.ClientID, false)
 	if err != nil && ctx.Err() != nil {
 		return info, errNoTime
 	}

@@ -43,14 +43,17 @@ func (e *exam) lookAtRefusals() {
 	base.SortStableFunc(e.refusals, func(a, b refusal) int { return cmp.Compare(a.Age, b.Age) })
 }
 
-// refusalsByTopic returns the topics of the refusals for which keep is true, in order, and those refusals.
-func (e *exam) refusalsByTopic(keep func(refusal) bool) ([]string, map[string][]refusal) {
-	byTopic := make(map[string][]refusal)
+// refusalsBy returns the refusals for which keep is true by their topic or group, and those names in order.
+func (e *exam) refusalsBy(name func(refusal) string, keep func(refusal) bool) ([]string, map[string][]refusal) {
+	byName := make(map[string][]refusal)
 	for _, r := range only(e.refusals, keep) {
-		byTopic[r.Topic] = append(byTopic[r.Topic], r)
+		byName[name(r)] = append(byName[name(r)], r)
 	}
-	return base.SortedKeys(byTopic), byTopic
+	return base.SortedKeys(byName), byName
 }
+
+func (r refusal) topic() string { return r.Topic }
+func (r refusal) group() string { return r.Group }
 
 // goesOn reports whether a client has been turned away so lately that it is probably still trying.
 func (e *exam) goesOn(r refusal) bool { return r.Age < 2*e.Patience }

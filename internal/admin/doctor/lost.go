@@ -16,60 +16,54 @@ const (
 	ExpiredUnread Cause = "expired-unread"
 )
 
-func lostUnarchived(e *exam) {
-	for _, s := range e.described() {
-		for _, n := range e.incidents(s, ownfield.LostUnarchived, recent) {
-			e.add(Finding{
-				Severity: Critical, Broker: s.Name,
-				Summary:  textf("Messages have left the log of broker %s before they were archived.", s.Name),
-				Evidence: []Text{e.describeLoss(s, n)},
-				Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
-				Remedy:   textf("Free the disk, and see why the archive was behind. The broker's log names the topics and offsets."),
-				Commands: []string{s.archiveCommand("ls")},
-			})
-		}
+func lostUnarchived(e *exam, s *server) {
+	for _, n := range e.incidents(s, ownfield.LostUnarchived, recent) {
+		e.add(Finding{
+			Severity: Critical, Broker: s.Name,
+			Summary:  textf("Messages have left the log of broker %s before they were archived.", s.Name),
+			Evidence: []Text{e.describeLoss(s, n)},
+			Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
+			Remedy:   textf("Free the disk, and see why the archive was behind. The broker's log names the topics and offsets."),
+			Commands: []string{s.archiveCommand("ls")},
+		})
 	}
 }
 
-func archiveErased(e *exam) {
-	for _, s := range e.described() {
-		for _, n := range e.incidents(s, ownfield.ArchiveErased, recent) {
-			e.add(Finding{
-				Severity: Critical, Broker: s.Name, Topic: n.Topic,
-				Summary:  textf("Another broker has erased archived messages of %s on broker %s.", n.Topic, s.Name),
-				Evidence: []Text{e.describeLoss(s, n)},
-				Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
-				Remedy:   textf("If a copy of this broker's directory uses its archive, stop it. If a member has run an earlier release, or config/archive.json was lost, the messages may just have expired. The broker's log names the offsets."),
-				Commands: []string{s.archiveCommand("ls")},
-			})
-		}
+func archiveErased(e *exam, s *server) {
+	for _, n := range e.incidents(s, ownfield.ArchiveErased, recent) {
+		e.add(Finding{
+			Severity: Critical, Broker: s.Name, Topic: n.Topic,
+			Summary:  textf("Another broker has erased archived messages of %s on broker %s.", n.Topic, s.Name),
+			Evidence: []Text{e.describeLoss(s, n)},
+			Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
+			Remedy:   textf("If a copy of this broker's directory uses its archive, stop it. If a member has run an earlier release, or config/archive.json was lost, the messages may just have expired. The broker's log names the offsets."),
+			Commands: []string{s.archiveCommand("ls")},
+		})
 	}
 }
 
-func expiredUnread(e *exam) {
-	for _, s := range e.described() {
-		for _, n := range e.incidents(s, ownfield.ExpiredUnread, recent) {
-			e.add(Finding{
-				Severity: Critical, Broker: s.Name, Topic: n.Topic, Group: n.Group,
-				Summary:  textf("Messages of %s have expired before group %s read them.", n.Topic, n.Group),
-				Evidence: []Text{e.describeLoss(s, n)},
-				Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
-				Remedy:   textf("Keep messages for longer, or give the group the attribute keep.unread=true; a full disk overrules both. Delete the group if nobody uses it."),
-				Commands: []string{e.line("group describe", n.Group), e.line("group update", n.Group, "--keep-unread", "--broker", s.Name)},
-				Actions:  []Action{{Kind: ChangeGroup, Group: n.Group, Brokers: []string{s.Name}, Attributes: map[string]string{"keep.unread": "true"}}},
-			})
-		}
-		// No metric has these losses, so the note stays for long.
-		for _, n := range e.incidents(s, ownfield.UnreadOfMissing, 7*24*time.Hour) {
-			e.add(Finding{
-				Severity: Note, Broker: s.Name, Topic: n.Topic, Group: n.Group,
-				Summary:  textf("Messages of %s have expired unread for group %s, which was missing.", n.Topic, n.Group),
-				Evidence: []Text{e.describeLoss(s, n)},
-				Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
-				Remedy:   textf("The broker did not have the group, only its offsets. If the group is still needed, start its consumer. Otherwise nothing is wrong."),
-				Commands: []string{e.line("topic describe", n.Topic)},
-			})
-		}
+func expiredUnread(e *exam, s *server) {
+	for _, n := range e.incidents(s, ownfield.ExpiredUnread, recent) {
+		e.add(Finding{
+			Severity: Critical, Broker: s.Name, Topic: n.Topic, Group: n.Group,
+			Summary:  textf("Messages of %s have expired before group %s read them.", n.Topic, n.Group),
+			Evidence: []Text{e.describeLoss(s, n)},
+			Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
+			Remedy:   textf("Keep messages for longer, or give the group the attribute keep.unread=true; a full disk overrules both. Delete the group if nobody uses it."),
+			Commands: []string{e.line("group describe", n.Group), e.line("group update", n.Group, "--keep-unread", "--broker", s.Name)},
+			Actions:  []Action{{Kind: ChangeGroup, Group: n.Group, Brokers: []string{s.Name}, Attributes: map[string]string{"keep.unread": "true"}}},
+		})
+	}
+	// No metric has these losses, so the note stays for long.
+	for _, n := range e.incidents(s, ownfield.UnreadOfMissing, 7*24*time.Hour) {
+		e.add(Finding{
+			Severity: Note, Broker: s.Name, Topic: n.Topic, Group: n.Group,
+			Summary:  textf("Messages of %s have expired unread for group %s, which was missing.", n.Topic, n.Group),
+			Evidence: []Text{e.describeLoss(s, n)},
+			Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
+			Remedy:   textf("The broker did not have the group, only its offsets. If the group is still needed, start its consumer. Otherwise nothing is wrong."),
+			Commands: []string{e.line("topic describe", n.Topic)},
+		})
 	}
 }
 

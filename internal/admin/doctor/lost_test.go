@@ -141,7 +141,7 @@ func TestAgeOfABackupAllowsForItsInterval(t *testing.T) {
 	examine := func(interval string) Report {
 		s := &server{config: map[string]string{"backupIntervalMillis": interval}, runtime: [2]admin.Runtime{1: {ownfield.BackupAge: "300000"}}}
 		e := &exam{Options: Options{Patience: time.Minute}, servers: []*server{s}, cause: BackupBehind}
-		backupBehind(e)
+		perBroker(backupBehind)(e)
 		return e.report
 	}
 	r := &rig{TB: t}

@@ -3,7 +3,7 @@ package doctor
 import (
 	"slices"
 
-	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 )
 
@@ -11,15 +11,11 @@ import (
 const MissingGroup Cause = "missing-group"
 
 func missingGroup(e *exam) {
-	turnedAway := make(map[string][]refusal)
-	for _, r := range only(e.refusals, func(r refusal) bool { return r.Kind == refused.NoGroup && e.goesOn(r) }) {
-		turnedAway[r.Group] = append(turnedAway[r.Group], r)
-	}
+	names, turnedAway := e.refusalsBy(refusal.group, func(r refusal) bool { return r.Kind == refused.NoGroup && e.goesOn(r) })
 	for _, g := range e.groups {
 		e.judgeGroup(g, turnedAway[g.name])
-		delete(turnedAway, g.name)
 	}
-	for _, name := range base.SortedKeys(turnedAway) { // no broker has these
+	for _, name := range only(names, func(name string) bool { return e.group(name) == nil }) { // no broker has these
 		e.judgeGroup(&group{name: name}, turnedAway[name])
 	}
 }
@@ -45,9 +41,7 @@ func (e *exam) judgeGroup(g *group, turnedAway []refusal) {
 		if count, _ := backlog(queues); len(queues) > 0 {
 			f.Evidence = append(f.Evidence, textf("Messages that wait there in %s: %d.", list(slices.Compact(f.others)), count))
 		}
-		for _, r := range members {
-			f.others = append(f.others, r.Topic)
-		}
+		f.others = append(f.others, admin.Map(members, refusal.topic)...)
 		e.addRefusals(&f, members)
 		if len(members)+len(g.members) > 0 {
 			f.Severity = Critical

@@ -29,7 +29,7 @@ func nameServersDiffer(e *exam) {
 }
 
 func (e *exam) judgeRegistration(s *server, lacking []string) {
-	name, addr, config := s.Name, s.Addr, s.config
+	name, config := s.Name, s.config
 	has := strings.FieldsFunc(config["namesrvAddr"], func(r rune) bool { return r == ';' })
 	missing := only(lacking, func(ns string) bool {
 		given, _, _ := strings.Cut(ns, "/") // one address of a DNS name
@@ -39,13 +39,13 @@ func (e *exam) judgeRegistration(s *server, lacking []string) {
 		e.cannotTell(name, textf("The name servers %s do not list the broker, which should register with them within %s.", list(lacking), span(30*time.Second)), NameServersDiffer)
 		return
 	}
-	e.add(Finding{
+	f := Finding{
 		Severity: Critical, Broker: name,
 		Summary:  textf("Broker %s is not registered with all name servers.", name),
 		Evidence: []Text{textf("These do not list it: %s.", list(missing)), textf("Its namesrvAddr is %q.", config["namesrvAddr"])},
 		Harm:     textf("Clients get different routes. Members of a group divide the queues differently, so some are read twice and others not at all."),
 		Remedy:   textf("Give the broker all name servers."),
-		Commands: []string{e.command("updateBrokerConfig", "-b", addr, "-k", "namesrvAddr", "-v", strings.Join(append(has, missing...), ";"))},
-		Actions:  []Action{changeBroker(addr, "namesrvAddr", strings.Join(append(has, missing...), ";"))},
-	})
+	}
+	e.offerSetting(&f, s, "namesrvAddr", strings.Join(append(has, missing...), ";"))
+	e.add(f)
 }

@@ -10,7 +10,7 @@ import (
 const SharedNamespaces Cause = "shared-namespaces"
 
 func sharedNamespaces(e *exam) {
-	topics, byTopic := e.refusalsByTopic(func(r refusal) bool { return r.Kind == refused.Namespaced })
+	topics, byTopic := e.refusalsBy(refusal.topic, func(r refusal) bool { return r.Kind == refused.Namespaced })
 	for _, topic := range topics {
 		f := Finding{
 			Severity: Warning, Topic: topic,

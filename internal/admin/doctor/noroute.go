@@ -20,7 +20,7 @@ const routeInterval = 30 * time.Second
 
 // noRoute goes by the present route, so a topic that a first send has created is no finding.
 func noRoute(e *exam) {
-	topics, byTopic := e.refusalsByTopic(func(r refusal) bool {
+	topics, byTopic := e.refusalsBy(refusal.topic, func(r refusal) bool {
 		// The tables and groups are those of the first look, so they do not explain what has begun since.
 		return r.Kind == refused.NoTopic || (r.Kind == refused.NoQueue || r.Kind == refused.Closed) && r.Age+r.Lasted >= e.report.Waited
 	})
@@ -123,17 +123,15 @@ func (e *exam) explainClosed(f *Finding, s *server, topic string) {
 		f.Evidence = append(f.Evidence, textf("Broker %s is draining.", s.Name))
 		f.Commands = append(f.Commands, e.line("topic create", topic), e.line("cluster undrain", s.Name))
 	case t.Perm&remoting.PermWrite == 0 || t.WriteQueueNums == 0:
-		f.Evidence = append(f.Evidence, textf("On %s the topic is %s, with perm=%d and writeQueueNums=%d.", s.Name, permissionName(t.Perm), t.Perm, t.WriteQueueNums))
+		f.Evidence = append(f.Evidence, textf("On %s the topic is %s, with perm=%d and writeQueueNums=%d.", s.Name, permissionName(t), t.Perm, t.WriteQueueNums))
 		t.Perm |= remoting.PermWrite
 		if t.WriteQueueNums == 0 {
 			t.WriteQueueNums = max(t.ReadQueueNums, 1)
 		}
-		f.Commands = append(f.Commands, e.updateTopic(s, t))
-		f.offer(changeTopic(s, t))
+		e.offerTopic(f, s, t)
 	case permission&remoting.PermWrite == 0:
 		f.Evidence = append(f.Evidence, textf("Broker %s is read-only, with brokerPermission=%d.", s.Name, permission))
-		f.Commands = append(f.Commands, e.command("updateBrokerConfig", "-b", s.Addr, "-k", "brokerPermission", "-v", permission|remoting.PermWrite))
-		f.offer(changeBroker(s.Addr, "brokerPermission", permission|remoting.PermWrite))
+		e.offerSetting(f, s, "brokerPermission", permission|remoting.PermWrite)
 	default:
 		f.Evidence = append(f.Evidence, textf("The name server shows %s as read-only, as after wipeWritePerm.", s.Name))
 		f.Commands = append(f.Commands, e.command("addWritePerm", "-b", s.Name))

@@ -83,10 +83,7 @@ func (e *exam) judgeLacking(s *server, topics []string, placed bool) error {
 		f.offer(Action{Kind: Spread, Brokers: []string{s.Name}})
 	}
 	for _, topic := range topics[:min(len(topics), maxLines)] {
-		var names []string
-		for _, other := range e.peersWith(s, topic) {
-			names = append(names, other.Name)
-		}
+		names := serverNames(e.peersWith(s, topic))
 		f.Evidence = append(f.Evidence, textf("%s is on %s.", topic, list(names)))
 		switch {
 		case admin.IsUnopened(now.Topics[topic]):

@@ -77,8 +77,7 @@ func (e *exam) judgeMembers(master *server, slaves int, f Finding) bool {
 	if slaves == 0 && master.waitsForSlave() {
 		f.Harm = textf("Sends are stored but not confirmed, and consumers do not get them until a slave has them.")
 		f.Remedy = textf("Start a slave. If this broker is to work without one, set inSyncReplicas=1; a failure of its disk then loses messages.")
-		f.Commands = append(f.Commands, e.command("updateBrokerConfig", "-b", master.Addr, "-k", "inSyncReplicas", "-v", 1))
-		f.offer(changeBroker(master.Addr, "inSyncReplicas", 1))
+		e.offerSetting(&f, master, "inSyncReplicas", 1)
 	}
 	for _, m := range gone {
 		retire := e.line("cluster retire", m.Addr)

@@ -14,7 +14,7 @@ const minRefused = 3
 
 func sendsRefused(e *exam) {
 	for _, kind := range []refused.Kind{refused.Denied, refused.Rejected, refused.NoTopic, refused.Closed, refused.Unavailable} {
-		topics, byTopic := e.refusalsByTopic(func(r refusal) bool { return r.Kind == kind && r.broker != "" && r.Producer && e.isFault(r) })
+		topics, byTopic := e.refusalsBy(refusal.topic, func(r refusal) bool { return r.Kind == kind && r.broker != "" && r.Producer && e.isFault(r) })
 		for _, topic := range topics {
 			e.addRefusedSends(kind, topic, byTopic[topic])
 		}

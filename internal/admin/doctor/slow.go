@@ -119,12 +119,10 @@ func (e *exam) keepLonger(f *Finding, s *server, topic string) {
 	case kept < s.retention():
 		hours = -1
 	case kept == s.retention() && s.policyOf(topic).Set == 0:
-		f.Commands = append(f.Commands, e.command("updateBrokerConfig", "-b", s.Addr, "-k", "fileReservedTime", "-v", hours))
-		f.offer(changeBroker(s.Addr, "fileReservedTime", hours))
+		e.offerSetting(f, s, "fileReservedTime", hours)
 		return
 	}
-	f.Commands = append(f.Commands, e.keepTopic(s, topic, hours))
-	f.offer(keepFor(s, topic, hours))
+	e.offerRetention(f, s, topic, hours)
 }
 
 // furthestBehind returns the member for which most messages wait in the queues, and their number.

@@ -3,6 +3,7 @@ package doctor
 import (
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/remoting"
@@ -81,9 +82,7 @@ func (e *exam) blameMembers(f *Finding, g *group, all, still []*queue) {
 		}
 		f.Evidence = append(f.Evidence, queues[0].describeBacklog(), e.identify(queues[0].QueueRef, queues[0].firstWaiting(g)))
 		f.Commands = append(f.Commands, e.command("consumerStatus", "-g", g.name, "-i", id, "-s"))
-		for _, q := range queues {
-			q.explained = true
-		}
+		explain(queues)
 	}
 }
 
@@ -99,14 +98,7 @@ func (m *member) hasStoppedPulling(g *group, q *queue) bool {
 
 // usualShare returns the queues that RocketMQ's default strategy gives a member.
 func (g *group) usualShare(m *member, all []*queue) []*queue {
-	var queues []remoting.MessageQueue
-	var ids []string
-	for _, q := range all {
-		queues = append(queues, q.MessageQueue())
-	}
-	for _, other := range g.members {
-		ids = append(ids, other.ClientID)
-	}
-	share := client.Allocate(queues, ids, m.ClientID)
+	ids := admin.Map(g.members, func(other *member) string { return other.ClientID })
+	share := client.Allocate(admin.Map(all, (*queue).MessageQueue), ids, m.ClientID)
 	return only(all, func(q *queue) bool { return slices.Contains(share, q.MessageQueue()) })
 }

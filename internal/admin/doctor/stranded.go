@@ -14,22 +14,20 @@ import (
 const StrandedRetries Cause = "stranded-retries"
 
 // strandedRetries is twice as patient as usual, because Gantry's brokers move what they can.
-func strandedRetries(e *exam) {
-	e.failed(each(e, e.groups, func(g *group) error {
-		if g.unsure || g.explained || g.lite || len(g.members) == 0 && g.tps == 0 {
-			return nil
-		}
-		for _, name := range only(g.allRetryTopics(), func(name string) bool { return !g.readsRetries(name) }) {
-			queues, err := e.unreadRetries(g, name)
-			if err != nil {
-				return err
-			}
-			if slices.ContainsFunc(queues, func(q *queue) bool { return q.Age >= 2*e.Patience && !q.moved() && q.hasUndelivered() }) {
-				e.reportStranded(g, name, queues)
-			}
-		}
+func strandedRetries(e *exam, g *group) error {
+	if g.unsure || g.explained || g.lite || len(g.members) == 0 && g.tps == 0 {
 		return nil
-	}), "", StrandedRetries)
+	}
+	for _, name := range only(g.allRetryTopics(), func(name string) bool { return !g.readsRetries(name) }) {
+		queues, err := e.unreadRetries(g, name)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(queues, func(q *queue) bool { return q.Age >= 2*e.Patience && !q.moved() && q.hasUndelivered() }) {
+			e.reportStranded(g, name, queues)
+		}
+	}
+	return nil
 }
 
 // allRetryTopics adds to retryTopics those in which the group only has offsets.

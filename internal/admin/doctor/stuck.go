@@ -101,8 +101,8 @@ func stuckMember(e *exam) {
 			}
 			f.Evidence = append(f.Evidence, q.describeBacklog())
 			if len(f.Commands) <= maxIdentified {
-				f.Evidence, f.Commands = append(f.Evidence, e.identify(q.QueueRef, head)), append(f.Commands, e.skip(g, q, head))
-				f.offer(skipMessage(g, q, head))
+				f.Evidence = append(f.Evidence, e.identify(q.QueueRef, head))
+				e.offerSkip(f, g, q, head)
 			}
 		}
 		for _, f := range findings {
@@ -154,8 +154,8 @@ func stuckPops(e *exam) {
 		}
 		if m.Ordered {
 			q.explained = true
-			f.Severity, f.Evidence, f.Commands = Critical, append(f.Evidence, q.describeBacklog()), append(f.Commands, e.skip(g, q, m.Offset))
-			f.offer(skipMessage(g, q, m.Offset))
+			f.Severity, f.Evidence = Critical, append(f.Evidence, q.describeBacklog())
+			e.offerSkip(&f, g, q, m.Offset)
 			f.Harm = textf("No later message of the queue is consumed until this one succeeds or has used up its retries.")
 			f.Remedy = textf("The listener hangs, or fails and tries again by itself. Mend it and restart the member. The second command skips the message, which the group then never gets.")
 		} else if slices.Contains(seen, [2]string{m.Group, m.Topic}) {

@@ -67,11 +67,8 @@ func (e *exam) compareTopic(topic string, brokers []*server) {
 	for _, s := range brokers {
 		t := s.topics[topic]
 		f.Evidence = append(f.Evidence, textf("On %s: %s.", s.Name, settingsOf(t)))
-		if settingsOf(t) != settingsOf(want) && t.Order == want.Order { // no action sets the flag order
-			f.offer(changeTopic(s, want))
-		}
 		if settingsOf(t) != settingsOf(want) {
-			f.Commands = append(f.Commands, e.updateTopic(s, want))
+			e.offerTopic(&f, s, want)
 		}
 	}
 	e.add(f)
@@ -97,8 +94,7 @@ func (e *exam) compareReserveTime(topic string, brokers []*server) {
 		// Without the attribute the broker's time holds, and a command must not shorten anything.
 		lengthens := s.retentionOf(topic) < longest.retentionOf(topic) && (hours(longest) > 0 || s.retentionOf(topic) < s.retention())
 		if lengthens {
-			f.Commands = append(f.Commands, e.keepTopic(s, topic, hours(longest)))
-			f.offer(keepFor(s, topic, cmp.Or(hours(longest), -1)))
+			e.offerRetention(&f, s, topic, cmp.Or(hours(longest), -1))
 		}
 	}
 	if len(f.Commands) > 0 {

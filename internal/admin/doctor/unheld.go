@@ -47,9 +47,7 @@ func unheldQueue(e *exam) {
 		if t := e.leader(unheld[0].BrokerName); t.topics[topic].Perm&remoting.PermRead == 0 || int32(t.number("brokerPermission", 6))&remoting.PermRead == 0 {
 			f.Evidence = append(f.Evidence, textf("The topic's perm or the brokerPermission of %s forbids reading.", t.Name))
 		}
-		for _, q := range unheld {
-			q.explained = true
-		}
+		explain(unheld)
 		e.add(f)
 	})
 }

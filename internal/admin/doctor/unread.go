@@ -25,9 +25,7 @@ func unreadQueues(e *exam) {
 			return
 		}
 		topic := all[0].Topic
-		for _, q := range unread {
-			q.explained = true
-		}
+		explain(unread)
 		e.add(Finding{
 			Severity: Warning, Group: g.name, Topic: topic,
 			Summary:  textf("Group %s keeps up with %s, but does not read %d of its %d queues.", g.name, topic, len(unread), len(all)),

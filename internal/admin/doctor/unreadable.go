@@ -35,8 +35,7 @@ func unreadableQueues(e *exam) {
 				f.Evidence = append(f.Evidence, textf("It had at least %d queues there before their number was lowered.", width))
 			}
 			t.ReadQueueNums, t.Perm = max(t.ReadQueueNums, t.WriteQueueNums, width), t.Perm|remoting.PermRead
-			f.Commands = append(f.Commands, e.updateTopic(s, t))
-			f.offer(changeTopic(s, t))
+			e.offerTopic(&f, s, t)
 		}
 		if len(f.Evidence) > 0 {
 			e.add(f)

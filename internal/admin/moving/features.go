@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -101,7 +102,7 @@ func (s *survey) seeRetention(name string, t *remoting.TopicConfig) bool {
 func (s *survey) isBrokersTopic(name string) bool {
 	cluster := cmp.Or(s.settings["brokerClusterName"], settings.ClusterName.Default())
 	return name == "" || metadata.IsSystemTopic(name) || name == s.settings["brokerName"] || name == cluster ||
-		strings.HasSuffix(name, "_REPLY_TOPIC") || strings.HasPrefix(name, message.RetryPrefix) || strings.HasPrefix(name, message.DLQPrefix)
+		strings.HasSuffix(name, "_REPLY_TOPIC") || admin.IsOfGroup(name)
 }
 
 // seeOwners gets the attributes of each topic, or of each group.
