@@ -73,8 +73,10 @@ func TestVanishedBrokerIsShown(t *testing.T) {
 		} {
 			r.post(action, form).want(409, "broker broker-b is not running", "!Nothing has been changed yet")
 		}
-		if chosen := r.get("group-settings?name=billing").all(`name="broker" value="([^"]*)" checked`); len(chosen) != 2 {
-			t.Errorf("the form has chosen %q, so it would miss broker-b in silence", chosen)
+		for _, form := range []string{"group-settings?name=billing", "topic-settings"} {
+			if chosen := r.get(form).all(`name="broker" value="([^"]*)" checked`); len(chosen) != 2 {
+				t.Errorf("%s has chosen %q, so it would miss broker-b in silence", form, chosen)
+			}
 		}
 		r.post("group-settings", "name=billing&broker=broker-a&retries=1").want(200, "16 → 1")
 		r.post("delete-topic", "name=Mine").want(200, "Nothing has been changed yet")
