@@ -59,27 +59,27 @@ func (d Drain) Outline() string {
 	return b.String() + strings.Join(d.Unknown, "\n")
 }
 
-// masterToDrain returns the master of the broker of that name, and what a name server lists.
-func (a *Admin) masterToDrain(ctx context.Context, name string) (Broker, Listing, error) {
-	l, err := a.listingAt(ctx, AnyNameServer, false)
+// masterToDrain returns the master of the broker of that name, and all brokers.
+func (a *Admin) masterToDrain(ctx context.Context, name string) (Broker, []Broker, error) {
+	all, err := a.Brokers(ctx)
 	if err != nil {
-		return Broker{}, l, err
+		return Broker{}, nil, err
 	}
-	if i := slices.IndexFunc(l.Brokers, func(b Broker) bool { return b.Addr == name }); i >= 0 {
-		return Broker{}, l, fmt.Errorf("%s is one member of broker %s; a drain is for all members, so give that name", name, l.Brokers[i].Name)
+	if i := slices.IndexFunc(all, func(b Broker) bool { return b.Addr == name }); i >= 0 {
+		return Broker{}, nil, fmt.Errorf("%s is one member of broker %s; a drain is for all members, so give that name", name, all[i].Name)
 	}
-	i := slices.IndexFunc(l.Brokers, func(b Broker) bool { return b.Name == name })
+	i := slices.IndexFunc(all, func(b Broker) bool { return b.Name == name })
 	switch {
 	case i < 0:
-		return Broker{}, l, NotFoundf(`broker %q is not registered; see "gantry cluster status"`, name)
-	case l.Brokers[i].ID != 0:
-		return Broker{}, l, fmt.Errorf("broker %s has no master; repeat the command when it has one", name)
+		return Broker{}, nil, NotFoundf(`broker %q is not registered; see "gantry cluster status"`, name)
+	case all[i].ID != 0:
+		return Broker{}, nil, fmt.Errorf("broker %s has no master; repeat the command when it has one", name)
 	}
-	config, err := a.Config(ctx, l.Brokers[i].Addr, remoting.ReqGetBrokerConfig)
+	config, err := a.Config(ctx, all[i].Addr, remoting.ReqGetBrokerConfig)
 	if err == nil && !IsGantry(config) {
 		err = cannotDrain(name)
 	}
-	return l.Brokers[i], l, err
+	return all[i], all, err
 }
 
 func cannotDrain(name string) error {
@@ -113,19 +113,17 @@ func (a *Admin) Undrain(ctx context.Context, name string) error {
 // force the latter does not keep it from being done.
 func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain, error) {
 	a = a.everywhere()
-	master, l, err := a.masterToDrain(ctx, name)
+	master, all, err := a.masterToDrain(ctx, name)
 	if err != nil {
 		return Drain{}, err
 	}
 	d := Drain{Broker: name, Items: []DrainItem{}}
-	others := slices.DeleteFunc(Leaders(l.Brokers), func(b Broker) bool { return b.Name == name })
+	others := slices.DeleteFunc(Leaders(all), func(b Broker) bool { return b.Name == name })
 	needed, neededErr := a.neededFor(ctx, master, others)
 	readers, readersErr := a.readersAmong(ctx, others)
-	if err := joinDistinct(neededErr, readersErr); err != nil {
+	vanishedErr := a.RequireAll(ctx, Reach{}) // a broker of any cluster may know further groups
+	if err := joinDistinct(neededErr, readersErr, vanishedErr); err != nil {
 		d.Unknown = strings.Split(err.Error(), "\n")
-	}
-	for _, gap := range vanishedGaps(Absences(l), "") {
-		d.Unknown = append(d.Unknown, fmt.Sprintf(`broker %s is not running, and may know further groups; start it, or run "gantry cluster retire %s"`, gap.Broker, ShellWord(gap.Broker)))
 	}
 	own, err := ownreq.GetDrain.Call(ctx, a.Invoke, master.Addr, readers)
 	if err != nil {

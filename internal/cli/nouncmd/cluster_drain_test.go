@@ -201,7 +201,16 @@ func TestDrainIsNeverDoneOnAnUnknown(t *testing.T) {
 		r.notYet("cluster drain broker-b --force --wait 3s", "Unknown: broker broker-a")
 		mend()
 		r.Must(r.A.Shutdown(r.t.Context()))
-		r.notYet("cluster drain broker-b --force --wait 0", "Unknown: broker broker-a is not running")
+		r.notYet("cluster drain broker-b --force --wait 0", "Unknown: broker broker-a is not running; start it")
+	})
+}
+
+func TestDrainMissesABrokerWithoutTopics(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.Must(r.StartBroker("broker-c").Shutdown(r.t.Context()))
+		r.notYet("cluster drain broker-b --force --wait 0", "Unknown: broker broker-c is not running")
+		r.prints("cluster retire broker-c", "")
+		r.prints("cluster drain broker-b", "can be switched off")
 	})
 }
 
