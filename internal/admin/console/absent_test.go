@@ -94,3 +94,15 @@ func TestVanishedBrokerIsShown(t *testing.T) {
 		}
 	})
 }
+
+func TestSeekIsRefusedIfABrokerHasVanishedSinceThePreview(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{})
+		b := r.withSecondBroker()
+		asked := r.post("reset", "group=billing&topic=Orders&to=end").want(200)
+		must(0, b.Shutdown(t.Context()))
+		asked.confirmed(409, "broker broker-b is not running")
+		r.get("group?name=billing").want(200, "Lag in messages 1 incomplete")
+	})
+}

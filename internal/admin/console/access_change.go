@@ -22,8 +22,12 @@ func (v *visit) askAccess(r realm, c change, d data, changeAt func(v *visit, add
 		return
 	}
 	c.run = func(v *visit) (done phrase.Phrase, err error) {
+		clusters, err := v.clustersOf(r.brokers, "") // a broker may have left or joined since the preview
+		if err != nil {
+			return done, err
+		}
 		var warning string
-		changed, err := onEach(r.brokers, func(b admin.Broker) error {
+		changed, err := onEach(clusters[0], func(b admin.Broker) error {
 			request, err := changeAt(v, b.Addr)
 			if err != nil {
 				return err

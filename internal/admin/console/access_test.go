@@ -118,3 +118,18 @@ func TestNoUserIsChangedWhileABrokerHasVanished(t *testing.T) {
 		r.post("user-settings", "new=1&name=ann&type=Normal&status=enable&password=password").want(409, "broker broker-b is not running")
 	})
 }
+
+func TestNoUserIsChangedIfABrokerHasVanishedSinceThePreview(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newGuardedRig(t, Options{})
+		b := r.pair.StartBroker(t, "broker-b", "authenticationEnabled=true", `initAuthenticationUser={"username":"root","password":"`+rootPassword+`"}`)
+		r.added.Store(b.Addr(), true)
+		asked := r.post("user-settings", "new=1&name=ann&type=Normal&status=enable&password=password").want(200)
+		must(0, b.Shutdown(t.Context()))
+		asked.confirmed(409, "broker broker-b is not running")
+		if u := must(admin.Users.Get(t.Context(), r.admin, r.pair.Addr, "ann")); u != nil {
+			t.Errorf("the other broker has got %+v", u)
+		}
+	})
+}

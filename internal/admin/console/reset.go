@@ -42,11 +42,12 @@ func (v *visit) askReset() {
 	if v.OK() {
 		v.fail(v.user.check(resetRequest(r.Group, r.Topic)))
 	}
+	reach := admin.Reach{Topic: r.Topic}
 	var moves []moveRow
 	var stakes admin.Stakes
 	if v.OK() {
 		planned, err := v.admin.PreviewReset(v.ctx(), r)
-		v.fail(cmp.Or(err, v.admin.RequireAll(v.ctx(), admin.Reach{Topic: r.Topic})))
+		v.fail(cmp.Or(err, v.admin.RequireAll(v.ctx(), reach)))
 		moves, _ = moveRows(planned, nil)
 		v.admin.WeighMoves(v.ctx(), &stakes, planned)
 	}
@@ -60,7 +61,12 @@ func (v *visit) askReset() {
 	}
 	v.ask("ask reset", "groups", change{
 		Question: phrase.Of("Reset %s in %s to %s?", r.Group, r.Topic, target), Button: phrase.Of("Reset offsets"), Back: groupLink(r.Group),
-		run: func(v *visit) (phrase.Phrase, error) { return resetDone(moveRows(v.admin.ResetOffsets(v.ctx(), r))) },
+		run: func(v *visit) (phrase.Phrase, error) {
+			if err := v.admin.RequireAll(v.ctx(), reach); err != nil { // a broker may have left since the preview
+				return phrase.Phrase{}, err
+			}
+			return resetDone(moveRows(v.admin.ResetOffsets(v.ctx(), r)))
+		},
 	}, data{"Moves": moves, "Effect": effectOf(moves), "ToEnd": r.To.IsZero() && !r.BackOnly, "form": "reset?" + form.Encode(), "Warnings": warningsOf(stakes)})
 }
 
