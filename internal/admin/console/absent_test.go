@@ -69,10 +69,11 @@ func TestVanishedBrokerIsShown(t *testing.T) {
 		r.get("").want(200, "Lag in messages 1 incomplete")
 		for action, form := range map[string]string{
 			"delete-group": "name=billing", "delete-topic": "name=Orders", "reset": "group=billing&topic=Orders&to=oldest",
-			"topic-settings": "name=Orders&broker=broker-a&broker=broker-b&perm=4",
+			"topic-settings": "name=Orders&broker=broker-a&broker=broker-b&perm=4", "resend": "group=billing&all=1",
 		} {
 			r.post(action, form).want(409, "broker broker-b is not running", "!Nothing has been changed yet")
 		}
+		r.get("export?group=billing&format=csv").want(409, "broker broker-b is not running")
 		for _, form := range []string{"group-settings?name=billing", "topic-settings"} {
 			if chosen := r.get(form).all(`name="broker" value="([^"]*)" checked`); len(chosen) != 2 {
 				t.Errorf("%s has chosen %q, so it would miss broker-b in silence", form, chosen)

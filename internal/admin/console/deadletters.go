@@ -37,7 +37,7 @@ func (v *visit) export() {
 	if contentType == "" {
 		v.fail(invalidf("format: %q is neither csv nor ndjson.", format))
 	}
-	if v.queues(metadata.DLQTopic(group)); !v.OK() {
+	if v.allDeadLetters(group); !v.OK() {
 		return
 	}
 	var out []byte
@@ -64,4 +64,11 @@ func (v *visit) export() {
 		out, begun = out[:0], true
 	}
 	_, _ = v.w.Write(out) // the header of a file without messages
+}
+
+// allDeadLetters returns the queues of a group's dead letters. It fails the visit if a broker has
+// vanished, since the result would look complete.
+func (v *visit) allDeadLetters(group string) []admin.Queue {
+	v.fail(v.admin.CheckVanished(v.ctx(), admin.Reach{}))
+	return v.queues(metadata.DLQTopic(group))
 }

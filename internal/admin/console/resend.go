@@ -6,7 +6,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
-	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
 
 func (v *visit) askResend() {
@@ -34,7 +33,7 @@ func (v *visit) askResend() {
 // that exist now, so a message that dies again is not sent once more.
 func (v *visit) chosenDeadLetters(group string) (ranges []admin.Queue) {
 	if v.Field("all") != "" {
-		return v.queues(metadata.DLQTopic(group))
+		return v.allDeadLetters(group)
 	}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(v.r.PostForm["id"]))) {
 		d, err := v.admin.DeadLetter(v.ctx(), group, id)

@@ -3,6 +3,7 @@ package nouncmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"path/filepath"
 	"slices"
@@ -70,7 +71,7 @@ func deadLetterList(f flags) action {
 		if n%letterPage != 0 {
 			out.print()
 		}
-		return err
+		return errors.Join(err, s.checkLetters(ctx, choice))
 	}
 }
 
@@ -97,6 +98,9 @@ func deadLetterResend(f flags) action {
 		choice, err := choose(s.args[0])
 		if err != nil {
 			return err
+		}
+		if err := s.checkLetters(ctx, choice); err != nil { // a second run would resend the others again
+			return unchanged(err)
 		}
 		if !*dryRun && !slices.ContainsFunc(letterFlags, f.Changed) {
 			queues, err := s.Queues(ctx, metadata.DLQTopic(choice.Group)) // the resending reports an error
@@ -132,7 +136,9 @@ func deadLetterExport(f flags) action {
 			return err
 		}
 		isCSV := *format == "csv" || *format == "" && strings.EqualFold(filepath.Ext(*out), ".csv")
-		write := func(w io.Writer) error { return s.ExportDeadLetters(ctx, w, choice, isCSV) }
+		write := func(w io.Writer) error {
+			return errors.Join(s.ExportDeadLetters(ctx, w, choice, isCSV), s.checkLetters(ctx, choice))
+		}
 		if *out == "" {
 			return write(s.env.Out)
 		}
@@ -142,4 +148,12 @@ func deadLetterExport(f flags) action {
 		s.row(object{"file": *out}, "wrote %s\n", *out)
 		return nil
 	}
+}
+
+// checkLetters fails if a broker has vanished that may have some of the chosen dead letters.
+func (s *session) checkLetters(ctx context.Context, choice admin.DeadLetterChoice) error {
+	if len(choice.IDs) > 0 { // one that is not found is an error anyway
+		return nil
+	}
+	return s.checkVanished(ctx, nil, "")
 }

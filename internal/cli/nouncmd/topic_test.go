@@ -242,11 +242,13 @@ func TestNothingChangesWhileABrokerHasVanished(t *testing.T) {
 		r.Must(r.B.Shutdown(r.t.Context()))
 		for _, line := range []string{
 			"topic update T --queues 4", "topic delete T --force", "topic create OnlyB", "group update G --retries 1", "group seek G -t T --to earliest",
-			"user delete bob", "user deny bob --topic T --actions pub", "user create bob",
+			"user delete bob", "user deny bob --topic T --actions pub", "user create bob", "deadletter resend G",
 		} {
 			r.refuses(line, "nothing was changed, because not every broker has responded")
 		}
 		r.refuses("topic describe OnlyB", "broker broker-b is not running")
+		r.refuses("deadletter list G", "broker broker-b is not running")
+		r.refuses("deadletter export G", "broker broker-b is not running")
 		if out := r.refuses("topic list", "broker-b is not running"); !strings.Contains(out, "incomplete") {
 			t.Errorf("the list: %s", out)
 		}
