@@ -38,6 +38,8 @@ func (a *Admin) ExportAt(ctx context.Context, b Broker) (Export, error) {
 		switch policy := lifetime.PolicyOf(&t, reserved); {
 		case IsOfGroup(name) && len(portableTopic(t).Attributes) > 0: // such as the retention of dead letters
 			e.LeftOut = append(e.LeftOut, fmt.Sprintf("the attributes of topic %s, which a broker creates for its group", name))
+		case !h.isUsers(name) && len(portableTopic(t).Attributes) > 0:
+			e.LeftOut = append(e.LeftOut, fmt.Sprintf("the attributes of topic %s, which is the broker's own", name))
 		case !h.isUsers(name):
 		case IsUnopened(t): // its permission is not the one that it is to have
 			return e, fmt.Errorf(`a spread has yet to open topic %s on %s; wait for "gantry cluster spread", or repeat it`, name, b.Name)
@@ -52,7 +54,14 @@ func (a *Admin) ExportAt(ctx context.Context, b Broker) (Export, error) {
 	}
 	for name, g := range h.groups {
 		GroupKind.export(&e, e.Groups, name, g)
-		for topic, forbidden := range h.forbidden[name] {
+	}
+	for _, g := range h.builtIn {
+		if changed := Differences(GroupKind.Defaults(g.GroupName), g); len(changed) > 0 {
+			e.LeftOut = append(e.LeftOut, fmt.Sprintf("that the built-in group %s has %s", g.GroupName, wanted(changed)))
+		}
+	}
+	for name, topics := range h.forbidden {
+		for topic, forbidden := range topics {
 			if forbidden != 0 {
 				e.LeftOut = append(e.LeftOut, fmt.Sprintf("that group %s is forbidden to read topic %s", name, topic))
 			}

@@ -23,6 +23,7 @@ type holdings struct {
 	isSystem  func(topic string) bool
 	static    map[string]bool
 	groups    map[string]remoting.GroupConfig     // without those of brokers and tools
+	builtIn   []remoting.GroupConfig              // those
 	forbidden map[string]map[string]int32         // permissions, by group and topic
 	modes     map[string]map[string]metadata.Mode // by topic and group
 	versions  metadata.VersionTable
@@ -91,8 +92,10 @@ func (a *Admin) addGroups(ctx context.Context, h *holdings) error {
 	}
 	h.groups = make(map[string]remoting.GroupConfig)
 	for name, g := range table.Groups {
-		if !metadata.IsBuiltInGroup(name) {
-			g.GroupName = name
+		g.GroupName = name
+		if metadata.IsBuiltInGroup(name) {
+			h.builtIn = append(h.builtIn, g)
+		} else {
 			h.groups[name] = g
 		}
 	}

@@ -96,10 +96,14 @@ func TestExportNamesWhatItLeavesOut(t *testing.T) {
 		forbid.Ext = remoting.Fields{{Name: "group", Value: "G"}, {Name: "topic", Value: "T"}, {Name: "readable", Value: "false"}}
 		_, err := r.Invoke(t.Context(), r.A.Addr(), forbid)
 		r.Must(err)
+		tools := remoting.NewGroupConfig("TOOLS_CONSUMER")
+		tools.RetryMaxTimes = 3
+		r.Must(r.UpdateGroup(t.Context(), r.A.Addr(), tools))
 		r.notes.Reset()
 		_, err = r.runAtTop("apply --export")
 		r.Must(err)
 		const want = "left out: that group G is forbidden to read topic T\n" +
+			"left out: that the built-in group TOOLS_CONSUMER has retries=3\n" +
 			"left out: the attributes of topic %DLQ%G, which a broker creates for its group\n"
 		if got := r.notes.String(); got != want {
 			t.Errorf("notes %q, want %q", got, want)
