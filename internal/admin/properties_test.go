@@ -118,6 +118,19 @@ func TestExportNamesWhatCannotBeSet(t *testing.T) {
 	}
 }
 
+func TestRetryDelaysAreNotZero(t *testing.T) {
+	for _, text := range []string{"0s", "2s,0ms", "0s x2 1h", "1s x2 0s", "1s x0 1h"} {
+		if stored, err := parseDelays(text); err == nil {
+			t.Errorf("%q is taken as %s", text, stored)
+		}
+	}
+	// Another tool may have stored such a delay. Its text must be one that apply takes.
+	const stored = `{"type":"CUSTOMIZED","customizedRetryPolicy":{"next":[0,1000]}}`
+	if again, err := parseDelays(showDelays(stored)); err != nil || again != stored {
+		t.Errorf("a stored delay of 0 comes back as %s, %v", again, err)
+	}
+}
+
 // FuzzProperties checks that each property shows what it has accepted as a text that means the same.
 func FuzzProperties(f *testing.F) {
 	for _, seed := range []string{"", "30d", "forever", "2s,1m", "0s, 1.5h", "5s x2 2h", `{"type":"EXPONENTIAL"}`, "2562047h", "+3", "FIFO", "7", "10MiB", "on"} {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -57,7 +58,7 @@ func parseDelays(text string) (stored string, err error) {
 	malformed := phrase.Errorf("give times such as 2s,15s,1m, or 5s x2 2h, or default")
 	millis := func(word string) string {
 		d, parseErr := msgtext.ParseDuration(word)
-		if parseErr != nil || d%time.Millisecond != 0 {
+		if parseErr != nil || d <= 0 || d%time.Millisecond != 0 {
 			err = malformed
 		}
 		return strconv.FormatInt(d.Milliseconds(), 10)
@@ -69,7 +70,7 @@ func parseDelays(text string) (stored string, err error) {
 	if len(words) == 3 && strings.HasPrefix(words[1], "x") {
 		initial, most := millis(words[0]), millis(words[2])
 		factor, parseErr := strconv.ParseUint(words[1][1:], 10, 31)
-		if parseErr != nil {
+		if parseErr != nil || factor == 0 {
 			return "", phrase.Errorf("%q is not a whole factor such as x2", words[1])
 		}
 		return fmt.Sprintf(`{"type":"EXPONENTIAL","exponentialRetryPolicy":{"initial":%s,"max":%s,"multiplier":%d}}`, initial, most, factor), err
@@ -86,12 +87,20 @@ func policyIn(stored string) metadata.RetryPolicy {
 func showDelays(stored string) string {
 	p := policyIn(stored)
 	switch {
-	case p.IsExponential && p.Multiplier != math.Trunc(p.Multiplier): // only another tool can have set it
+	case needsJSON(p):
 		return stored
 	case p.IsExponential:
 		return fmt.Sprintf("%s x%.0f %s", delayText(p.Initial), p.Multiplier, delayText(p.Max))
 	}
 	return cmp.Or(strings.Join(Map(p.Next, delayText), " "), "default")
+}
+
+// needsJSON reports whether a policy has what parseDelays takes only as JSON: no delay, or a fraction as its factor.
+func needsJSON(p metadata.RetryPolicy) bool {
+	if p.IsExponential {
+		return p.Initial == 0 || p.Max == 0 || p.Multiplier == 0 || p.Multiplier != math.Trunc(p.Multiplier)
+	}
+	return slices.Contains(p.Next, 0)
 }
 
 func explainDelays(stored string) phrase.Phrase {
