@@ -88,7 +88,7 @@ groups:
           severity: warning
         annotations:
           summary: "The back-up of {{ $labels.instance }} has lost objects that the broker cannot repair"
-          description: "A restore of the copies that need them has holes. See gantry store backups check."
+          description: "A restore from the restore points that need them has holes. See gantry store backups check."
       - alert: GantryReplicaStopped
         expr: gantry_replica_stopped == 1
         for: 1m

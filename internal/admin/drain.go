@@ -66,7 +66,7 @@ func (a *Admin) masterToDrain(ctx context.Context, name string) (Broker, []Broke
 		return Broker{}, nil, err
 	}
 	if i := slices.IndexFunc(all, func(b Broker) bool { return b.Addr == name }); i >= 0 {
-		return Broker{}, nil, fmt.Errorf("%s is one member of broker %s; a drain is for all members, so give that name", name, all[i].Name)
+		return Broker{}, nil, fmt.Errorf("%s is one replica of broker %s; a drain is for all its replicas, so give that name", name, all[i].Name)
 	}
 	i := slices.IndexFunc(all, func(b Broker) bool { return b.Name == name })
 	switch {

@@ -135,7 +135,7 @@ func (a *Admin) planMove(ctx context.Context, q QueueRef, r Reset) (Move, error)
 func (a *Admin) ResetOffsets(ctx context.Context, r Reset) ([]Move, error) {
 	moves, err := a.PreviewReset(ctx, r)
 	if Partial(err) {
-		return nil, fmt.Errorf("nothing was reset: %v", err) // not wrapped: there is no partial result
+		return nil, fmt.Errorf("no offset was moved: %v", err) // not wrapped: there is no partial result
 	}
 	if err != nil {
 		return nil, err
@@ -234,7 +234,7 @@ func (a *Admin) ResetQueue(ctx context.Context, r Reset, q Queue, offset int64, 
 			&remoting.ResetOffsetRequest{Topic: q.Topic, Group: r.Group, IsForce: true, QueueID: q.QueueID, Offset: m.To}, nil)
 	}
 	if online, err := a.ConsumersAt(ctx, q.Addr, r.Group); err != nil || len(online) > 0 {
-		return m, cmp.Or(err, fmt.Errorf("%s cannot reset a single queue of a group that is online; stop group %q first", q.Addr, r.Group))
+		return m, cmp.Or(err, fmt.Errorf("%s cannot seek in a single queue of a group that is online; stop group %q first", q.Addr, r.Group))
 	}
 	return m, a.Commit(ctx, r.Group, q.QueueRef, m.To)
 }

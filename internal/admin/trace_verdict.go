@@ -109,9 +109,9 @@ func (e *evidence) verdict() (state string, detail phrase.Phrase) {
 	last, delivered := e.Events[0], slices.IndexFunc(e.Events, e.delivers)
 	switch {
 	case last.Kind == waitwire.Reset && delivered >= 0:
-		return statePassedOver, phrase.Of("it had been delivered, but a reset has then moved the group's offset past it")
+		return statePassedOver, phrase.Of("it had been delivered, but a seek has then moved the group's offset past it")
 	case last.Kind == waitwire.Reset:
-		return statePassedOver, phrase.Of("a reset has moved the group's offset past it")
+		return statePassedOver, phrase.Of("a seek has moved the group's offset past it")
 	case delivered >= 0:
 		return e.afterDelivery(e.Events[delivered])
 	case !selects(last.ExpressionType, last.Expression, e.m) && last.OwnTags != "" && selects("", last.OwnTags, e.m):

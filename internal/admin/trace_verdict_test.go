@@ -89,8 +89,8 @@ func TestTraceOfMessagesThatWerePassedOver(t *testing.T) {
 		unread := c.Put(c.A, 0, "unread")
 		wantState(t, c, stuck, "G delivered: it is not acknowledged")
 		c.SetOffset("G", c.A, 0, 3)
-		wantState(t, c, stuck, "G passed over: it had been delivered, but a reset")
-		wantState(t, c, unread, "G passed over: a reset")
+		wantState(t, c, stuck, "G passed over: it had been delivered, but a seek")
+		wantState(t, c, unread, "G passed over: a seek")
 	})
 }
 

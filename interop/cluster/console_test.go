@@ -74,7 +74,7 @@ func TestConsoleWithJavaBroker(t *testing.T) {
 			consolePage(t, base+path, "", texts...)
 		}
 		form := "topic=" + topic + "&group=" + group + "&body=ok&to=oldest&all=1" + consolePage(t, base+"send", "")
-		for _, change := range [][2]string{{"resend", "1 of 1"}, {"send", "on broker-java"}, {"reset", "4 queues reset"}} {
+		for _, change := range [][2]string{{"resend", "1 of 1"}, {"send", "on broker-java"}, {"reset", "seek is made in 4 queues"}} {
 			consolePage(t, base+"confirm", consolePage(t, base+change[0], form, "Nothing has been changed"), change[1])
 		}
 	}).check(t)

@@ -16,7 +16,7 @@ func (v *visit) resetForm() {
 	if !v.Posted() {
 		when = cmp.Or(when, "-1h")
 	}
-	v.render("reset", "groups", phrase.Of("Reset offsets"), data{"time": when})
+	v.render("reset", "groups", phrase.Of("Seek"), data{"time": when})
 }
 
 // resetRequest stands for a reset when the user's rights are checked.
@@ -60,7 +60,7 @@ func (v *visit) askReset() {
 		form.Set(name, v.Field(name))
 	}
 	v.ask("ask reset", "groups", change{
-		Question: phrase.Of("Reset %s in %s to %s?", r.Group, r.Topic, target), Button: phrase.Of("Reset offsets"), Back: groupLink(r.Group),
+		Question: phrase.Of("Seek %s in %s to %s?", r.Group, r.Topic, target), Button: phrase.Of("Seek"), Back: groupLink(r.Group),
 		run: func(v *visit) (phrase.Phrase, error) {
 			if err := v.admin.RequireAll(v.ctx(), reach); err != nil { // a broker may have left since the preview
 				return phrase.Phrase{}, err
@@ -90,7 +90,7 @@ func resetDone(moves []moveRow, err error) (phrase.Phrase, error) {
 	if len(moves) == 0 {
 		return phrase.Phrase{}, err
 	}
-	return phrase.Of("%s reset. %s", phrase.Count(int64(len(moves)), "%s queue", "%s queues"), effectOf(moves)), err
+	return phrase.Of("The seek is made in %s. %s", phrase.Count(int64(len(moves)), "%s queue", "%s queues"), effectOf(moves)), err
 }
 
 func effectOf(moves []moveRow) phrase.Phrase {

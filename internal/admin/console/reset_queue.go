@@ -78,7 +78,7 @@ func (v *visit) askRestartQueues() {
 	r := v.queueReset()
 	r.target = func(q admin.Queue) int64 { return q.MinOffset }
 	if moves, ok := r.preview(v); ok {
-		r.ask(v, change{Question: phrase.Of("Reset %s in %s to %s?", r.Group, r.Topic, phrase.Of("the oldest message")), Button: phrase.Of("Reset offsets")}, moves, "")
+		r.ask(v, change{Question: phrase.Of("Seek %s in %s to %s?", r.Group, r.Topic, phrase.Of("the oldest message")), Button: phrase.Of("Seek")}, moves, "")
 	}
 }
 

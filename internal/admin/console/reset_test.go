@@ -38,6 +38,6 @@ func TestResetFormWorksAsItOpens(t *testing.T) {
 		r := newRig(t, Options{}).orders()
 		form := r.get(r.get("group?name=billing").all(`href="(reset[^"]*)"`)[0])
 		fields := append(form.all(`<input (name="\w+" value="[^"]*)"`), form.all(`(name="\w+" value="[^"]*)" checked`)...)
-		form.submit("reset", strings.NewReplacer(`name="`, "", `" value="`, "=").Replace(strings.Join(fields, "&"))).want(200, "Reset billing in Orders to")
+		form.submit("reset", strings.NewReplacer(`name="`, "", `" value="`, "=").Replace(strings.Join(fields, "&"))).want(200, "Seek billing in Orders to")
 	})
 }

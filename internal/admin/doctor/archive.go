@@ -63,7 +63,7 @@ func archiveLacks(e *exam, s *server) {
 			Summary:  textf("The archive of %s lacks messages for the broker at %s.", n.Topic, s.Addr),
 			Evidence: []Text{textf("Missing offsets: %d. The first are in %s", n.Count, n.Error)},
 			Harm:     textf("Consumers and queries get an error there. Nothing is skipped or deleted."),
-			Remedy:   textf("Put back what is missing, or start the member that has these messages in its log. The first command names them, on the broker's machine. The second gives them up, after it has listed them."),
+			Remedy:   textf("Put back what is missing, or start the replica that has these messages in its log. The first command names them, on the broker's machine. The second gives them up, after it has listed them."),
 			Commands: []string{s.archiveCommand("verify") + " --topic " + admin.ShellWord(n.Topic), e.command("giveUpArchive", "-t", n.Topic)},
 		})
 	}
@@ -79,7 +79,7 @@ func (e *exam) leftOut(s *server, n base.Incident) Finding {
 		Summary:  textf("The master at %s has joined its group after messages of %s that are still wanted.", s.Addr, n.Topic),
 		Evidence: []Text{textf("Missing offsets: %d. The first are in %s", n.Count, n.Error)},
 		Harm:     textf("Consumers get an error there, until those messages would have expired. Nothing is skipped."),
-		Remedy:   textf("Make a member that has the older log the master. The first command lists the slaves. The second gives these messages up, after it has listed them."),
+		Remedy:   textf("Make a replica that has the older log the master. The first command lists the slaves. The second gives these messages up, after it has listed them."),
 		Commands: []string{e.command("haStatus", "-b", s.Addr), e.command("giveUpArchive", "-b", s.Addr, "-t", n.Topic)},
 	}
 	if n.Topic == lifetime.WaitingTopic {

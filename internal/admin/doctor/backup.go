@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// BackupBehind is a continuous back-up that fails or has no whole copy of late.
+	// BackupBehind is a continuous back-up that fails or has no recent restore point.
 	BackupBehind Cause = "backup-behind"
 	// BackupDamaged is a back-up with objects that the broker could not repair.
 	BackupDamaged Cause = "backup-damaged"
-	// BackupHeld is a back-up that is not pruned, because it has the copies of two logs.
+	// BackupHeld is a back-up that is not pruned, because it has the restore points of two logs.
 	BackupHeld Cause = "backup-held"
 )
 
@@ -30,7 +30,7 @@ func backupBehind(e *exam, s *server) {
 	f := Finding{
 		Severity: Warning, Broker: s.Name,
 		Summary:  textf("The back-up of broker %s is behind.", s.Name),
-		Evidence: []Text{textf("It has got no whole copy for %s.", span(age))},
+		Evidence: []Text{textf("It has got no restore point for %s.", span(age))},
 		Harm:     textf("Newer messages cannot be restored. They do not expire either, so the log grows."),
 		Remedy:   textf("See that backupLocation is reachable, fast enough and this broker's own, and that the archive can be read. Run the command on the broker's machine; it shows what can be restored."),
 		Commands: []string{backupCommand("list", s.config)},
@@ -51,8 +51,8 @@ func backupDamaged(e *exam, s *server) {
 		Severity: Warning, Broker: s.Name,
 		Summary:  textf("The back-up of broker %s is damaged.", s.Name),
 		Evidence: []Text{textf("Objects that are missing or damaged, and not repaired: %s. One is in %s", fmt.Sprint(int64(count)), s.runtime[1][ownfield.BackupDamage])},
-		Harm:     textf("A restore of the copies that need them has holes, which it names."),
-		Remedy:   textf("Find out what deletes or changes objects there, such as a lifecycle rule. The command lists the damage. Put the objects back, or prune those copies; the finding ends with them."),
+		Harm:     textf("A restore from the restore points that need them has holes, which it names."),
+		Remedy:   textf("Find out what deletes or changes objects there, such as a lifecycle rule. The command lists the damage. Put the objects back, or prune those restore points; the finding ends with them."),
 		Commands: []string{backupCommand("check", s.config)},
 	})
 }
@@ -66,7 +66,7 @@ func backupHeld(e *exam, s *server) {
 		Summary:  textf("The back-up of broker %s is not pruned.", s.Name),
 		Evidence: []Text{textf("A second broker has used the location, or this one has gone back to an older log.")},
 		Harm:     textf("The back-up grows."),
-		Remedy:   textf("Make sure that this broker is the original, and that no copy of it uses the location. The second command then deletes the old copies, and lets the broker prune again."),
+		Remedy:   textf("Make sure that this broker is the original, and that no copy of it uses the location. The second command then deletes the old restore points, and lets the broker prune again."),
 		Commands: []string{backupCommand("list", s.config), fmt.Sprintf("%s --before -%dh", backupCommand("prune", s.config), int64(s.number("backupReservedTime", 72)))},
 	})
 }

@@ -53,7 +53,7 @@ func (e *exam) storeTimesAhead(s *server, seconds float64) {
 		Severity: Warning, Broker: s.Name,
 		Summary:  textf("The store times of the broker at %s are ahead of its clock.", s.Addr),
 		Evidence: []Text{textf("A master has stored a message while its clock was wrong. For the next %s, new messages get that same time.", span(after(seconds)))},
-		Harm:     textf("Searches, resets and restores by time cannot tell these messages apart. They still expire by their true age."),
+		Harm:     textf("Searches, seeks and restores by time cannot tell these messages apart. They still expire by their true age."),
 		Remedy:   textf("Make sure that the master's clock is right now, and then run the command. The slaves follow."),
 		Commands: []string{e.command("correctStoreTimes", "-b", master.Addr)},
 	})

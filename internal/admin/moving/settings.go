@@ -123,7 +123,7 @@ func (s *survey) seeReplication() {
 		s.use(feature{"replication", "a master with slaves"})
 	}
 	if (s.replicated || s.dledger) && (s.has(featureUsers) || s.has(featureAccounts)) && s.settings[innerKeys] == "" {
-		s.add(Note, innerKeys, "under access control, Gantry's brokers sign their requests to each other: give all members an administrator's keys as "+
+		s.add(Note, innerKeys, "under access control, Gantry's brokers sign their requests to each other: give all replicas an administrator's keys as "+
 			innerKeys+", and name Java slaves in haAllowedAddresses")
 	}
 }

@@ -53,13 +53,13 @@ func (s *survey) planArchive() {
 	s.use(feature{"archive", "topics that Gantry archives, for compaction or a long reserve.time"}, topics...)
 	if s.replicated && s.settings[location] == "" {
 		s.add(Change, location, "a replica group needs "+location+", or its commit log stops expiring, for these topics", topics...)
-		s.step("Set " + location + " to the same bucket or shared directory in the files of all members.")
+		s.step("Set " + location + " to the same bucket or shared directory in the files of all replicas.")
 	}
 }
 
 func (s *survey) planTakeover() {
 	if s.replicated {
-		s.step("Take the following steps on one member after the other, the master last. Let each catch up before you stop the next.")
+		s.step("Take the following steps on one replica after the other, the master last. Let each catch up before you stop the next.")
 	}
 	if s.stopped {
 		s.step("Back up the directory.")
@@ -80,17 +80,17 @@ func (s *survey) planConversion() {
 	inGroup := s.dledger || s.replicated
 	switch {
 	case s.stopped && inGroup:
-		s.step("Make sure that all members of the group have stopped, and that this one was the master.")
+		s.step("Make sure that all replicas have stopped, and that this one was the master.")
 	case inGroup:
 		s.step("Stop the producers, or take the group out of their routes. Wait until no message arrives and the slaves have caught up.",
 			"admin", "wipeWritePerm", "-n", cmp.Or(s.settings[settings.NameServers], "NAMESRV:9876"), "-b", cmp.Or(s.settings["brokerName"], "BROKER_NAME"))
-		s.step("Stop all members of the group, the master last. Take the next steps on the master.")
+		s.step("Stop all replicas, the master last. Take the next steps on the master.")
 	case !s.stopped:
 		s.step("Stop the Java broker.")
 	}
 	text, out := "Convert the directory. It is only read, and the result needs as much room again.", beside(s.dir)
 	if s.dledger {
-		text += " After a crash, name the directories of all members, and the command chooses."
+		text += " After a crash, name the directories of all replicas, and the command chooses."
 		s.add(Note, "offsetIds", "the conversion changes offset message ids; queue offsets, unique keys and keys stay")
 	}
 	args := withConfig(s.configFile, "store", "convert", s.dir, "--out", out)
@@ -104,9 +104,9 @@ func (s *survey) planConversion() {
 	}
 	s.planStart(s.planEdits(also), out)
 	if s.dledger {
-		s.step("Start any other members as slaves on empty directories, under controllers if you want fail-over. Until then each message has one copy.")
+		s.step("Start any other replicas as slaves on empty directories, under controllers if you want fail-over. Until then each message has one copy.")
 	} else if inGroup {
-		s.step("Start the other members on empty directories. They copy the master's.")
+		s.step("Start the other replicas on empty directories. They copy the master's.")
 	}
 	s.WayBack = "The old directory and file are unchanged, but lack what has happened since. To keep that, stop Gantry with SIGTERM, " +
 		"and start the Java broker on the new directory with the new file."

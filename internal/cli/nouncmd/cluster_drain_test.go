@@ -228,7 +228,7 @@ func TestDrainRefusesBadInput(t *testing.T) {
 		r.refuses("cluster drain", "BROKER is missing")
 		r.refuses("cluster drain broker-x", `"broker-x" is not registered`)
 		r.refuses("cluster undrain broker-x", `"broker-x" is not registered`)
-		r.refuses("cluster drain "+r.B.Addr(), "one member of broker broker-b")
+		r.refuses("cluster drain "+r.B.Addr(), "one replica of broker broker-b")
 		r.refuses("cluster drain broker-b --wait -1s", "--wait")
 		r.refuses("cluster drain broker-b --broker broker-a", "not among those")
 		r.prints("cluster undrain broker-b", "is not draining")
