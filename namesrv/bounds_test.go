@@ -34,8 +34,8 @@ func TestBounds(t *testing.T) {
 	}{
 		{"a third broker", []step{reg(master), reg(named("b", 1))}, named("c", 2), nil, "2 brokers", counts{1, 2, 2, 2, 4}},
 		{"a broker that is known", []step{reg(master), reg(named("b", 1))}, named("b", 3), nil, "", counts{1, 2, 2, 2, 4}},
-		{"a third member", []step{reg(master), reg(master.at(1, "127.0.0.1:1"))}, master.at(2, "127.0.0.1:2"), nil, "2 members", counts{1, 1, 2, 2, 2}},
-		{"a fourth member of all", []step{reg(master), reg(master.at(1, "127.0.0.1:1")), reg(named("b", 2))}, named("b", 3).at(1, "127.0.0.1:4"), nil, "3 members", counts{1, 2, 3, 2, 4}},
+		{"a third member", []step{reg(master), reg(master.at(1, "127.0.0.1:1"))}, master.at(2, "127.0.0.1:2"), nil, "2 masters and slaves", counts{1, 1, 2, 2, 2}},
+		{"a fourth member of all", []step{reg(master), reg(master.at(1, "127.0.0.1:1")), reg(named("b", 2))}, named("b", 3).at(1, "127.0.0.1:4"), nil, "3 masters and slaves", counts{1, 2, 3, 2, 4}},
 		{"a fourth topic", []step{reg(master.having(1, twoTopics("T1", "T2", "T3")...))}, master.having(2, twoTopics("T4", "T5")...), nil, "", counts{1, 1, 1, 3, 3}},
 		{"a sixth queue", []step{reg(master.having(1, twoTopics("T1", "T2", "T3")...))}, named("b", 1).having(1, twoTopics("T1", "T2", "T3")...), nil, "", counts{1, 2, 2, 3, 5}},
 		{"a mapping that fits", []step{reg(master)}, master.having(2), mapping("T1", 30), "", counts{1, 1, 1, 2, 2}},
