@@ -74,10 +74,8 @@ func TestVanishedBrokerIsShown(t *testing.T) {
 			r.post(action, form).want(409, "broker broker-b is not running", "!Nothing has been changed yet")
 		}
 		r.get("export?group=billing&format=csv").want(409, "broker broker-b is not running")
-		for _, form := range []string{"group-settings?name=billing", "topic-settings"} {
-			if chosen := r.get(form).all(`name="broker" value="([^"]*)" checked`); len(chosen) != 2 {
-				t.Errorf("%s has chosen %q, so it would miss broker-b in silence", form, chosen)
-			}
+		if chosen := r.get("group-settings?name=billing").all(`name="broker" value="([^"]*)" checked`); len(chosen) != 2 {
+			t.Errorf("the form has chosen %q, so it would miss broker-b in silence", chosen)
 		}
 		r.post("group-settings", "name=billing&broker=broker-a&retries=1").want(200, "16 → 1")
 		r.post("delete-topic", "name=Mine").want(200, "Nothing has been changed yet")

@@ -97,6 +97,14 @@ type brokerChoice struct {
 	Chosen, Lacks, Differs, Vanished bool
 }
 
+// reach returns that of a change of a name in the clusters of some brokers.
+func (k *kind[T]) reach(brokers []admin.Broker, name string) admin.Reach {
+	if k.Noun == "topic" {
+		return admin.Reach{Brokers: brokers, Topic: name}
+	}
+	return admin.Reach{Brokers: brokers}
+}
+
 // form shows the settings of the parameter "name" for a change, or without it the defaults for a
 // new one. They are those on the broker of the parameter "from", or on the first that has them.
 func (k *kind[T]) form(v *visit) {
@@ -132,10 +140,8 @@ func (k *kind[T]) form(v *visit) {
 		})
 	}
 	// A broker that has vanished is chosen too. So the change is refused unless the user leaves it out.
-	reach := admin.Reach{Brokers: home}
-	if k.Noun == "topic" && !isNew {
-		reach.Topic = name
-	}
+	reach := k.reach(home, name)
+	reach.Named = isNew && k.Noun == "topic"        // as for the command, a new topic need not be on every broker
 	vanished, _ := v.admin.Vanished(v.ctx(), reach) // Brokers has reported a name server that fails
 	for _, b := range vanished {
 		choices = append(choices, brokerChoice{Broker: admin.Broker{Cluster: b.Cluster, Name: b.Name}, Chosen: true, Vanished: true})

@@ -144,9 +144,6 @@ func (k kind[T]) create(f flags) action {
 			s.env.Note("%s %s exists on %s, where it stays as it is; the settings that no flag names are taken from there", k.Noun, name, model.Broker.Name)
 		}
 		if err := s.RequireAll(ctx, s.reach(admin.BrokersOf(copies), "")); admin.Partial(err) { // the plan refuses a broker without a master
-			if !*g.force {
-				return fmt.Errorf("nothing was created, because a broker would lack %s %s; --force or --broker creates it on the others:\n%v", k.Noun, name, err) // not wrapped: there is no partial result
-			}
 			s.env.Note("a broker will lack %s %s until this command is repeated: %v", k.Noun, name, err)
 		}
 		return k.change(ctx, s, g, slices.DeleteFunc(copies, func(c admin.Copy[T]) bool { return c.Exists }), apply)
