@@ -1,10 +1,9 @@
 package model
 
 import (
+	"maps"
 	"slices"
 	"time"
-
-	"github.com/gantrymq/gantry/internal/base"
 )
 
 // Pulled checks the response to a pull from an offset, which tells the reader to go on at next.
@@ -93,7 +92,7 @@ func (l *Ledger) CheckQueue(topic string, queueID int, found []Found, began time
 		}
 		newest[m.Key] = f.Offset + 1
 	}
-	for _, offset := range base.SortedKeys(q.acknowledged) {
+	for _, offset := range slices.Sorted(maps.Keys(q.acknowledged)) {
 		switch m := q.acknowledged[offset]; {
 		case got[offset] || !m.Answered.Before(began) || l.mayMemberLackLocked(m, logStart):
 		case !l.rules[topic].Compacted:

@@ -2,8 +2,8 @@ package model
 
 import (
 	"cmp"
-
-	"github.com/gantrymq/gantry/internal/base"
+	"maps"
+	"slices"
 )
 
 // An Excuse names a case in which a check accepts a loss or a failure that nobody has asked for. What ends by age,
@@ -101,7 +101,7 @@ func (l *Ledger) Use(e Excuse) {
 func (l *Ledger) Used() []Excuse {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return base.SortedKeys(l.used)
+	return slices.Sorted(maps.Keys(l.used))
 }
 
 // excuseLocked returns an excuse by which a member or a reader may lack a message, or "".
