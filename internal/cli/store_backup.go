@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/base/memlimit"
@@ -22,14 +21,14 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// copyJSON is a copy of a back-up.
+// copyJSON is a restore point, which the JSON keys call a copy.
 type copyJSON struct {
 	Copy              int64        `json:"copy"`
 	Timestamp         int64        `json:"copyTimestamp"`
 	MinPhysicalOffset int64        `json:"minPhysicalOffset"`
 	MaxPhysicalOffset int64        `json:"maxPhysicalOffset"`
 	Broker            string       `json:"broker,omitempty"`
-	Break             backup.Break `json:"break,omitempty"` // between this copy and the one before it
+	Break             backup.Break `json:"break,omitempty"` // between this restore point and the one before it
 }
 
 func jsonCopy(c *backup.Point) copyJSON {
@@ -103,16 +102,16 @@ func (a *app) storeBackup() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backup",
 		Short: "Copy a store to a directory or a bucket, also while its broker runs",
-		Long: `Adds a copy to the back-up at TARGET: the commit log, archived messages, topics,
-groups, offsets and users as of one moment. It uploads only what is new since the
-last copy, and changes nothing in DIR. Give the broker's own file with --config,
-which has its delay levels and says where its log and its archive are.
+		Long: `Adds a restore point to the back-up at TARGET: the commit log, archived messages,
+topics, groups, offsets and users as of one moment. It uploads only what is new
+since the last one, and changes nothing in DIR. Give the broker's own file with
+--config, which has its delay levels and says where its log and its archive are.
 
 TARGET is a directory or s3://BUCKET/PREFIX, and serves one broker or one replica
 group. It holds the passwords of the broker's users.
 
-Exits with 1 when the copy was made, but has damaged records or lacks archived
-messages, or messages have expired since the last copy.`,
+Exits with 1 when the restore point was added, but has damaged records or lacks
+archived messages, or messages have expired since the last one.`,
 		Example: "  gantry store backup ./data --out /mnt/backups/broker-a\n  gantry store backup ./data --config broker.conf --out s3://backups/broker-a",
 	}
 	arguments(cmd, "DIR")
@@ -150,16 +149,16 @@ func (a *app) printTaken(b *backup.Backup, t backup.Taken) (err error) {
 	if a.json {
 		err = a.printJSON(backupJSON{"summary", c, t.Point.LogEnd - t.LogFrom, t.Objects, t.Bytes, t.Notes, t.Damage, t.Lacks})
 	} else {
-		err = a.printLine("Copy %d of %s is in %s: %s of the log are new, and %s were written.", c.Copy, a.moment(c.Timestamp), b, bytesText(t.Point.LogEnd-t.LogFrom), bytesText(t.Bytes))
+		err = a.printLine("Restore point %d of %s is in %s: %s of the log are new, and %s were written.", c.Copy, a.moment(c.Timestamp), b, bytesText(t.Point.LogEnd-t.LogFrom), bytesText(t.Bytes))
 	}
 	for _, note := range slices.Concat(t.Notes, t.Lacks, t.Damage) {
 		a.note("%s", note)
 	}
 	if len(t.Damage) > 0 {
-		a.note("the damage is in the copy too; see gantry store verify and repair")
+		a.note("the damage is in the restore point too; see gantry store verify and repair")
 	}
 	if c.Break != "" {
-		a.note("the log from %d to %d expired before it was copied, so no moment since copy %d of %s can be restored; back up more often",
+		a.note("the log from %d to %d expired before it was copied, so no moment since restore point %d of %s can be restored; back up more often",
 			t.Before.LogEnd, c.MinPhysicalOffset, t.Before.Number, a.moment(t.Before.Moment()))
 	}
 	if c.Break != "" || len(t.Damage) > 0 || len(t.Lacks) > 0 {
@@ -192,9 +191,9 @@ func (a *app) storeRestore() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore",
 		Short: "Make a store from a back-up, as of any moment that it covers",
-		Long: `Makes a new store from the newest copy at TARGET, and verifies it. With --to it
-has every message that was stored by then and none that was stored later, and the
-topics, groups, offsets and users of the last copy before that time.
+		Long: `Makes a new store from the newest restore point at TARGET, and verifies it. With
+--to it has every message that was stored by then and none that was stored later,
+and the topics, groups, offsets and users of the last restore point before then.
 
 The store gets its name when it is complete; after an interruption, run the
 command again, and it goes on. Its broker never writes to a back-up from before
@@ -214,7 +213,7 @@ made but has holes or damaged records, or lacks archived messages.`,
 		case to.text != "" && cmd.Flags().Changed("copy"):
 			return usagef("--to and --copy exclude each other")
 		case cmd.Flags().Changed("copy") && o.Number < 1:
-			return usagef("--copy %d: copies have numbers from 1", o.Number)
+			return usagef("--copy %d: restore points have numbers from 1", o.Number)
 		case to.text != "":
 			o.Time = max(to.ms, 1)
 		}
@@ -233,7 +232,7 @@ made but has holes or damaged records, or lacks archived messages.`,
 			b.Archive, o.BrokerName = archive, brokerName
 			r, err := b.Restore(ctx, o)
 			if errors.Is(err, store.ErrCorrupt) {
-				err = fmt.Errorf("%w\nnothing was restored; gantry store backups check says which copies are damaged, and --copy restores another", err)
+				err = fmt.Errorf("%w\nnothing was restored; gantry store backups check says which restore points are damaged, and --copy restores another", err)
 			}
 			if errors.Is(err, backup.ErrNotCovered) {
 				return &exitError{exitFound, err}
@@ -250,7 +249,7 @@ made but has holes or damaged records, or lacks archived messages.`,
 	cmd.Flags().StringVar(&o.Out, "out", "", "the new store, a `directory` that does not exist or is empty")
 	cmd.Flags().Var(to, "to", "the moment, a `time` (ms, RFC 3339, -2h …)")
 	cmd.Flags().BoolVar(&o.ShareArchive, "share-archive", false, "let all but compaction topics read the original's archive, as it is now")
-	cmd.Flags().Int64Var(&o.Number, "copy", 0, "the `number` of the copy to restore")
+	cmd.Flags().Int64Var(&o.Number, "copy", 0, "the `number` of the restore point to use")
 	_ = cmd.MarkFlagDirname("out") // the flag exists
 	return cmd
 }
@@ -264,11 +263,11 @@ func (a *app) printRestored(o backup.RestoreOptions, r backup.Restored) (err err
 	case len(r.Damage) > 0:
 		err = a.printLine("%s is restored as of %s, but the store that was copied had damage.", o.Out, a.moment(r.Time))
 	case len(r.Lacks) > 0:
-		err = a.printLine("%s is restored as of %s, but copy %d lacks archived messages.", o.Out, a.moment(r.Time), r.Tables.Number)
+		err = a.printLine("%s is restored as of %s, but restore point %d lacks archived messages.", o.Out, a.moment(r.Time), r.Tables.Number)
 	default:
 		err = cmp.Or(
 			a.printLine("%s is restored as of %s, and verified: %s in %s, %s.", o.Out, a.moment(r.Time), plural(r.Messages, "message"), plural(r.Queues, "queue"), bytesText(r.LogEnd-r.LogStart)),
-			a.printLine("Its topics, groups, offsets and users are those of copy %d of %s.", r.Tables.Number, a.moment(r.Tables.Moment())))
+			a.printLine("Its topics, groups, offsets and users are those of restore point %d of %s.", r.Tables.Number, a.moment(r.Tables.Moment())))
 	}
 	if slices.ContainsFunc(o.Store.CommitLogDirs, func(dir string) bool { return filepath.Clean(dir) != filepath.Join(o.Out, "commitlog") }) {
 		a.note("the commit log is in %s; move it to storePathCommitLog, or remove that setting", filepath.Join(o.Out, "commitlog"))
@@ -277,7 +276,7 @@ func (a *app) printRestored(o backup.RestoreOptions, r backup.Restored) (err err
 		a.note("%s has %s; a broker with another archiveLocation or brokerName needs them moved", r.ArchiveDir, plural(r.Archived, "archived message"))
 	}
 	for _, topic := range r.Unconfigured {
-		a.note("topic %s was created and deleted between two copies; it has its messages, but default settings and no attributes", topic)
+		a.note("topic %s was created and deleted between two restore points; it has its messages, but default settings and no attributes", topic)
 	}
 	for _, topic := range r.Shared {
 		a.note("topic %s reads the original's archive, and lacks what has ended there since", topic)
@@ -286,7 +285,7 @@ func (a *app) printRestored(o backup.RestoreOptions, r backup.Restored) (err err
 		a.note("%s", detail)
 	}
 	if len(r.Holes) > 0 {
-		a.note("gantry store backups check says which copies are damaged, and --copy restores another")
+		a.note("gantry store backups check says which restore points are damaged, and --copy restores another")
 	}
 	if len(r.Damage) > 0 {
 		a.note("run gantry store repair on it before you start a broker")

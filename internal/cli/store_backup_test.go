@@ -38,21 +38,21 @@ func TestBackupAndRestore(t *testing.T) {
 		}
 		b.now = b.now.Add(time.Hour)
 	}
-	says(exitOK, "copies 1 to 3", "backups", "list", "/backup")
-	says(exitOK, "copy 2, log from 0", "backups", "list", "/backup", "--all")
-	says(exitOK, "OK: 3 copies", "backups", "check", "file:///backup")
+	says(exitOK, "restore points 1 to 3", "backups", "list", "/backup")
+	says(exitOK, "restore point 2, log from 0", "backups", "list", "/backup", "--all")
+	says(exitOK, "OK: 3 restore points", "backups", "check", "file:///backup")
 	says(exitOK, "verified: 30 messages", "restore", "/backup", "--out", "/newest")
 	says(exitOK, "", "diff", "/data", "/newest")
 	says(exitOK, "verified: 20 messages", "restore", "/backup", "--out", "/by-time", "--to", "-3h30m")
 	says(exitOK, `"messages":10`, "restore", "/backup", "--out", "/by-number", "--copy", "1", "--json")
 	says(exitFound, "it ends 30m0s earlier", "restore", "/backup", "--out", "/x", "--to", "-30m")
 	says(exitFailed, "was restored", "backup", "/newest", "--out", "/backup")
-	says(exitOK, "Would delete 2 copies", "backups", "prune", "/backup", "--keep", "1", "--dry-run")
+	says(exitOK, "Would delete 2 restore points", "backups", "prune", "/backup", "--keep", "1", "--dry-run")
 	// keeping.md, row 6
 	says(exitOK, "--before is "+b.now.AddDate(0, 0, -1).Format("2006-01-02T15:04:05"), "backups", "prune", "/backup", "--before", b.now.AddDate(0, 0, -1).Format("20060102150405"))
 	says(exitUsage, "is in the future", "backups", "prune", "/backup", "--before", b.now.AddDate(0, 0, 2).Format("20060102"))
-	says(exitOK, "Deleted 1 copy", "backups", "prune", "/backup", "--before", times[1])
-	says(exitFound, "it begins with copy 2", "restore", "/backup", "--out", "/x", "--to", times[0])
+	says(exitOK, "Deleted 1 restore point", "backups", "prune", "/backup", "--before", times[1])
+	says(exitFound, "it begins with restore point 2", "restore", "/backup", "--out", "/x", "--to", times[0])
 
 	if err := b.fs.MkdirAll("/data/config/topics/db"); err != nil {
 		t.Fatal(err)
@@ -61,9 +61,9 @@ func TestBackupAndRestore(t *testing.T) {
 	if err := vfs.WriteFileAtomic(b.fs, "/backup/copies/0000000000000000000/0000000000000000004", []byte("rot")); err != nil {
 		t.Fatal(err)
 	}
-	says(exitFound, "copy 4: ", "backups", "check", "/backup")
-	says(exitFound, "copy 3, log", "backups", "list", "/backup", "--all")
-	says(exitFound, "copy 4 is lost", "restore", "/backup", "--out", "/rest")
+	says(exitFound, "restore point 4: ", "backups", "check", "/backup")
+	says(exitFound, "restore point 3, log", "backups", "list", "/backup", "--all")
+	says(exitFound, "restore point 4 is lost", "restore", "/backup", "--out", "/rest")
 	says(exitOK, "", "diff", "/data", "/rest")
 	says(exitOK, "verified: 30 messages", "restore", "/backup", "--out", "/x", "--copy", "3")
 
@@ -94,7 +94,7 @@ func TestBackupHasTheArchiveOrNamesWhatItLacks(t *testing.T) {
 	}))
 	b.check(errors.Join(b.fs.Remove("/data/commitlog/00000000000000000000"), b.fs.Remove("/data/commitlog/00000000000000004096")))
 	b.check(vfs.WriteFileAtomic(b.fs, "/data/config/topics.json", []byte(`{"topicConfigTable":{"Orders":{"topicName":"Orders","attributes":{"archive.id":"`+oldGeneration+`"}}}}`)))
-	const lacks = "topic Orders, queue 0: the copy lacks the offsets 0 to 1"
+	const lacks = "topic Orders, queue 0: the restore point lacks the offsets 0 to 1"
 	for _, step := range []struct {
 		args string
 		code int
@@ -103,7 +103,7 @@ func TestBackupHasTheArchiveOrNamesWhatItLacks(t *testing.T) {
 		{"backup /data --out /backup", exitFound, lacks},
 		{"backups check /backup", exitFound, lacks},
 		{"restore /backup --out /a", exitFound, lacks},
-		{"backup /data --out /backup --set archiveLocation=/archive", exitOK, "Copy 2"},
+		{"backup /data --out /backup --set archiveLocation=/archive", exitOK, "Restore point 2"},
 		{"backups check /backup", exitOK, "OK"},
 		{"restore /backup --out /b", exitOK, "Broker-a+1 has 2 archived messages"},
 		{"restore /backup --out /c --set archiveLocation=/new --set brokerName=c", exitOK, "new/c has 2 archived messages"},

@@ -16,9 +16,9 @@ import (
 func (a *app) storeBackups() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "backups",
-		Short: "List, check and prune the copies of a back-up",
+		Short: "List, check and prune the restore points of a back-up",
 		Long: `These commands work on the TARGET of gantry store backup, or on a broker's
-backupLocation. They may run while copies are being added.`,
+backupLocation. They may run while restore points are being added.`,
 		Example: "  gantry store backups list /mnt/backups/broker-a",
 	}, a.backupsList(), a.backupsCheck(), a.backupsPrune())
 }
@@ -42,12 +42,12 @@ func (a *app) backupsList() *cobra.Command {
 	cmd := a.onBackup(&cobra.Command{
 		Use:   "list",
 		Short: "Show the moments that can be restored",
-		Long: `Prints a line for each unbroken series of copies, oldest first. Any moment of a
-series can be restored. Between two series messages were not copied.`,
+		Long: `Prints a line for each unbroken series of restore points, oldest first. Any moment
+of a series can be restored. Between two series messages were not copied.`,
 		Example: "  gantry store backups list s3://backups/broker-a\n  gantry store backups list --all --json /mnt/backups/broker-a",
 	}, func(ctx context.Context, b *backup.Backup) error {
 		if all {
-			return a.listCopies(ctx, b)
+			return a.listPoints(ctx, b)
 		}
 		list, err := b.List(ctx)
 		for i, s := range list {
@@ -58,12 +58,12 @@ series can be restored. Between two series messages were not copied.`,
 			if i > 0 {
 				err = cmp.Or(err, a.printBreak(s.First))
 			}
-			err = cmp.Or(err, a.printLine("%s to %s  copies %d to %d, the last with %s of log", a.moment(s.First.Moment()), a.moment(s.Last.Moment()),
+			err = cmp.Or(err, a.printLine("%s to %s  restore points %d to %d, the last with %s of log", a.moment(s.First.Moment()), a.moment(s.Last.Moment()),
 				s.First.Number, s.Last.Number, bytesText(s.Last.LogEnd-s.Last.LogStart)))
 		}
 		return err
 	})
-	cmd.Flags().BoolVar(&all, "all", false, "print a line for each copy")
+	cmd.Flags().BoolVar(&all, "all", false, "print a line for each restore point")
 	return cmd
 }
 
@@ -71,7 +71,7 @@ func (a *app) printBreak(after *backup.Point) error {
 	return a.printLine("  break: %s", after.Break.Cause())
 }
 
-func (a *app) listCopies(ctx context.Context, b *backup.Backup) error {
+func (a *app) listPoints(ctx context.Context, b *backup.Backup) error {
 	result := fmt.Errorf("%w in %s", backup.ErrEmpty, b)
 	for c, err := range b.Points(ctx) {
 		first := errors.Is(result, backup.ErrEmpty)
@@ -89,7 +89,7 @@ func (a *app) listCopies(ctx context.Context, b *backup.Backup) error {
 			if !first && c.Since == c.Number {
 				err = a.printBreak(c)
 			}
-			err = cmp.Or(err, a.printLine("%s  copy %d, log from %d to %d", a.moment(c.Moment()), c.Number, c.LogStart, c.LogEnd))
+			err = cmp.Or(err, a.printLine("%s  restore point %d, log from %d to %d", a.moment(c.Moment()), c.Number, c.LogStart, c.LogEnd))
 		}
 		if err != nil {
 			return err
@@ -109,8 +109,8 @@ func (a *app) backupsCheck() *cobra.Command {
 	return a.onBackup(&cobra.Command{
 		Use:   "check",
 		Short: "Read a whole back-up and verify its checksums and records",
-		Long: `Reads every object that a copy needs, and checks it and the records in it. A
-finding names the first copy that has the damage; later ones may share it.
+		Long: `Reads every object that a restore point needs, and checks it and the records in it.
+A finding names the first restore point that has the damage; later ones may share it.
 Exits with 1 when there is a finding.`,
 		Example: "  gantry store backups check s3://backups/broker-a",
 	}, func(ctx context.Context, b *backup.Backup) error {
@@ -122,7 +122,7 @@ Exits with 1 when there is a finding.`,
 			if a.json {
 				err = cmp.Or(err, a.printJSON(f))
 			} else {
-				err = cmp.Or(err, a.printLine("copy %d: %s", f.Point, f.Detail))
+				err = cmp.Or(err, a.printLine("restore point %d: %s", f.Point, f.Detail))
 			}
 		}
 		verdict := "OK"
@@ -132,7 +132,7 @@ Exits with 1 when there is a finding.`,
 		if a.json {
 			return cmp.Or(a.printJSON(backupCheckJSON{"summary", len(c.Findings), c.Points, c.Bytes}), err)
 		}
-		return cmp.Or(a.printLine("%s: %s with %s were read.", verdict, plural(c.Points, "copy"), bytesText(c.Bytes)), err)
+		return cmp.Or(a.printLine("%s: %s with %s were read.", verdict, plural(c.Points, "restore point"), bytesText(c.Bytes)), err)
 	})
 }
 
@@ -154,10 +154,10 @@ func (a *app) backupsPrune() *cobra.Command {
 	before := &timeFlag{a: a}
 	cmd := a.onBackup(&cobra.Command{
 		Use:   "prune",
-		Short: "Delete old copies, and what only they need",
-		Long: `Deletes the copies that are not needed for any moment from --before on, or all
-but the newest --keep. The newest copy always stays. What interrupted commands
-have left is deleted too. After an interruption every copy that is left is whole.
+		Short: "Delete old restore points, and what only they need",
+		Long: `Deletes the restore points that are not needed for any moment from --before on, or
+all but the newest --keep. The newest one always stays. What interrupted commands
+have left is deleted too. After an interruption every restore point left is whole.
 
 A broker stops pruning when a second one has used its back-up, or after it has
 gone back to an older log. This command lifts that hold.`,
@@ -168,7 +168,7 @@ gone back to an older log. This command lifts that hold.`,
 		}
 		if keep == 0 {
 			if err := base.CheckCutoff(before.ms, a.now()); err != nil {
-				return usagef("--before: %v; to keep only the newest copy, give --keep 1", err)
+				return usagef("--before: %v; to keep only the newest restore point, give --keep 1", err)
 			}
 			a.note("--before is %s", a.moment(before.ms))
 		}
@@ -200,10 +200,10 @@ gone back to an older log. This command lifts that hold.`,
 		if dryRun {
 			verb = "Would delete"
 		}
-		return a.printLine("%s %s: %s, %s. The oldest that stays is copy %d of %s.", verb, plural(p.Points, "copy"), plural(p.Objects, "object"), size, p.Oldest.Number, a.moment(p.Oldest.Moment()))
+		return a.printLine("%s %s: %s, %s. The oldest that stays is restore point %d of %s.", verb, plural(p.Points, "restore point"), plural(p.Objects, "object"), size, p.Oldest.Number, a.moment(p.Oldest.Moment()))
 	})
 	cmd.Flags().Var(before, "before", "moments before this `time` need not be restorable (ms, RFC 3339, -168h …)")
-	cmd.Flags().Int64Var(&keep, "keep", 0, "keep this `number` of copies")
+	cmd.Flags().Int64Var(&keep, "keep", 0, "keep this `number` of restore points")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "count, and delete nothing")
 	return cmd
 }

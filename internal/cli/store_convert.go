@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/base/memlimit"
@@ -37,7 +36,7 @@ new, ordinary one, which Gantry and a plain Java broker both open. Queue offsets
 consumer offsets, topics, groups, pending delays and timers, open transactions
 and popped messages carry over. Offset message ids change under DLedger.
 
-Several SOURCEs are members of one DLedger group; the most complete is chosen.
+Several SOURCEs are replicas of one DLedger group; the most complete is chosen.
 Give the broker's own file with --config. The lines to change in it are printed.
 
 The source is only read. The new store gets its name when it is complete and

@@ -355,7 +355,7 @@ var plants = []plant{
 	{ArchiveLacks, "", sharedArchive, loseSegment, []string{"queue 0, offsets 0 to 2", "giveUpArchive"}},
 	{ArchiveFails, "", blockedArchive, failToArchive, []string{"the archive of T", "archive verify /store/lock/archive --topic T"}},
 	{BackupBehind, "", blockedBackup, failToBackUp, []string{"broker-a fails", "backups list /store/lock/backup", `"critical"`}},
-	{BackupDamaged, "", ownBackup, loseManifest, []string{"is damaged", "copy 2: copies/", "backups check /backup"}},
+	{BackupDamaged, "", ownBackup, loseManifest, []string{"is damaged", "restore point 2: copies/", "backups check /backup"}},
 	{BackupHeld, "", ownBackup, holdBackup, []string{"is not pruned", "backups prune /backup --before -1h"}},
 	{LostUnarchived, "", blockedArchive, loseUnarchived, []string{"Lost on broker-a: 1,"}},
 	{ArchiveErased, "", sharedArchive, eraseAsACopy, []string{"Another broker has erased archived messages of T", "Lost on broker-a: 3,"}},

@@ -16,7 +16,7 @@ const (
 	restoreSummary = `Bring back a deleted topic, or ended messages, from the archive
 It undoes deleteTopic, and every purge whose messages the archive still has,
 which is for archiveUndoTime. It names the offsets that had not been archived.
-Consumers get the messages again after a reset of their offsets.`
+Consumers get the messages again after a seek.`
 
 	giveUpSummary = `List what the archive of a topic lacks, and give it up
 Readers get an error where a part of the archive is missing, until it is put back.

@@ -92,7 +92,7 @@ func (s *session) reset(ctx context.Context, r admin.Reset, dryRun bool) error {
 	return err
 }
 
-// noteUnmoved says what a reset that succeeded has left as it was.
+// noteUnmoved says what a seek that succeeded has left as it was.
 func (s *session) noteUnmoved(ctx context.Context, r admin.Reset, moves []admin.Move) {
 	if r.BackOnly && !slices.ContainsFunc(moves, func(m admin.Move) bool { return m.To != m.From }) {
 		s.env.Note("no offset was moved: with -f false a group only moves back")
@@ -100,7 +100,7 @@ func (s *session) noteUnmoved(ctx context.Context, r admin.Reset, moves []admin.
 	if message.IsLight(r.Topic) { // it has no route
 		return
 	}
-	brokers, _ := s.TopicBrokers(ctx, r.Topic) // the reset has just had this route
+	brokers, _ := s.TopicBrokers(ctx, r.Topic) // the seek has just had this route
 	for _, b := range brokers {
 		wasNamed := r.Cluster == "" || b.Cluster == r.Cluster
 		if wasNamed && !slices.ContainsFunc(moves, func(m admin.Move) bool { return m.BrokerName == b.Name }) {

@@ -72,7 +72,7 @@ func clusterDrain(f flags) action {
 		}
 		if err == nil {
 			s.text("\n%s\n", last.Verdict().String())
-			s.text("Stop all its members, then run \"gantry cluster retire %s\".\n", admin.ShellWord(name))
+			s.text("Stop all its replicas, then run \"gantry cluster retire %s\".\n", admin.ShellWord(name))
 		}
 		return err
 	}

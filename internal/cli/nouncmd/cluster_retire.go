@@ -15,7 +15,7 @@ those that have stopped, and those that stop within 15 minutes.`
 
 func clusterRetire(f flags) action {
 	keep := f.StringSlice("keep", nil, "for a scale-down: the `names` of the brokers that stay; needs -c")
-	replicas := f.number("replicas", "", 1, 64, "with --keep: how many members each of them has, its master included")
+	replicas := f.number("replicas", "", 1, 64, "with --keep: how many replicas each of them has, its master included")
 	onlyAt := parsed(f, "only-at", "", "PATTERN", "with --keep: only brokers whose addresses all match, such as 10.0.1.*", func(s string) (string, error) {
 		if _, err := path.Match(s, ""); err != nil || s == "" {
 			return "", errors.New("give an address, in which * stands for any text and ? for one character")
@@ -44,7 +44,7 @@ func clusterRetire(f flags) action {
 			return matches || *onlyAt == ""
 		})
 		if err == nil {
-			s.row(object{"shrunk": append([]string{}, shrunk...)}, "brokers with members to retire: %s\n", joined(shrunk))
+			s.row(object{"shrunk": append([]string{}, shrunk...)}, "brokers with replicas to retire: %s\n", joined(shrunk))
 		}
 		return err
 	}

@@ -1,9 +1,9 @@
 // Package backup backs a store up to a directory or a bucket, and restores it from there.
 //
-// A back-up is a numbered series of restore points, which the commands call copies. Each has the
-// commit log, the archived messages and config/ as of one moment, and shares with its predecessor
-// what has not changed. [Backup.Take] adds a restore point from outside a broker, [Continuous] from
-// inside. docs/internals/backup.md has the format and the crash argument.
+// A back-up is a numbered series of restore points. Each has the commit log, the archived messages
+// and config/ as of one moment, and shares with its predecessor what has not changed. [Backup.Take]
+// adds a restore point from outside a broker, [Continuous] from inside. docs/internals/backup.md
+// has the format and the crash argument.
 //
 // The methods of a Backup may be called concurrently, also by several processes.
 package backup
@@ -24,7 +24,7 @@ import (
 // ErrEmpty says that a location has no restore point.
 var ErrEmpty = errors.New("there is no back-up")
 
-var errMissing = errors.New("the object is missing; it was deleted, or its copy has just been pruned")
+var errMissing = errors.New("the object is missing; it was deleted, or its restore point has just been pruned")
 
 // readAttempts is how often an object is read before it counts as damaged.
 const readAttempts = 3
@@ -35,7 +35,7 @@ type Backup struct {
 	Progress func(store.Progress)
 	// Archive is the archive that Take reads and Restore writes. nil means the one in the store's directory.
 	Archive objects.Store
-	// Unconfirmed lets Take copy the messages of a group's member that too few replicas may have.
+	// Unconfirmed lets Take copy the messages of a replica that too few replicas may have.
 	Unconfirmed bool
 
 	codec

@@ -33,7 +33,7 @@ func (b *Backup) Check(ctx context.Context) (Checked, error) {
 	}
 	var mu sync.Mutex
 	var all Checked
-	progress := b.meter("checking", newest-oldest+1, "copies")
+	progress := b.meter("checking", newest-oldest+1, "restore points")
 	err = base.Parallel(ctx, b.workers, int(newest-oldest+1), func(_, i int) error {
 		c := pointCheck{Backup: b, number: oldest + int64(i), isNewest: oldest+int64(i) == newest}
 		err := c.run(ctx)
@@ -93,7 +93,7 @@ func (k *pointCheck) run(ctx context.Context) error {
 	case err != nil:
 		before = nil
 	case before.ID != c.Previous:
-		k.found("it does not follow the copy before it, which a writer has left after that number was pruned; prune again")
+		k.found("it does not follow the restore point before it, which a writer has left after that number was pruned; prune again")
 		before = nil
 	}
 	for _, t := range c.Tables {

@@ -144,7 +144,7 @@ func (b *Backup) chooseBracket(ctx context.Context, periods []period, ms int64) 
 		return steady[0], nil
 	}
 	if len(all) == 0 {
-		return bracket{}, fmt.Errorf("%w: no copy is of that time, and the broker's clock has gone back before copy %d; gantry store backups list --all shows their times",
+		return bracket{}, fmt.Errorf("%w: no restore point is of that time, and the broker's clock has gone back before restore point %d; gantry store backups list --all shows their times",
 			ErrNotCovered, periods[len(periods)-1].first)
 	}
 	// If no other period has a time within the bracket, the broker was only stopped there.
@@ -155,7 +155,7 @@ func (b *Backup) chooseBracket(ctx context.Context, periods []period, ms int64) 
 	if len(all) == 1 && !slices.ContainsFunc(periods, contradicts) {
 		return k, nil
 	}
-	return bracket{}, errUnclear(fmt.Sprintf("the broker's clock was wrong, and has gone back before copy %d", periods[len(periods)-1].first), all...)
+	return bracket{}, errUnclear(fmt.Sprintf("the broker's clock was wrong, and has gone back before restore point %d", periods[len(periods)-1].first), all...)
 }
 
 // errUnclear refuses a moment that cannot be told from others, and offers the restore points around it.

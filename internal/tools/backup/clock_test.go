@@ -48,7 +48,7 @@ func TestRestoreAfterAClockThatWasAhead(t *testing.T) {
 
 				wantLines(t, contentsOn(t, b.restore(RestoreOptions{Time: early}), 0), first)
 				wantLines(t, contentsOn(t, b.restore(RestoreOptions{Time: quiet}), 0), all)
-				b.wantUnclear(amidSends, "store times", "--copy among copy")
+				b.wantUnclear(amidSends, "store times", "--copy among restore point")
 				if _, _, err := b.tryRestore(RestoreOptions{Time: s.clock.Load() + 60_000}); !errors.Is(err, ErrNotCovered) {
 					t.Errorf("a moment after the newest copy: %v", err)
 				}

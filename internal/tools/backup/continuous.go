@@ -271,7 +271,7 @@ func (l *loop) addPoint(ctx context.Context, epoch int32, goesOn bool) error {
 	l.master.isStopping = !goesOn
 	added, err := l.attempt(ctx)
 	if errors.Is(err, errOvertaken) {
-		l.Log.Warn("another writer has added a copy to the back-up; two brokers must not share one", "backup", l.backup.String())
+		l.Log.Warn("another writer has added a restore point to the back-up; two brokers must not share one", "backup", l.backup.String())
 	}
 	if errors.Is(err, errOvertaken) || errors.Is(err, errDamaged) || errors.Is(err, errExpired) {
 		added, err = l.attempt(ctx)
@@ -359,7 +359,7 @@ func (l *loop) attempt(ctx context.Context) (Added, error) {
 		l.Log.Error("the back-up has copied damaged records", "backup", l.backup.String(), "err", damage)
 	}
 	if m.ClockSince == m.Number {
-		l.Log.Warn("the clock has gone back; a moment that it shows twice is restored by the number of its copy", "backup", l.backup.String(), "copy", m.Number, "clock", base.Time(m.Moment()))
+		l.Log.Warn("the clock has gone back; a moment that it shows twice is restored by the number of its restore point", "backup", l.backup.String(), "copy", m.Number, "clock", base.Time(m.Moment()))
 	}
 	if t.addedAt.IsZero() {
 		l.Log.Info("backing up continuously", "backup", l.backup.String(), "copy", m.Number, "bytes", added.Bytes)

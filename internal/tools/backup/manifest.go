@@ -238,7 +238,7 @@ func (c *Point) pieceAt(pos int64) (Piece, error) {
 			return p, nil
 		}
 	}
-	return Piece{}, fmt.Errorf("position %d is outside copy %d", pos, c.Number)
+	return Piece{}, fmt.Errorf("position %d is outside restore point %d", pos, c.Number)
 }
 
 // hasFrame reports whether a frame of a pack is one of the restore point's tables or tail.
@@ -278,7 +278,7 @@ func parseManifest(data []byte, number int64) (*Point, error) {
 	case err != nil:
 		return nil, err
 	case c.Version != version || c.Number != number || c.Since < 1 || c.Since > number:
-		return nil, fmt.Errorf("it is no manifest of copy %d", number)
+		return nil, fmt.Errorf("it is no manifest of restore point %d", number)
 	}
 	return c, cmp.Or(c.checkLog(), c.checkTables())
 }

@@ -43,7 +43,7 @@ func (b *Backup) plan(ctx context.Context, o RestoreOptions) (*plan, error) {
 		return b.planTime(ctx, o.Time, o.Store.Now())
 	case o.Number != 0:
 		if c, err = b.Point(ctx, o.Number); errors.Is(err, objects.ErrNotFound) {
-			return nil, fmt.Errorf("%w: %s has no copy %d", ErrNotCovered, b, o.Number)
+			return nil, fmt.Errorf("%w: %s has no restore point %d", ErrNotCovered, b, o.Number)
 		}
 	default:
 		return b.planNewest(ctx)
@@ -55,7 +55,7 @@ func (b *Backup) plan(ctx context.Context, o RestoreOptions) (*plan, error) {
 }
 
 func (c *Point) describe() string {
-	return fmt.Sprintf("copy %d of %s", c.Number, base.Time(c.Moment()).Format("2006-01-02T15:04:05.000Z07:00"))
+	return fmt.Sprintf("restore point %d of %s", c.Number, base.Time(c.Moment()).Format("2006-01-02T15:04:05.000Z07:00"))
 }
 
 // planTime takes the last restore point up to a time, and from later ones the records that were stored by then.

@@ -53,11 +53,11 @@ func (r *restore) readTable(ctx context.Context, c *Point, t Table) (content []b
 			continue
 		}
 		if err == nil {
-			r.noteHole(fmt.Sprintf("%s of copy %d is lost, and that of %s takes its place: %v", t.Name, c.Number, other.describe(), damage))
+			r.noteHole(fmt.Sprintf("%s of restore point %d is lost, and that of %s takes its place: %v", t.Name, c.Number, other.describe(), damage))
 		}
 		return content, err == nil, err
 	}
-	r.noteHole(fmt.Sprintf("%s of copy %d is lost: %v", t.Name, c.Number, damage))
+	r.noteHole(fmt.Sprintf("%s of restore point %d is lost: %v", t.Name, c.Number, damage))
 	return nil, false, nil
 }
 
@@ -146,7 +146,7 @@ func lostManifests(c *Point, wanted int64) []string {
 	if c.Number >= wanted {
 		return nil
 	}
-	return []string{fmt.Sprintf("copy %d is lost, because %s is missing or damaged; %s takes its place", wanted, manifestName(wanted), c.describe())}
+	return []string{fmt.Sprintf("restore point %d is lost, because %s is missing or damaged; %s takes its place", wanted, manifestName(wanted), c.describe())}
 }
 
 // A holedLog is the log of a restore point, with zeros where the back-up has lost it.

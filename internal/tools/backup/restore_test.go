@@ -42,7 +42,7 @@ func TestEveryTimeHasItsMessagesAndTheLastTables(t *testing.T) {
 		}
 	}
 	for o, says := range map[*RestoreOptions]string{
-		{Time: points[0].Time - 1}: "it begins with copy 1", {Time: points[5].Time + 1}: "it ends 1ms earlier", {Number: 7}: "no copy 7",
+		{Time: points[0].Time - 1}: "it begins with restore point 1", {Time: points[5].Time + 1}: "it ends 1ms earlier", {Number: 7}: "no restore point 7",
 	} {
 		disk, _, err := b.tryRestore(*o)
 		if entries, _ := disk.List("/"); !errors.Is(err, ErrNotCovered) || len(entries) > 0 {
@@ -368,10 +368,10 @@ func TestRestoreFindsLostPartsInOtherPoints(t *testing.T) {
 		log            int
 		offsets, holes string
 	}{
-		{points[1].packName(), RestoreOptions{Number: 2}, 2, "1", "offsets.json of copy 2 is lost, and that of copy 1"},
-		{points[0].packName(), RestoreOptions{Number: 1}, 1, "missing", "offsets.json of copy 1 is lost: "},
-		{manifestName(3), RestoreOptions{}, 2, "2", "copy 3 is lost"},
-		{manifestName(2), RestoreOptions{Time: points[1].Time}, 2, "1", "copy 2 is lost"},
+		{points[1].packName(), RestoreOptions{Number: 2}, 2, "1", "offsets.json of restore point 2 is lost, and that of restore point 1"},
+		{points[0].packName(), RestoreOptions{Number: 1}, 1, "missing", "offsets.json of restore point 1 is lost: "},
+		{manifestName(3), RestoreOptions{}, 2, "2", "restore point 3 is lost"},
+		{manifestName(2), RestoreOptions{Time: points[1].Time}, 2, "1", "restore point 2 is lost"},
 	} {
 		b := start.clone()
 		b.spoil(c.object, map[bool]string{true: "deleted", false: "flipped"}[strings.HasPrefix(c.object, packsDir)])

@@ -102,7 +102,7 @@ func (l *loop) addLastPoint(ctx context.Context, epoch int32) error {
 		err = l.addPoint(ctx, epoch, false)
 	}
 	if errors.Is(err, errNotStalled) {
-		l.Log.Warn("another writer has just added a copy to the back-up, so this broker adds no last copy; the back-up may lack its last messages until the next start", "backup", l.backup.String())
+		l.Log.Warn("another writer has just added a restore point to the back-up, so this broker adds no last one; the back-up may lack its last messages until the next start", "backup", l.backup.String())
 	}
 	return err
 }
@@ -151,7 +151,7 @@ func (l *loop) hold(ctx context.Context, head *Point) error {
 	if err := l.backup.objects.Create(ctx, holdsDir+formatNumber(head.Number), []byte(holdText)); err != nil {
 		return err
 	}
-	l.Log.Warn("the back-up has copies of another broker or of a log that this one has lost, so no broker prunes it; gantry store backups prune lifts that hold",
+	l.Log.Warn("the back-up has restore points of another broker or of a log that this one has lost, so no broker prunes it; gantry store backups prune lifts that hold",
 		"backup", l.backup.String(), "copy", head.Number)
 	return nil
 }

@@ -75,7 +75,7 @@ func TestCopyThatStopsAtOnceWritesNoPoint(t *testing.T) {
 				if st := original.Status(); st.Failures+st.Breaks > 0 {
 					t.Errorf("the original has %+v", st)
 				}
-				twin.wantLogged("adds no last copy")
+				twin.wantLogged("adds no last one")
 			})
 		})
 	}

@@ -98,7 +98,7 @@ func (w *taker) examineHead(ctx context.Context) error {
 		return nil
 	})
 	if len(damaged)+len(w.missing) > 0 {
-		w.note(fmt.Errorf("copy %d has missing or damaged objects, so their content is uploaded again; see gantry store backups check", head.Number))
+		w.note(fmt.Errorf("restore point %d has missing or damaged objects, so their content is uploaded again; see gantry store backups check", head.Number))
 	}
 	return err
 }
@@ -199,8 +199,8 @@ func (t *logTail) advance() error {
 	}
 }
 
-// isMember reports whether the store in dir belongs to a replica group.
-func isMember(fsys vfs.FS, dir string) bool {
+// isReplica reports whether the store in dir belongs to a replica group.
+func isReplica(fsys vfs.FS, dir string) bool {
 	return has(fsys, dir, statefile.Replicas.Rel()) || has(fsys, dir, checkpoint.EpochsName) || has(fsys, dir, checkpoint.ReadLimitName)
 }
 
@@ -224,7 +224,7 @@ func (w *writer) awaitConfirmed(ctx context.Context, dir string, m *draft) error
 			_ = m.log.with(pos, vfs.File.Sync)
 		}
 	}
-	if !isMember(fsys, dir) || w.Unconfirmed {
+	if !isReplica(fsys, dir) || w.Unconfirmed {
 		return nil
 	}
 	waited := w.meter("waiting until the replicas have confirmed the log", 0, "polls")
@@ -245,13 +245,13 @@ func (w *writer) awaitConfirmed(ctx context.Context, dir string, m *draft) error
 	// after a crash so may acknowledged messages.
 	_, confirmed, err := confirmedOnDisk(fsys, dir)
 	if err == nil && confirmed < m.LogEnd {
-		err = fmt.Errorf("%s is a stopped member of a replica group, and its log from %d to %d is not known to be confirmed; "+
-			"back up a running member, or take these messages too with --unconfirmed", dir, confirmed, m.LogEnd)
+		err = fmt.Errorf("%s is a stopped replica, and its log from %d to %d is not known to be confirmed; "+
+			"back up a running replica, or take these messages too with --unconfirmed", dir, confirmed, m.LogEnd)
 	}
 	return err
 }
 
-// confirmedOnDisk returns the two signs of how far a member's log is confirmed: its dispatcher stops
+// confirmedOnDisk returns the two signs of how far a replica's log is confirmed: its dispatcher stops
 // at the confirm offset, and it may have saved that. The files of a Java broker do not tell.
 func confirmedOnDisk(fsys vfs.FS, dir string) (dispatched, limit int64, err error) {
 	f, err := checkpoint.Open(fsys, filepath.Join(dir, checkpoint.FileName), base.NewClock())
@@ -281,7 +281,7 @@ func notesOn(fsys vfs.FS, dir string) (notes []string) {
 		}
 	}
 	if has(fsys, dir, checkpoint.EpochsName) && !has(fsys, dir, checkpoint.ReadLimitName) {
-		notes = append(notes, "the store does not say how far its log is confirmed; if it is still under a controller, the copy may have messages that a fail-over drops")
+		notes = append(notes, "the store does not say how far its log is confirmed; if it is still under a controller, the restore point may have messages that a fail-over drops")
 	}
 	return notes
 }

@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	errOvertaken = errors.New("another writer has added a copy meanwhile; if that goes on, two brokers use this back-up, and each needs its own")
+	errOvertaken = errors.New("another writer has added a restore point meanwhile; if that goes on, two brokers use this back-up, and each needs its own")
 	errLogCut    = errors.New("the end of the log was cut off while it was copied")
 )
 

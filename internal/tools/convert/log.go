@@ -128,7 +128,7 @@ func (p *logPass) readPlain(ctx context.Context) error {
 				cmp.Or(it.Why(), "zeros stand in the place of a record"), it.To)
 		default:
 			if files := p.entries.files; len(files) > 0 && it.From != files[0].Start {
-				return p.corruptf(it.From, "the ordinary log ends at position %d (%s), but DLedger's begins at %d; convert another member of the group",
+				return p.corruptf(it.From, "the ordinary log ends at position %d (%s), but DLedger's begins at %d; convert another replica of the group",
 					it.From, cmp.Or(it.Why(), "no record follows"), files[0].Start)
 			}
 			p.endAt(it.From, it.Reason)
@@ -160,7 +160,7 @@ func (p *logPass) readEntries(ctx context.Context) error {
 	}
 	p.endAt(tail.End, tail.Reason)
 	if tail.Last.Index < p.state.Committed {
-		p.report.obstacle(obstacleLostTail, "%s: the log ends after entry %d (%v), but entries up to %d were committed; another member may have them",
+		p.report.obstacle(obstacleLostTail, "%s: the log ends after entry %d (%v), but entries up to %d were committed; another replica may have them",
 			p.place(tail.End), tail.Last.Index, cmp.Or(tail.Reason, errors.New("no entry follows")), p.state.Committed)
 	}
 	if n := p.report.AfterCommitted; n > 0 {

@@ -34,12 +34,12 @@ func choose(ctx context.Context, sources []*source) (*source, error) {
 	var members []member
 	for i, s := range sources {
 		if !s.isDLedger() {
-			return nil, fmt.Errorf("%s has no DLedger log; several sources must be members of one DLedger group", s.dir)
+			return nil, fmt.Errorf("%s has no DLedger log; several sources must be replicas of one DLedger group", s.dir)
 		}
 		if twin := slices.IndexFunc(members, func(m member) bool { return m.id() == s.id() }); twin >= 0 {
-			return nil, fmt.Errorf("%s and %s are both member %s; name each member of one group once", members[twin].dir, s.dir, s.id())
+			return nil, fmt.Errorf("%s and %s are both replica %s; name each replica of one group once", members[twin].dir, s.dir, s.id())
 		}
-		s.store.Progress(store.Progress{Step: "comparing the members", Done: int64(i), Total: int64(len(sources)), Unit: "members"})
+		s.store.Progress(store.Progress{Step: "comparing the replicas", Done: int64(i), Total: int64(len(sources)), Unit: "replicas"})
 		m, err := readMember(ctx, s)
 		if err != nil {
 			return nil, adviseOtherMember(err)
@@ -68,7 +68,7 @@ func choose(ctx context.Context, sources []*source) (*source, error) {
 // adviseOtherMember adds the way out to an error about a damaged DLedger log.
 func adviseOtherMember(err error) error {
 	if errors.Is(err, base.ErrCorrupt) {
-		return fmt.Errorf("%w; leave this member out, and convert the others of its group", err)
+		return fmt.Errorf("%w; leave this replica out, and convert the others of its group", err)
 	}
 	return err
 }
@@ -104,11 +104,11 @@ func (m member) advantage(next member) string {
 	case m.last.Index > next.last.Index:
 		return fmt.Sprintf("its last entry has the highest index, %d, of the highest term, %d", m.last.Index, m.last.Term)
 	case m.votes > next.votes:
-		return "no member has a later entry, and it was voted leader"
+		return "no replica has a later entry, and it was voted leader"
 	case m.state.Committed > next.state.Committed:
-		return "no member has a later entry, and it knows of the latest commit"
+		return "no replica has a later entry, and it knows of the latest commit"
 	}
-	return "no member has a later entry, and it was named first"
+	return "no replica has a later entry, and it was named first"
 }
 
 // compare checks the entries in the last file of other against m's. Raft lets two logs differ
@@ -132,7 +132,7 @@ func (m member) compare(ctx context.Context, other member) error {
 		case own == e && (e.Empty() || bytes.Equal(v.Record(), ownView.Record())):
 			return nil
 		case e.Index <= other.state.Committed || e.Term == m.last.Term || own.Index == e.Index && own.Term == e.Term:
-			return other.corruptf(e.Position, "the members disagree: entry %d of term %d differs from %s; they are not of one group, or one is damaged; check each alone with --dry-run",
+			return other.corruptf(e.Position, "the replicas disagree: entry %d of term %d differs from %s; they are not of one group, or one is damaged; check each alone with --dry-run",
 				e.Index, e.Term, m.place(e.Position))
 		}
 		dropped++
@@ -154,13 +154,13 @@ func judgeMajority(s *source, given int) {
 	follower := s.state.VotedFor != "" && s.state.VotedFor != s.id()
 	switch {
 	case follower && given == 1:
-		s.report.obstacle(obstacleMinority, "%s was a follower (it voted for %s), and may lack acknowledged messages; name the other members too", s.dir, s.state.VotedFor)
+		s.report.obstacle(obstacleMinority, "%s was a follower (it voted for %s), and may lack acknowledged messages; name the other replicas too", s.dir, s.state.VotedFor)
 	case (s.crashed || follower) && given <= size/2:
-		s.report.obstacle(obstacleMinority, "%d of %d members are no majority, and the others may have acknowledged messages that %s lacks; name them too", given, size, s.dir)
+		s.report.obstacle(obstacleMinority, "%d of %d replicas are no majority, and the others may have acknowledged messages that %s lacks; name them too", given, size, s.dir)
 	case s.crashed && given == 1 && size == 0:
-		s.report.obstacle(obstacleMinority, "%s has crashed, and other members may have acknowledged messages that it lacks; name them too, or show with --config that it was alone", s.dir)
+		s.report.obstacle(obstacleMinority, "%s has crashed, and other replicas may have acknowledged messages that it lacks; name them too, or show with --config that it was alone", s.dir)
 	case given == 1 && size != 1:
-		s.report.note("Only one member was read. Unless it was the last leader, name a majority of its group.")
+		s.report.note("Only one replica was read. Unless it was the last leader, name a majority of its group.")
 	}
 	if follower {
 		s.report.note("%s was a follower: its topics, groups and offsets are copies that lag by some seconds, so consumers may get messages again. Create the newest topics and groups again if they are missing.", s.dir)

@@ -124,7 +124,7 @@ func (s *source) listLogs(all []string) (err error) {
 			if rel, relErr := filepath.Rel(root, dir); root != "" && relErr == nil && filepath.IsLocal(rel) {
 				dir = filepath.Join(s.dir, rel)
 			} else if len(all) > 1 {
-				err = fmt.Errorf("the log in %s cannot be that of several members; link each member's log into its store, and leave the setting out", dir)
+				err = fmt.Errorf("the log in %s cannot be that of several replicas; link each replica's log into its store, and leave the setting out", dir)
 			}
 			if dir = filepath.Clean(dir); !slices.Contains(paths, dir) {
 				paths = append(paths, dir)
