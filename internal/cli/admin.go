@@ -2,12 +2,12 @@ package cli
 
 import (
 	"errors"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/cli/admincmd"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/client"
 )
 
@@ -23,20 +23,14 @@ doctor has a finding, and with 3 when a server refuses or does not answer.
 
 "gantry topic", "gantry group" and the others of "gantry --help" do the common jobs
 in fewer words, and their updates change only what they name.`,
-		PersistentPreRunE: func(*cobra.Command, []string) error {
-			if cf.timeout <= 0 {
-				return usagef("--timeout %v is not positive", cf.timeout)
-			}
-			return nil
-		},
 		Example: "  gantry admin topicList -n 127.0.0.1:9876\n  gantry admin consumerProgress -g billing",
 	}
 	cmd.FParseErrWhitelist.UnknownFlags = true // a mistyped verb is reported, not its flags
 	cmd.Flags().StringVarP(&cf.namesrv, "namesrvAddr", "n", "", "mqadmin's name for --namesrv `ADDR`")
 	cf.add(cmd)
-	cmd.Flags().DurationVar(&cf.timeout, "timeout", 5*time.Second, "how long a server may take for one request")
 	cmd.PersistentFlags().AddFlagSet(cmd.Flags())
-	admincmd.Add(cmd, a.adminEnv(&cf))
+	cf.addTimeout(cmd)
+	admincmd.Add(cmd, a.verbEnv(&cf))
 	for _, verb := range cmd.Commands() {
 		if verb.Flags().ShorthandLookup("v") != nil { // mqadmin's -v hides the global one
 			verb.Flags().BoolVar(&a.verbose, "verbose", false, "log what happens to the standard error")
@@ -45,17 +39,18 @@ in fewer words, and their updates change only what they name.`,
 	return group(cmd)
 }
 
-func (a *app) adminEnv(cf *clientFlags) admincmd.Env {
-	return admincmd.Env{
-		Input: a.input, Out: a.console, Note: a.note, Now: a.now, JSON: &a.json, ScreenRows: a.height, Origin: a.origin, Reach: a.reach,
+func (a *app) verbEnv(cf *clientFlags) verbs.Env {
+	return verbs.Env{
+		In: a.stdin, Input: a.input, Out: a.console, Note: a.note, Now: a.now, JSON: &a.json, ScreenRows: a.height, Reach: a.reach,
+		Context: func() string { return a.context },
 		Connect: func() (*client.Client, error) { return a.connect(cf) },
-		Exit:    func(err error) error { return adminExit(a.forgiveBrokers(err)) },
+		Exit:    func(err error) error { return verbExit(a.forgiveBrokers(err)) },
 	}
 }
 
-// adminExit gives the error of a verb its exit code.
-func adminExit(err error) error {
-	if _, wrong := errors.AsType[admincmd.UsageError](err); wrong {
+// verbExit gives the error of a verb its exit code.
+func verbExit(err error) error {
+	if verbs.IsUsage(err) {
 		return &exitError{exitUsage, err}
 	}
 	if errors.Is(err, admincmd.ErrFindings) {

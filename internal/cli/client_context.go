@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -109,15 +108,6 @@ func (f *clientFlags) take(name string, c contexts.Context) {
 		f.certificate, f.key, f.passwordFile = c.Cert, c.Key, cmp.Or(f.passwordFile, c.KeyPasswordFile)
 	}
 	f.tls = f.tls || c.TLS
-}
-
-// origin tells people which name servers the command asks, and by which context.
-func (a *app) origin(nameServers []string) string {
-	servers := "name server " + strings.Join(nameServers, ";")
-	if a.context == "" {
-		return servers
-	}
-	return fmt.Sprintf("context %s, %s", a.context, servers)
 }
 
 // reach returns the flags by which a command that is printed reaches the cluster of this one. -n would

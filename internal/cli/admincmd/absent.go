@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 )
 
 const noRocksDB = `"gantry store convert" turns a directory with RocksDB into one with JSON files; "gantry admin exportMetadata" gets topics and groups from a running broker`
@@ -19,12 +21,14 @@ var absentVerbs = map[string]string{
 }
 
 // addAbsent adds hidden commands that fail with those texts, whatever their flags.
-func addAbsent(parent *cobra.Command, env Env) {
+func addAbsent(parent *cobra.Command, env verbs.Env) {
 	for name, advice := range absentVerbs {
 		parent.AddCommand(&cobra.Command{
 			Use: name, Short: "Not available", Long: strings.ReplaceAll(advice, "; ", ";\n") + ".", Example: "  gantry admin " + name,
 			Hidden: true, DisableFlagParsing: true,
-			RunE: func(*cobra.Command, []string) error { return env.Exit(usagef("%s is not available: %s", name, advice)) },
+			RunE: func(*cobra.Command, []string) error {
+				return env.Exit(verbs.Usagef("%s is not available: %s", name, advice))
+			},
 		})
 	}
 }

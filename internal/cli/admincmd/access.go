@@ -13,7 +13,7 @@ type extFields = map[string]string
 // done is mqadmin's text before the address.
 func (s *session) changeAccess(ctx context.Context, where target, done string, c admin.AccessChange) error {
 	return s.onBrokers(ctx, where, func(b admin.Broker) error {
-		return s.report(s.sendChange(ctx, b.Addr, c), object{"brokerAddr": b.Addr}, "%s %s success.\n", done, b.Addr)
+		return s.Report(s.sendChange(ctx, b.Addr, c), object{"brokerAddr": b.Addr}, "%s %s success.\n", done, b.Addr)
 	})
 }
 
@@ -21,7 +21,7 @@ func (s *session) changeAccess(ctx context.Context, where target, done string, c
 func (s *session) sendChange(ctx context.Context, addr string, c admin.AccessChange) error {
 	warning, err := s.ChangeAccess(ctx, addr, c)
 	if warning != "" {
-		s.env.Note("warning of %s: %s", addr, warning)
+		s.Note("warning of %s: %s", addr, warning)
 	}
 	return err
 }
@@ -39,7 +39,7 @@ func putRow[T any](ctx context.Context, s *session, t admin.AccessTable[T], addr
 func copyRows[T any](ctx context.Context, s *session, t admin.AccessTable[T], rows []T, from, to string) error {
 	return admin.Each(rows, func(row T) error {
 		_, err := putRow(ctx, s, t, to, row)
-		return s.report(err, object{t.Field: t.Key(row), "from": from, "to": to}, "copy %s of %s from %s to %s success.\n", t.Noun, t.Key(row), from, to)
+		return s.Report(err, object{t.Field: t.Key(row), "from": from, "to": to}, "copy %s of %s from %s to %s success.\n", t.Noun, t.Key(row), from, to)
 	})
 }
 

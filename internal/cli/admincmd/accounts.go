@@ -48,7 +48,7 @@ func deleteAccount(f flags) action {
 	return func(ctx context.Context, s *session) error {
 		err := s.changeAccess(ctx, where, "delete plain access config account from", admin.AccessChange{Code: access.ReqDeleteAccount, Fields: extFields{"accessKey": *key}})
 		if err == nil {
-			s.text("account's accesskey is:%s\n", *key)
+			s.Text("account's accesskey is:%s\n", *key)
 		}
 		return err
 	}
@@ -74,7 +74,7 @@ func getAccounts(f flags) action {
 			for i := range list.Accounts {
 				list.Accounts[i].SecretKey = mask(list.Accounts[i].SecretKey)
 			}
-			s.row(object{"brokerAddr": b.Addr, "globalWhiteAddrs": list.White, "plainAccessConfigs": list.Accounts},
+			s.Row(object{"brokerAddr": b.Addr, "globalWhiteAddrs": list.White, "plainAccessConfigs": list.Accounts},
 				"\nglobalWhiteRemoteAddresses: %s\n\naccounts:\n", listOr(list.White, "[]"))
 			for _, a := range list.Accounts {
 				s.showAccount(a)
@@ -90,9 +90,9 @@ func (s *session) showAccount(a access.Account) {
 		{"defaultTopicPerm", a.DefaultTopicPerm}, {"defaultGroupPerm", a.DefaultGroupPerm},
 		{"topicPerms", listOr(a.TopicPerms, "")}, {"groupPerms", listOr(a.GroupPerms, "")},
 	} {
-		s.text("  %-18s: %s\n", line[0], line[1])
+		s.Text("  %-18s: %s\n", line[0], line[1])
 	}
-	s.text("\n")
+	s.Text("\n")
 }
 
 const accountVersionFormat = "%-16s  %-22s  %-22s  %-20s  %-22v  %-22s\n"
@@ -103,11 +103,11 @@ func accountVersions(f flags) action {
 		of := "broker"
 		if !where.single() {
 			of = "cluster"
-			s.text(accountVersionFormat, "#Cluster Name", "#Broker Name", "#Broker Addr", "#AclFilePath", "#AclConfigVersionNum", "#AclLastUpdateTime")
+			s.Text(accountVersionFormat, "#Cluster Name", "#Broker Name", "#Broker Addr", "#AclFilePath", "#AclConfigVersionNum", "#AclLastUpdateTime")
 		}
 		err := s.onMasters(ctx, where, func(b admin.Broker) error { return s.showAccountVersions(ctx, b.Addr) })
 		if err == nil {
-			s.text("get %s's plain access config version success.\n", of)
+			s.Text("get %s's plain access config version success.\n", of)
 		}
 		return err
 	}
@@ -124,8 +124,8 @@ func (s *session) showAccountVersions(ctx context.Context, addr string) error {
 	}
 	cluster, name := ext.Value("clusterName"), ext.Value("brokerName")
 	for file, v := range sorted(versions) {
-		s.row(object{"clusterName": cluster, "brokerName": name, "brokerAddr": addr, "file": file, "counter": v.Counter, "updateTimestamp": v.Timestamp},
-			accountVersionFormat, cluster, name, addr, file, v.Counter, cmp.Or(s.clock(v.Timestamp, toSecond), "-"))
+		s.Row(object{"clusterName": cluster, "brokerName": name, "brokerAddr": addr, "file": file, "counter": v.Counter, "updateTimestamp": v.Timestamp},
+			accountVersionFormat, cluster, name, addr, file, v.Counter, cmp.Or(s.Clock(v.Timestamp, toSecond), "-"))
 	}
 	return nil
 }

@@ -35,10 +35,7 @@ func deletes(cmd *cobra.Command) bool {
 // announce says which cluster a verb is about to change. If the servers do not tell its name, the
 // addresses have to do: the verb itself reports what is wrong with them.
 func (s *session) announce(ctx context.Context, cmd *cobra.Command) {
-	origin := "name server " + strings.Join(s.NameServers(), ";")
-	if s.env.Origin != nil {
-		origin = s.env.Origin(s.NameServers())
-	}
+	origin := s.Origin()
 	var brokers []admin.Broker
 	given := ""
 	if f := cmd.Flags().ShorthandLookup("c"); f != nil {
@@ -64,8 +61,8 @@ func (s *session) announce(ctx context.Context, cmd *cobra.Command) {
 		}
 	}
 	if len(clusters) == 0 {
-		s.env.Note("about to run %s (%s)", cmd.Name(), origin)
+		s.Note("about to run %s (%s)", cmd.Name(), origin)
 		return
 	}
-	s.env.Note("about to run %s in cluster %s (%s)", cmd.Name(), strings.Join(clusters, ", "), origin)
+	s.Note("about to run %s in cluster %s (%s)", cmd.Name(), strings.Join(clusters, ", "), origin)
 }

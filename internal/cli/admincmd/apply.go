@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -45,7 +46,7 @@ func apply(f flags) action {
 			return false, err
 		}
 		for _, stake := range r.stakes {
-			s.env.Note("warning: %v", stake)
+			s.Note("warning: %v", stake)
 		}
 		return true, nil
 	})
@@ -67,7 +68,7 @@ func applier(f flags, where target, file, only *string, approve func(*session, *
 		}
 		// A manifest may remove rights and attributes, and hide or end messages.
 		announce := sync.OnceFunc(func() { s.announce(ctx, f.cmd) })
-		attempt := func() error {
+		return s.Retry(ctx, *wait, applyInterval, isLasting, func() error {
 			masters, err := s.mastersToApply(ctx, where, *only, *expected)
 			if err == nil && *only == "" && !where.single() {
 				err = cmp.Or(checkBrokers(m.Topics, masters), checkBrokers(m.Groups, masters))
@@ -88,29 +89,14 @@ func applier(f flags, where target, file, only *string, approve func(*session, *
 				return err
 			}
 			return admin.Each(s.NameServers(), func(addr string) error { return s.applyTo(ctx, admin.Broker{Addr: addr}, new(review), m.Users) })
-		}
-		began, noted := time.Now(), ""
-		for {
-			err := attempt()
-			if err == nil || isLasting(err) || time.Since(began) >= *wait {
-				return err
-			}
-			if err.Error() != noted {
-				noted = err.Error()
-				s.env.Note("waiting: %v", err)
-			}
-			if !base.Sleep(ctx, applyInterval) {
-				return err
-			}
-		}
+		})
 	}
 }
 
 // isLasting reports whether err refuses the manifest itself, so that waiting does not help.
 func isLasting(err error) bool {
 	_, isInvalid := errors.AsType[*metadata.InvalidError](err)
-	_, isUsage := errors.AsType[UsageError](err)
-	return isInvalid || isUsage || errors.Is(err, admin.ErrRefused) || errors.Is(err, errFewerQueues) || admin.HasCode(err, remoting.CodeInvalidParameter)
+	return isInvalid || verbs.IsUsage(err) || errors.Is(err, admin.ErrRefused) || errors.Is(err, errFewerQueues) || admin.HasCode(err, remoting.CodeInvalidParameter)
 }
 
 // mastersToApply returns the masters of one cluster, or the one with the name or address only. It fails
@@ -141,7 +127,7 @@ func (s *session) mastersToApply(ctx context.Context, where target, only string,
 		return nil, admin.NotFoundf("no broker has registered")
 	}
 	if first, last := brokers[0].Cluster, brokers[len(brokers)-1].Cluster; first != last {
-		return nil, usagef("there are several clusters, such as %s and %s: name one with -c", first, last)
+		return nil, verbs.Usagef("there are several clusters, such as %s and %s: name one with -c", first, last)
 	}
 	err = s.RequireAll(ctx, admin.Reach{Brokers: brokers, Named: where.single() || only != "" || len(expected) > 0})
 	if admin.Partial(err) {
@@ -157,7 +143,7 @@ func (s *session) applyTo(ctx context.Context, b admin.Broker, r *review, users 
 		err = admin.Each(users, func(u wantedUser) error { return about("user", u.Name, s.applyUser(ctx, b.Addr, u)) })
 	}
 	topics, groups := countFor(b, r.topics), countFor(b, r.groups)
-	return s.report(err, object{"addr": b.Addr, "topics": topics, "groups": groups, "users": len(users)},
+	return s.Report(err, object{"addr": b.Addr, "topics": topics, "groups": groups, "users": len(users)},
 		"applied to %s: %s, %s, %s\n", b.Addr, base.Plural(topics, "topic"), base.Plural(groups, "group"), base.Plural(len(users), "user"))
 }
 

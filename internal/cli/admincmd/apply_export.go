@@ -26,13 +26,13 @@ func (s *session) exportManifest(ctx context.Context, masters []admin.Broker) er
 		topics, groups, leftOut = append(topics, e.Topics), append(groups, e.Groups), append(leftOut, e.LeftOut...)
 	}
 	for _, what := range slices.Compact(slices.Sorted(slices.Values(leftOut))) {
-		s.env.Note("left out: %s", what)
+		s.Note("left out: %s", what)
 	}
 	root := mapping(plain("topics"), listOf(masters, topics), plain("groups"), listOf(masters, groups))
-	if *s.env.JSON { // JSON is YAML too
+	if *s.JSON { // JSON is YAML too
 		var all object
 		err := root.Decode(&all)
-		s.object(all)
+		s.Object(all)
 		return err
 	}
 	var file bytes.Buffer
@@ -42,9 +42,9 @@ func (s *session) exportManifest(ctx context.Context, masters []admin.Broker) er
 		return err
 	}
 	if file.Len() > maxManifestSize {
-		s.env.Note("apply takes files of up to %d bytes, so split this one", maxManifestSize)
+		s.Note("apply takes files of up to %d bytes, so split this one", maxManifestSize)
 	}
-	s.write(file.Bytes())
+	s.Print(file.Bytes())
 	return nil
 }
 

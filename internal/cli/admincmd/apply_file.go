@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -54,11 +55,11 @@ func (s *session) readManifest(ctx context.Context, name string) (m manifest, er
 	var data []byte
 	if name == "-" {
 		name = "standard input"
-		in := s.env.Input(ctx, "the file")
+		in := s.Input(ctx, "the file")
 		defer in.Close()
 		data, err = base.ReadAtMost(in, name, maxManifestSize)
 		if err == nil && len(data) == 0 { // the command before it in a pipe has probably failed
-			err = usagef("the standard input is empty")
+			err = verbs.Usagef("the standard input is empty")
 		}
 	} else {
 		data, err = vfs.ReadSmallFile(name, maxManifestSize)
@@ -67,7 +68,7 @@ func (s *session) readManifest(ctx context.Context, name string) (m manifest, er
 		return m, err
 	}
 	if m, err = parseManifest(name, data); err != nil {
-		return m, usagef("%v", err)
+		return m, verbs.Usagef("%v", err)
 	}
 	for i := range m.Users {
 		u := &m.Users[i]

@@ -59,10 +59,10 @@ func (s *session) showRestored(b admin.Broker, topic string, r archivewire.Resto
 	if dryRun {
 		outcome = "would be restored"
 	}
-	s.row(object{"topic": topic, "brokerName": b.Name, "brokerAddr": b.Addr, "dryRun": dryRun, "restored": r},
+	s.Row(object{"topic": topic, "brokerName": b.Name, "brokerAddr": b.Addr, "dryRun": dryRun, "restored": r},
 		"%s: %s of %s %s\n", cmp.Or(b.Name, b.Addr), base.Plural(countOffsets(r.Back), "queue offset"), topic, outcome)
 	if r.DeletedTimestamp > 0 {
-		s.text("  the topic was deleted at %s\n", s.clock(r.DeletedTimestamp, time.RFC3339))
+		s.Text("  the topic was deleted at %s\n", s.Clock(r.DeletedTimestamp, time.RFC3339))
 	}
 	s.showRanges(outcome, r.Back)
 	s.showRanges("a gap", r.Gaps)
@@ -80,11 +80,11 @@ func (s *session) showRanges(outcome string, ranges []archivewire.Range) {
 	for _, r := range ranges {
 		switch {
 		case r.From == r.To:
-			s.text("  queue %d: %s\n", r.QueueID, r.Why)
+			s.Text("  queue %d: %s\n", r.QueueID, r.Why)
 		case r.Why == "":
-			s.text("  queue %d, offsets %d to %d: %s\n", r.QueueID, r.From, r.To-1, outcome)
+			s.Text("  queue %d, offsets %d to %d: %s\n", r.QueueID, r.From, r.To-1, outcome)
 		default:
-			s.text("  queue %d, offsets %d to %d: %s: %s\n", r.QueueID, r.From, r.To-1, outcome, r.Why)
+			s.Text("  queue %d, offsets %d to %d: %s: %s\n", r.QueueID, r.From, r.To-1, outcome, r.Why)
 		}
 	}
 }
@@ -106,14 +106,14 @@ func giveUpArchive(f flags) action {
 				return err
 			}
 			outcome := map[bool]string{false: "missing", true: "given up"}[*confirm]
-			s.row(object{"topic": *topic, "brokerName": b.Name, "brokerAddr": b.Addr, "givenUp": *confirm, "ranges": ranges},
+			s.Row(object{"topic": *topic, "brokerName": b.Name, "brokerAddr": b.Addr, "givenUp": *confirm, "ranges": ranges},
 				"%s: offsets of %s %s: %d\n", cmp.Or(b.Name, b.Addr), *topic, outcome, countOffsets(ranges))
 			s.showRanges(outcome, ranges)
 			lacks = lacks || len(ranges) > 0
 			return err
 		})
 		if lacks && !*confirm {
-			s.env.Note("nothing has changed; put back what is missing, or repeat this with --confirm")
+			s.Note("nothing has changed; put back what is missing, or repeat this with --confirm")
 		}
 		return err
 	}
@@ -130,7 +130,7 @@ func (s *session) findLacking(ctx context.Context, addr string, req remoting.Arc
 			return ranges, err
 		}
 		if req.Continues = true; round == 0 {
-			s.env.Note("%s looks at every segment of %s", addr, req.Topic)
+			s.Note("%s looks at every segment of %s", addr, req.Topic)
 		}
 	}
 }
@@ -140,8 +140,8 @@ func ownArchive(f flags) action {
 	return func(ctx context.Context, s *session) error {
 		owned, err := s.OwnArchive(ctx, *addr)
 		if err == nil && owned.Dismissed != "" {
-			s.env.Note("dismissed: %s", owned.Dismissed)
+			s.Note("dismissed: %s", owned.Dismissed)
 		}
-		return s.report(err, object{"brokerAddr": *addr, "dismissed": owned.Dismissed}, "the broker at %s owns its archive\n", *addr)
+		return s.Report(err, object{"brokerAddr": *addr, "dismissed": owned.Dismissed}, "the broker at %s owns its archive\n", *addr)
 	}
 }

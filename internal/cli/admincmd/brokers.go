@@ -56,17 +56,17 @@ func dailyTotals(r admin.Runtime, direction string) (yesterday, today int64) {
 
 func (s *session) brokerTotals(brokers []admin.BrokerStatus) {
 	const format = "%-16s  %-32s %14v %14v %14v %14v\n"
-	s.text(format, "#Cluster Name", "#Broker Name", "#InTotalYest", "#OutTotalYest", "#InTotalToday", "#OutTotalToday")
+	s.Text(format, "#Cluster Name", "#Broker Name", "#InTotalYest", "#OutTotalYest", "#InTotalToday", "#OutTotalToday")
 	for _, b := range brokers {
 		inYesterday, inToday := dailyTotals(b.Runtime, "Put")
 		outYesterday, outToday := dailyTotals(b.Runtime, "Get")
-		s.row(b, format, b.Cluster, b.Name, inYesterday, outYesterday, inToday, outToday)
+		s.Row(b, format, b.Cluster, b.Name, inYesterday, outYesterday, inToday, outToday)
 	}
 }
 
 func (s *session) brokerRates(brokers []admin.BrokerStatus) {
 	const left = "%-22s  %-22s  %-4v  %-22s %-16s  %16s  %30s  %-22s  "
-	s.text(left+"%-11s  %-12s  %-8s  %-10s\n", "#Cluster Name", "#Broker Name", "#BID", "#Addr", "#Version",
+	s.Text(left+"%-11s  %-12s  %-8s  %-10s\n", "#Cluster Name", "#Broker Name", "#BID", "#Addr", "#Version",
 		"#InTPS(LOAD)", "#OutTPS(LOAD)", "#Timer(Progress)", "#PCWait(ms)", "#Hour", "#SPACE", "#ACTIVATED")
 	for _, b := range brokers {
 		r := b.Runtime
@@ -77,9 +77,9 @@ func (s *session) brokerRates(brokers []admin.BrokerStatus) {
 			r.Number("timerCongestNum")/10_000, r.Number("timerEnqueueTps"), r.Number("timerDequeueTps"))
 		hours := 0.0
 		if earliest := int64(r.Number("earliestMessageTimeStamp")); earliest > 0 {
-			hours = s.env.Now().Sub(time.UnixMilli(earliest)).Hours()
+			hours = s.Now().Sub(time.UnixMilli(earliest)).Hours()
 		}
-		s.row(b, left+"%11s  %-12.2f  %-8.4f  %10t\n", b.Cluster, b.Name, b.ID, b.Addr, b.Version,
+		s.Row(b, left+"%11s  %-12.2f  %-8.4f  %10t\n", b.Cluster, b.Name, b.ID, b.Addr, b.Version,
 			fmt.Sprintf("%9.2f(%s)", b.InTPS, load("send")), fmt.Sprintf("%9.2f(%s|%s)", b.OutTPS, load("pull"), load("ack")),
 			timers, r["pageCacheLockTimeMills"], hours, b.DiskRatio, r["brokerActive"] == "true")
 	}
@@ -95,10 +95,10 @@ func brokerStatus(f flags) action {
 				prefix = fmt.Sprintf("%-24s ", b.Addr)
 			}
 			if b.Err == nil {
-				s.object(b)
+				s.Object(b)
 			}
 			for name, value := range sorted(b.Runtime) {
-				s.text("%s%-32s: %s\n", prefix, name, value)
+				s.Text("%s%-32s: %s\n", prefix, name, value)
 			}
 		}
 		return err
@@ -126,7 +126,7 @@ func getBrokerConfig(f flags) action {
 	where := f.target()
 	return func(ctx context.Context, s *session) error {
 		return s.onTitledBrokers(ctx, where, func(b admin.Broker, title string) error {
-			defer s.text("\n")
+			defer s.Text("\n")
 			return s.showConfig(ctx, b.Addr, remoting.ReqGetBrokerConfig, title)
 		})
 	}
@@ -137,9 +137,9 @@ func (s *session) showConfig(ctx context.Context, addr string, code int32, title
 	if err != nil {
 		return err
 	}
-	s.row(object{"addr": addr, "config": config}, banner, title)
+	s.Row(object{"addr": addr, "config": config}, banner, title)
 	for name, value := range sorted(config) {
-		s.text("%-50s=  %s\n", name, value)
+		s.Text("%-50s=  %s\n", name, value)
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func updateBrokerConfig(f flags) action {
 			on = s.onBrokers
 		}
 		return on(ctx, where, func(b admin.Broker) error {
-			return s.report(s.UpdateSetting(ctx, b.Addr, *change.Key, *change.Value), b, "update broker config success, %s\n", b.Addr)
+			return s.Report(s.UpdateSetting(ctx, b.Addr, *change.Key, *change.Value), b, "update broker config success, %s\n", b.Addr)
 		})
 	}
 }
@@ -177,7 +177,7 @@ func cleaning(code int32) func(flags) action {
 		where := f.optionalTarget("cluster")
 		return func(ctx context.Context, s *session) error {
 			err := s.onBrokers(ctx, where, func(b admin.Broker) error { return s.Do(ctx, b.Addr, code, nil, nil) })
-			return s.report(err, object{"success": true}, "success\n")
+			return s.Report(err, object{"success": true}, "success\n")
 		}
 	}
 }

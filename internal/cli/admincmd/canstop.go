@@ -37,9 +37,9 @@ func (s *session) awaitVerdict(ctx context.Context, addr string, wait time.Durat
 	case err != nil:
 		return err
 	case v.CanStop:
-		s.row(v, "%s can be stopped: %s\n", addr, v.Reason.String())
+		s.Row(v, "%s can be stopped: %s\n", addr, v.Reason.String())
 		return nil
 	}
-	s.object(v)
+	s.Object(v)
 	return fmt.Errorf("%s: %w: %s", addr, admin.ErrNotNow, v.Reason)
 }

@@ -68,15 +68,15 @@ func consumerConnection(f flags) action {
 		if len(c.Connections) == 0 {
 			return err
 		}
-		s.row(wire(&c.ConsumerConnection), format, "#ClientId", "#ClientAddr", "#Language", "#Version")
+		s.Row(wire(&c.ConsumerConnection), format, "#ClientId", "#ClientAddr", "#Language", "#Version")
 		for _, m := range c.Connections {
-			s.text(format, m.ClientID, m.ClientAddr, m.Language, clientVersion(m)+grpcRemark(m, c.KindOf(m).String()))
+			s.Text(format, m.ClientID, m.ClientAddr, m.Language, clientVersion(m)+grpcRemark(m, c.KindOf(m).String()))
 		}
-		s.text("\nBelow is subscription:\n%-20s %s\n", "#Topic", "#SubExpression")
+		s.Text("\nBelow is subscription:\n%-20s %s\n", "#Topic", "#SubExpression")
 		for topic, sub := range sorted(c.SubscriptionTable) {
-			s.text("%-20s %s\n", topic, sub.SubString)
+			s.Text("%-20s %s\n", topic, sub.SubString)
 		}
-		s.text("\nConsumeType: %v\nMessageModel: %v\nConsumeFromWhere: %v\n", c.Type, c.Model, c.From)
+		s.Text("\nConsumeType: %v\nMessageModel: %v\nConsumeFromWhere: %v\n", c.Type, c.Model, c.From)
 		return err
 	}
 }
@@ -99,7 +99,7 @@ func producerConnection(f flags) action {
 		for _, m := range all {
 			if !seen[m.ClientID] {
 				seen[m.ClientID] = true
-				s.row(wire(&m), "%04d  %-32s %-22s %-8v %s\n", len(seen), m.ClientID, m.ClientAddr, m.Language, clientVersion(m)+grpcRemark(m, remoting.KindProducer))
+				s.Row(wire(&m), "%04d  %-32s %-22s %-8v %s\n", len(seen), m.ClientID, m.ClientAddr, m.Language, clientVersion(m)+grpcRemark(m, remoting.KindProducer))
 			}
 		}
 		return err
@@ -112,7 +112,7 @@ func producer(f flags) action {
 		table, err := admin.Ask[remoting.ProducerTable](ctx, s.Admin, *addr, remoting.ReqGetAllProducerInfo, nil)
 		for group, members := range sorted(table.Data) {
 			for _, m := range members {
-				s.row(object{"producerGroup": group, "instance": wire(&m)},
+				s.Row(object{"producerGroup": group, "instance": wire(&m)},
 					"producer group (%s) instance : clientId=%s,remoteIP=%s, language=%v, version=%d, lastUpdateTimestamp=%d%s\n",
 					group, m.ClientID, m.RemoteIP, m.Language, m.Version, m.LastUpdateTimestamp, libraryFields(m.Library))
 			}

@@ -16,13 +16,13 @@ func correctStoreTimes(f flags) action {
 	where := f.target()
 	return func(ctx context.Context, s *session) error {
 		return s.onMasters(ctx, where, func(b admin.Broker) error {
-			now := s.env.Now()
+			now := s.Now()
 			ahead, err := s.CorrectStoreTimes(ctx, b.Addr, now)
 			result := object{"brokerAddr": b.Addr, "aheadMillis": ahead.Milliseconds()}
 			if ahead == 0 {
-				return s.report(err, result, "%s: the store times are not ahead of the clock\n", b.Addr)
+				return s.Report(err, result, "%s: the store times are not ahead of the clock\n", b.Addr)
 			}
-			return s.report(err, result, "%s: the store times were ahead by %v, and go on from %s\n", b.Addr, ahead.Round(time.Second), now.Format(time.RFC3339))
+			return s.Report(err, result, "%s: the store times were ahead by %v, and go on from %s\n", b.Addr, ahead.Round(time.Second), now.Format(time.RFC3339))
 		})
 	}
 }

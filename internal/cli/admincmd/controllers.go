@@ -56,7 +56,7 @@ func (s *session) showSyncState(ctx context.Context, controllers, names []string
 		return cmp.Or(err, admin.NotFoundf("the controllers do not know %s", strings.Join(names, ", ")))
 	}
 	for name, g := range sorted(state.Groups) {
-		s.row(object{"brokerName": name, "replicasInfo": wire(&g)},
+		s.Row(object{"brokerName": name, "replicasInfo": wire(&g)},
 			"\n#brokerName\t%s\n#MasterBrokerId\t%d\n#MasterAddr\t%s\n#MasterEpoch\t%d\n#SyncStateSetEpoch\t%d\n#SyncStateSetNums\t%d\n",
 			name, g.MasterBrokerID, orNull(g.MasterAddress), g.MasterEpoch, g.SyncStateSetEpoch, len(g.InSync))
 		s.printReplicas("InSyncReplica", g.InSync)
@@ -67,7 +67,7 @@ func (s *session) showSyncState(ctx context.Context, controllers, names []string
 
 func (s *session) printReplicas(label string, replicas []remoting.ReplicaIdentity) {
 	for _, r := range replicas {
-		s.text("\n%s:\tReplicaIdentity{brokerName='%s', brokerId=%d, brokerAddress='%s', alive=%t}\n", label, r.BrokerName, r.BrokerID, r.BrokerAddress, r.Alive)
+		s.Text("\n%s:\tReplicaIdentity{brokerName='%s', brokerId=%d, brokerAddress='%s', alive=%t}\n", label, r.BrokerName, r.BrokerID, r.BrokerAddress, r.Alive)
 	}
 }
 
@@ -76,7 +76,7 @@ func electMaster(f flags) action {
 	cluster, name := f.name("c,clusterName!", "the cluster"), f.name("bn,brokerName!", "the broker")
 	return func(ctx context.Context, s *session) error {
 		m, err := s.Elect(ctx, *controllers, remoting.ReplicaGroup{ClusterName: *cluster, BrokerName: *name}, *id)
-		return s.report(err, object{"clusterName": *cluster, "brokerName": *name, "masterAddress": m.MasterAddress, "masterEpoch": m.MasterEpoch, "syncStateSetEpoch": m.SyncStateSetEpoch},
+		return s.Report(err, object{"clusterName": *cluster, "brokerName": *name, "masterAddress": m.MasterAddress, "masterEpoch": m.MasterEpoch, "syncStateSetEpoch": m.SyncStateSetEpoch},
 			"\n#ClusterName\t%s\n#BrokerName\t%s\n#BrokerMasterAddr\t%s\n#MasterEpoch\t%d\n#SyncStateSetEpoch\t%d\n", *cluster, *name, m.MasterAddress, m.MasterEpoch, m.SyncStateSetEpoch)
 	}
 }
@@ -90,7 +90,7 @@ func cleanBrokerMetadata(f flags) action {
 		_, err := s.CallLeader(ctx, *controllers, remoting.ReqCleanBrokerData, &remoting.CleanBrokerDataRequest{
 			ReplicaGroup: remoting.ReplicaGroup{ClusterName: *cluster, BrokerName: *name}, BrokerIDs: *ids, CleanLivingBroker: *living,
 		}, nil)
-		return s.report(err, object{"brokerName": *name}, "clear broker %s metadata from controller success! \n", *name)
+		return s.Report(err, object{"brokerName": *name}, "clear broker %s metadata from controller success! \n", *name)
 	}
 }
 
@@ -102,10 +102,10 @@ func getControllerMetadata(f flags) action {
 			return err
 		}
 		peers := admin.SplitAddrs(m.Peers)
-		s.row(object{"group": m.Group, "controllerLeaderId": m.LeaderID, "controllerLeaderAddress": m.LeaderAddress, "peers": peers},
+		s.Row(object{"group": m.Group, "controllerLeaderId": m.LeaderID, "controllerLeaderAddress": m.LeaderAddress, "peers": peers},
 			"\n#ControllerGroup\t%s\n#ControllerLeaderId\t%s\n#ControllerLeaderAddress\t%s\n", m.Group, orNull(m.LeaderID), orNull(m.LeaderAddress))
 		for _, peer := range peers {
-			s.text("#Peer:\t%s\n", peer)
+			s.Text("#Peer:\t%s\n", peer)
 		}
 		return nil
 	}
@@ -124,6 +124,6 @@ func updateControllerConfig(f flags) action {
 		err := admin.Each(*controllers, func(addr string) error {
 			return s.Do(ctx, addr, remoting.ReqUpdateControllerConfig, nil, change.body())
 		})
-		return s.report(err, change, "update controller config success![%s]\n%s : %s\n", strings.Join(*controllers, ", "), *change.Key, *change.Value)
+		return s.Report(err, change, "update controller config success![%s]\n%s : %s\n", strings.Join(*controllers, ", "), *change.Key, *change.Value)
 	}
 }

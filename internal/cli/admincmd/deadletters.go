@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"io"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/internal/cli/userfile"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -43,7 +41,7 @@ func (c letterChoice) value() admin.DeadLetterChoice {
 
 // eachDeadLetter calls do for the chosen dead letters until it fails, or the output does.
 func (s *session) eachDeadLetter(ctx context.Context, c letterChoice, do func(admin.DeadLetter) error) error {
-	return s.EachDeadLetter(ctx, c.value(), func(d admin.DeadLetter) error { return cmp.Or(do(d), s.err) })
+	return s.EachDeadLetter(ctx, c.value(), func(d admin.DeadLetter) error { return cmp.Or(do(d), s.Err) })
 }
 
 func deadLetters(f flags) action {
@@ -51,16 +49,16 @@ func deadLetters(f flags) action {
 	return func(ctx context.Context, s *session) error {
 		if *choice.group == "" {
 			if slices.ContainsFunc(choiceFlags, f.given) {
-				return usagef("choosing dead letters needs -g")
+				return verbs.Usagef("choosing dead letters needs -g")
 			}
 			return s.countDeadLetters(ctx)
 		}
 		const format = "%-32s  %-19s  %-24s  %5v  %s\n"
-		heading := sync.OnceFunc(func() { s.text(format, "ID", "STORED", "TOPIC", "TRIES", "KEYS") })
+		heading := sync.OnceFunc(func() { s.Text(format, "ID", "STORED", "TOPIC", "TRIES", "KEYS") })
 		return s.eachDeadLetter(ctx, choice, func(d admin.DeadLetter) error {
 			heading()
 			keys, _ := d.Properties.Get(message.PropKeys)
-			s.row(messageJSON(&d.Ext), format, d.MsgID(), s.clock(d.StoreTimestamp, toSecond), admin.OriginTopic(&d.Ext), d.ReconsumeTimes, keys)
+			s.Row(verbs.MessageJSON(&d.Ext), format, d.MsgID(), s.Clock(d.StoreTimestamp, toSecond), admin.OriginTopic(&d.Ext), d.ReconsumeTimes, keys)
 			return nil
 		})
 	}
@@ -71,11 +69,11 @@ func (s *session) countDeadLetters(ctx context.Context) error {
 	if admin.Failed(err) {
 		return err
 	}
-	t := s.table("GROUP", "COUNT", "NEWEST")
+	t := s.Table("GROUP", "COUNT", "NEWEST")
 	for _, c := range counts {
-		t.row(c, c.Group, c.Count, s.clock(c.LastTimestamp, toSecond))
+		t.Row(c, c.Group, c.Count, s.Clock(c.LastTimestamp, toSecond))
 	}
-	t.print()
+	t.Print()
 	return err
 }
 
@@ -83,13 +81,9 @@ func exportDeadLetters(f flags) action {
 	choice, out := f.letterChoice(f.group("group")), f.name("out", "a new `file` instead of the standard output")
 	format := f.choice("format", "by default csv for a file named *.csv, else ndjson", "ndjson", "csv")
 	return func(ctx context.Context, s *session) error {
-		isCSV := *format == "csv" || *format == "" && strings.EqualFold(filepath.Ext(*out), ".csv")
-		write := func(w io.Writer) error { return s.ExportDeadLetters(ctx, w, choice.value(), isCSV) }
-		if *out == "" {
-			return write(s.env.Out)
-		}
-		err := userfile.Create(*out, write)
-		return s.report(err, object{"file": *out}, "export %s success\n", *out)
+		return s.ExportLetters(*out, *format, "export %s success\n", func(w io.Writer, isCSV bool) error {
+			return s.ExportDeadLetters(ctx, w, choice.value(), isCSV)
+		})
 	}
 }
 
@@ -99,17 +93,17 @@ func resendDeadLetters(f flags) action {
 	toTopic := f.toggle("to-topic", "send them to their topic, where every group gets them again")
 	return func(ctx context.Context, s *session) error {
 		if !*all && !slices.ContainsFunc(choiceFlags, f.given) {
-			return usagef("choose dead letters with -i, -t, --from or --to, or give --all")
+			return verbs.Usagef("choose dead letters with -i, -t, --from or --to, or give --all")
 		}
 		r := s.Resender(*choice.group, *toTopic)
 		defer func() {
 			for _, caveat := range r.Caveats() {
-				s.env.Note("%s", caveat)
+				s.Note("%s", caveat)
 			}
 		}()
 		return s.eachDeadLetter(ctx, choice, func(d admin.DeadLetter) error {
 			topic, err := r.Resend(ctx, d)
-			return s.report(err, object{"msgId": d.MsgID(), "topic": topic}, "%s sent to %s\n", d.MsgID(), topic)
+			return s.Report(err, object{"msgId": d.MsgID(), "topic": topic}, "%s sent to %s\n", d.MsgID(), topic)
 		})
 	}
 }

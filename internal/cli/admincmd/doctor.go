@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin/doctor"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 )
 
 var doctorVerb = verb{"doctor", `Say why consumers lag or messages are lost, and how to mend it
@@ -39,12 +40,12 @@ func examine(f flags) action {
 	)
 	return func(ctx context.Context, s *session) error {
 		opts := doctor.Options{Window: *window, Patience: *patience}
-		if s.env.Reach != nil {
-			opts.Reach = s.env.Reach(s.NameServers())
+		if s.Reach != nil {
+			opts.Reach = s.Reach(s.NameServers())
 		}
 		for _, name := range *skip {
 			if !slices.Contains(doctor.Causes(), doctor.Cause(name)) {
-				return usagef("--skip: %q is none of the causes: %s", name, joinCauses(doctor.Causes()))
+				return verbs.Usagef("--skip: %q is none of the causes: %s", name, joinCauses(doctor.Causes()))
 			}
 			opts.Skip = append(opts.Skip, doctor.Cause(name))
 		}
@@ -68,41 +69,41 @@ func examine(f flags) action {
 
 func (s *session) printReport(r doctor.Report) {
 	for _, f := range r.Findings {
-		s.row(f, "%s %s: %s\n", strings.ToUpper(string(f.Severity)), string(f.Cause), f.Summary.String())
+		s.Row(f, "%s %s: %s\n", strings.ToUpper(string(f.Severity)), string(f.Cause), f.Summary.String())
 		label := "Evidence:"
 		for _, line := range f.Evidence {
-			s.text("  %-9s %s\n", label, line.String())
+			s.Text("  %-9s %s\n", label, line.String())
 			label = ""
 		}
-		s.text("  Harm:     %s\n  Remedy:   %s\n", f.Harm.String(), f.Remedy.String())
+		s.Text("  Harm:     %s\n  Remedy:   %s\n", f.Harm.String(), f.Remedy.String())
 		for _, command := range f.Commands {
-			s.text("    %s\n", command)
+			s.Text("    %s\n", command)
 		}
-		s.text("\n")
+		s.Text("\n")
 	}
 	for _, f := range r.Notes {
-		s.row(object{"note": f.Cause, "brokerName": f.Broker, "topic": f.Topic, "group": f.Group, "summary": f.Summary, "evidence": append([]doctor.Text{}, f.Evidence...), "commands": f.Commands},
+		s.Row(object{"note": f.Cause, "brokerName": f.Broker, "topic": f.Topic, "group": f.Group, "summary": f.Summary, "evidence": append([]doctor.Text{}, f.Evidence...), "commands": f.Commands},
 			"NOTE %s: %s\n", string(f.Cause), f.Summary.String())
 		for _, line := range f.Evidence {
-			s.text("  %s\n", line.String())
+			s.Text("  %s\n", line.String())
 		}
 		for _, command := range f.Commands[:min(len(f.Commands), 1)] {
-			s.text("    %s\n", command)
+			s.Text("    %s\n", command)
 		}
-		s.text("\n")
+		s.Text("\n")
 	}
 	for _, u := range r.Unchecked {
 		where := ""
 		if u.Broker != "" {
 			where = " on " + u.Broker
 		}
-		s.row(u, "NOT CHECKED%s: %s\n  %s\n\n", where, joinCauses(u.Causes), u.Reason.String())
+		s.Row(u, "NOT CHECKED%s: %s\n  %s\n\n", where, joinCauses(u.Causes), u.Reason.String())
 	}
 	verdict := "No findings"
 	if len(r.Findings) > 0 {
 		verdict = fmt.Sprintf("Findings: %d", len(r.Findings))
 	}
-	s.row(object{
+	s.Row(object{
 		"findings": len(r.Findings), "notes": len(r.Notes), "brokers": r.Brokers, "topics": len(r.Topics), "groups": len(r.Groups), "tookMillis": r.Took.Milliseconds(),
 	}, "%s. Examined in %.1f s: brokers %d, topics %d, groups %d.\n", verdict, r.Took.Seconds(), r.Brokers, len(r.Topics), len(r.Groups))
 }

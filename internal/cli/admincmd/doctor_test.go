@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/doctor"
 	"github.com/gantrymq/gantry/internal/cli/nouncmd"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -71,8 +72,8 @@ func TestDoctorsCommandsMend(t *testing.T) {
 			r.Must(err)
 			args := strings.Split(string(words), "\n")
 			root := r.root(io.Discard)
-			root.AddCommand(nouncmd.Commands(func(*cobra.Command) nouncmd.Env {
-				return nouncmd.Env{Out: io.Discard, Note: r.note, Now: time.Now, JSON: new(bool), Connect: r.connect, Exit: func(err error) error { return err }}
+			root.AddCommand(nouncmd.Commands(func(*cobra.Command) verbs.Env {
+				return verbs.Env{Out: io.Discard, Note: r.note, Now: time.Now, JSON: new(bool), Connect: r.connect, Exit: func(err error) error { return err }}
 			})...)
 			root.SetArgs(args[1:slices.Index(args, "-n")]) // the rig connects by itself
 			if err := root.ExecuteContext(t.Context()); err != nil {

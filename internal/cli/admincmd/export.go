@@ -31,7 +31,7 @@ func (s *session) export(dir, name string, content object) error {
 		return err
 	}
 	path := filepath.Join(cmp.Or(dir, scratchDir("export")), name)
-	return s.report(writeBytes(path, append(data, '\n')), object{"file": path}, "export %s success\n", path)
+	return s.Report(writeBytes(path, append(data, '\n')), object{"file": path}, "export %s success\n", path)
 }
 
 // userTables are topics and groups without the brokers' own.
@@ -91,7 +91,7 @@ func exportMetadata(f flags) action {
 			all.add(more)
 			return err
 		})
-		content := object{"exportTime": s.env.Now().UnixMilli(), "topicConfigTable": wireMap(all.topics), "subscriptionGroupTable": wireMap(all.groups)}
+		content := object{"exportTime": s.Now().UnixMilli(), "topicConfigTable": wireMap(all.topics), "subscriptionGroupTable": wireMap(all.groups)}
 		switch {
 		case err != nil:
 			return err

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"net"
-	"reflect"
 	"strconv"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 )
 
@@ -21,28 +21,6 @@ import (
 type flags struct {
 	cmd *cobra.Command
 	now func() time.Time
-}
-
-// value is a flag's value with its parser.
-type value[T any] struct {
-	v     T
-	kind  string
-	parse func(string) (T, error)
-}
-
-func (v *value[T]) Type() string { return v.kind }
-
-func (v *value[T]) Set(s string) (err error) {
-	v.v, err = v.parse(s)
-	return err
-}
-
-// String returns "" for a zero value, so the help shows no default for it.
-func (v *value[T]) String() string {
-	if reflect.ValueOf(v.v).IsZero() {
-		return ""
-	}
-	return fmt.Sprint(v.v)
 }
 
 func declare[T any](f flags, spec, kind string, initial T, usage string, parse func(string) (T, error)) *T {
@@ -55,12 +33,11 @@ func declare[T any](f flags, spec, kind string, initial T, usage string, parse f
 	if required {
 		usage += " (required)"
 	}
-	v := &value[T]{initial, kind, parse}
-	f.cmd.Flags().VarP(v, long, short, usage)
+	v := verbs.Flag(f.cmd.Flags(), long, short, kind, initial, usage, parse)
 	if required {
 		_ = f.cmd.MarkFlagRequired(long) // the flag exists
 	}
-	return &v.v
+	return v
 }
 
 func splitSpec(spec string) (short, long string) {
@@ -78,15 +55,9 @@ func (f flags) text(spec, usage string) *string {
 	return declare(f, spec, "text", "", usage, func(s string) (string, error) { return s, nil })
 }
 
-// name declares a flag for a name. An empty one is refused: it is
-// mostly an unset shell variable, and would widen the verb to everything.
+// name declares a flag for a name.
 func (f flags) name(spec, usage string) *string {
-	return declare(f, spec, "name", "", usage, func(s string) (string, error) {
-		if s = strings.TrimSpace(s); s == "" {
-			return "", errors.New("it is empty")
-		}
-		return s, nil
-	})
+	return declare(f, spec, "name", "", usage, verbs.ParseName)
 }
 
 // address declares a flag for the address of a server.

@@ -48,11 +48,11 @@ func updateSubGroup(f flags) action {
 		g.NotifyConsumerIDsChanged, g.Attributes = *notify, *attributes
 		replacedGroups.warnOfFlags(ctx, s, f, where, g)
 		err := s.onMasters(ctx, where, func(b admin.Broker) error {
-			return s.report(s.UpdateGroup(ctx, b.Addr, g),
+			return s.Report(s.UpdateGroup(ctx, b.Addr, g),
 				object{"brokerAddr": b.Addr, "groupConfig": wire(&g)}, "create subscription group to %s success.\n", b.Addr)
 		})
 		if err == nil {
-			s.text("SubscriptionGroupConfig{%s}\n", joinFields(groupFields(g)))
+			s.Text("SubscriptionGroupConfig{%s}\n", joinFields(groupFields(g)))
 		}
 		return err
 	}
@@ -106,7 +106,7 @@ func deleteSubGroup(f flags) action {
 			if !where.single() {
 				cluster = " in cluster [" + b.Cluster + "]"
 			}
-			return s.report(s.DeleteGroupAt(ctx, b.Addr, *group, *offsets),
+			return s.Report(s.DeleteGroupAt(ctx, b.Addr, *group, *offsets),
 				object{"group": *group, "brokerAddr": b.Addr}, "delete subscription group [%s] from broker [%s]%s success.\n", *group, b.Addr, cluster)
 		})
 		if err != nil || where.single() {
@@ -128,9 +128,9 @@ func getConsumerConfig(f flags) action {
 				return err
 			}
 			missing = nil
-			s.row(object{"clusterName": b.Cluster, "brokerName": b.Name, "groupConfig": wire(&g)}, "%s%s:%s%[1]s\n", strings.Repeat("=", 29), b.Cluster, b.Name)
+			s.Row(object{"clusterName": b.Cluster, "brokerName": b.Name, "groupConfig": wire(&g)}, "%s%s:%s%[1]s\n", strings.Repeat("=", 29), b.Cluster, b.Name)
 			for _, f := range groupFields(g) {
-				s.text("%-40s=  %v\n", f.name, f.value)
+				s.Text("%-40s=  %v\n", f.name, f.value)
 			}
 			return err
 		})
@@ -147,11 +147,11 @@ func setConsumeMode(f flags) action {
 	return func(ctx context.Context, s *session) error {
 		body := wire(&remoting.RequestMode{Topic: *topic, ConsumerGroup: *group, Mode: *mode, PopShareQueueNum: *share})
 		err := s.onMasters(ctx, where, func(b admin.Broker) error {
-			return s.report(s.Do(ctx, b.Addr, remoting.ReqSetMessageRequestMode, nil, body),
+			return s.Report(s.Do(ctx, b.Addr, remoting.ReqSetMessageRequestMode, nil, body),
 				object{"brokerAddr": b.Addr, "requestMode": body}, "set consume mode to %s success.\n", b.Addr)
 		})
 		if err == nil {
-			s.text("topic[%s] group[%s] consume mode[%s] popShareQueueNum[%d]\n", *topic, *group, *mode, *share)
+			s.Text("topic[%s] group[%s] consume mode[%s] popShareQueueNum[%d]\n", *topic, *group, *mode, *share)
 		}
 		return err
 	}

@@ -39,7 +39,7 @@ func askParent[T any, P interface {
 	return admin.Each(admin.Leaders(brokers), func(b admin.Broker) error {
 		info, err := admin.Ask[T, P](ctx, s.Admin, b.Addr, code, h)
 		if err == nil {
-			s.object(object{"brokerName": b.Name, "info": wire(P(&info))})
+			s.Object(object{"brokerName": b.Name, "info": wire(P(&info))})
 			show(b.Name, info)
 		}
 		return err
@@ -48,7 +48,7 @@ func askParent[T any, P interface {
 
 // clockOr is clock with a text for a missing time.
 func (s *session) clockOr(ms int64, none string) string {
-	return cmp.Or(s.clock(max(ms, 0), toMilli), none)
+	return cmp.Or(s.Clock(max(ms, 0), toMilli), none)
 }
 
 func getBrokerLiteInfo(f flags) action {
@@ -56,20 +56,20 @@ func getBrokerLiteInfo(f flags) action {
 	where, details := f.optionalTarget("cluster"), f.toggle("d,showDetail", "also list parents and their groups")
 	f.cmd.MarkFlagsOneRequired("brokerAddr", "cluster")
 	return func(ctx context.Context, s *session) error {
-		s.text(format, "#Broker", "#Store Type", "#Max LMQ", "#Current LMQ", "#SubscriptionCount", "#OrderInfoCount", "#CQTableSize", "#OffsetTableSize", "#eventMapSize")
+		s.Text(format, "#Broker", "#Store Type", "#Max LMQ", "#Current LMQ", "#SubscriptionCount", "#OrderInfoCount", "#CQTableSize", "#OffsetTableSize", "#eventMapSize")
 		return s.onMasters(ctx, where, func(b admin.Broker) error {
 			i, err := admin.Ask[remoting.BrokerLiteInfo](ctx, s.Admin, b.Addr, remoting.ReqGetBrokerLiteInfo, nil)
 			if err != nil {
 				return err
 			}
-			s.row(object{"brokerAddr": b.Addr, "info": wire(&i)}, format,
+			s.Row(object{"brokerAddr": b.Addr, "info": wire(&i)}, format,
 				b.Addr, i.StoreType, i.MaxLMQs, i.LMQs, i.Subscriptions, i.OrderInfos, i.QueueTableSize, i.OffsetTableSize, i.EventMapSize)
 			if !*details {
 				return nil
 			}
 			var raw struct{ TopicMeta, GroupMeta json.RawMessage }
 			err = json.Unmarshal(wire(&i), &raw)
-			s.text("Topic Meta: %s\nGroup Meta: %s\n\n", string(raw.TopicMeta), string(raw.GroupMeta))
+			s.Text("Topic Meta: %s\nGroup Meta: %s\n\n", string(raw.TopicMeta), string(raw.GroupMeta))
 			return err
 		})
 	}
@@ -79,10 +79,10 @@ func getParentTopicInfo(f flags) action {
 	const format = "%-50v %-8v %-14v %-14v %v\n"
 	parent := f.parent()
 	return func(ctx context.Context, s *session) error {
-		s.text("Parent Topic Info: [%s]\n", *parent)
-		s.text(format, "#Broker Name", "#TTL", "#Lite Count", "#LMQ NUM", "#GROUPS")
+		s.Text("Parent Topic Info: [%s]\n", *parent)
+		s.Text(format, "#Broker Name", "#TTL", "#Lite Count", "#LMQ NUM", "#GROUPS")
 		return askParent(ctx, s, *parent, remoting.ReqGetParentTopicInfo, &remoting.TopicRequest{Topic: *parent}, func(broker string, i remoting.ParentTopicInfo) {
-			s.text(format, broker, i.TTL, i.LiteTopics, i.LMQs, "["+strings.Join(i.Groups, ", ")+"]")
+			s.Text(format, broker, i.TTL, i.LiteTopics, i.LMQs, "["+strings.Join(i.Groups, ", ")+"]")
 		})
 	}
 }
@@ -91,11 +91,11 @@ func getLiteTopicInfo(f flags) action {
 	const format = "%-50v %-14v %-14v %-30v %-12v %v\n"
 	parent, name, clients := f.parent(), f.name("l,liteTopic!", "the lite topic"), f.toggle("s,showClientId", "list the subscribers")
 	return func(ctx context.Context, s *session) error {
-		s.text("Lite Topic Info: [%s] [%s] [%s]\n", *parent, *name, message.LiteQueue(*parent, *name))
-		s.text(format, "#Broker Name", "#MinOffset", "#MaxOffset", "#LastUpdate", "#Sharding", "#SubClientCount")
+		s.Text("Lite Topic Info: [%s] [%s] [%s]\n", *parent, *name, message.LiteQueue(*parent, *name))
+		s.Text(format, "#Broker Name", "#MinOffset", "#MaxOffset", "#LastUpdate", "#Sharding", "#SubClientCount")
 		h := &remoting.LiteTopicRequest{ParentTopic: *parent, LiteTopic: *name}
 		return askParent(ctx, s, *parent, remoting.ReqGetLiteTopicInfo, h, func(broker string, i remoting.LiteTopicInfo) {
-			s.text(format, broker, i.Offset.MinOffset, i.Offset.MaxOffset, s.clockOr(i.Offset.LastUpdateTimestamp, "-"), i.ShardingToBroker, len(i.Subscribers))
+			s.Text(format, broker, i.Offset.MinOffset, i.Offset.MaxOffset, s.clockOr(i.Offset.LastUpdateTimestamp, "-"), i.ShardingToBroker, len(i.Subscribers))
 			if !*clients {
 				return
 			}
@@ -103,7 +103,7 @@ func getLiteTopicInfo(f flags) action {
 			for _, c := range i.Subscribers {
 				ids = append(ids, c.ClientID+"@"+c.Group)
 			}
-			s.text("[%s]\n", strings.Join(ids, ", "))
+			s.Text("[%s]\n", strings.Join(ids, ", "))
 		})
 	}
 }
@@ -113,17 +113,17 @@ func getLiteClientInfo(f flags) action {
 	parent, group, client := f.parent(), f.group("group"), f.name("c,clientId!", "the client's id")
 	details := f.toggle("s,showDetail", "list its first 1000 lite topics at each broker")
 	return func(ctx context.Context, s *session) error {
-		s.text("Lite Client Info: [%s] [%s] [%s]\n", *parent, *group, *client)
-		s.text(format, "#Broker", "#LiteTopicCount", "#LastAccessTime", "#LastConsumeTime")
+		s.Text("Lite Client Info: [%s] [%s] [%s]\n", *parent, *group, *client)
+		s.Text(format, "#Broker", "#LiteTopicCount", "#LastAccessTime", "#LastConsumeTime")
 		h := &remoting.LiteClientRequest{ParentTopic: *parent, Group: *group, ClientID: *client, MaxCount: maxListed}
 		return askParent(ctx, s, *parent, remoting.ReqGetLiteClientInfo, h, func(broker string, i remoting.LiteClientInfo) {
 			var count any = "N/A"
 			if i.LiteTopicCount > 0 {
 				count = i.LiteTopicCount
 			}
-			s.text(format, broker, count, s.clockOr(i.LastAccessTime, "N/A"), s.clockOr(i.LastConsumeTime, "N/A"))
+			s.Text(format, broker, count, s.clockOr(i.LastAccessTime, "N/A"), s.clockOr(i.LastConsumeTime, "N/A"))
 			if *details {
-				s.text("Lite Topics: [%s]\n\n", strings.Join(i.Queues, ", "))
+				s.Text("Lite Topics: [%s]\n\n", strings.Join(i.Queues, ", "))
 			}
 		})
 	}
@@ -133,7 +133,7 @@ func getLiteGroupInfo(f flags) action {
 	parent, group := f.parent(), f.group("group")
 	name, top := f.name("l,liteTopic", "show the offsets in this lite topic"), f.positive("k,topK", 20, "lite topics of each broker")
 	return func(ctx context.Context, s *session) error {
-		s.text("Lite Group Info: [%s] [%s]\n", *group, *parent)
+		s.Text("Lite Group Info: [%s] [%s]\n", *group, *parent)
 		h := &remoting.LiteGroupRequest{Group: *group, LiteTopic: *name, TopK: *top}
 		if *name != "" {
 			return s.showLiteOffsets(ctx, *parent, h)
@@ -145,17 +145,17 @@ func getLiteGroupInfo(f flags) action {
 func (s *session) showLiteOffsets(ctx context.Context, parent string, h *remoting.LiteGroupRequest) error {
 	const format = "%-50v %-16v %-16v %-16v %v\n"
 	var total int64
-	s.text(format, "#Broker Name", "#BrokerOffset", "#ConsumeOffset", "#LagCount", "#LastUpdate")
+	s.Text(format, "#Broker Name", "#BrokerOffset", "#ConsumeOffset", "#LagCount", "#LastUpdate")
 	err := askParent(ctx, s, parent, remoting.ReqGetLiteGroupInfo, h, func(broker string, i remoting.LiteGroupInfo) {
 		total += max(i.TotalLag, 0)
 		if o := i.Offset; o != nil {
-			s.text(format, broker, o.BrokerOffset, o.ConsumerOffset, o.BrokerOffset-o.ConsumerOffset, s.clockOr(o.LastTimestamp, "-"))
+			s.Text(format, broker, o.BrokerOffset, o.ConsumerOffset, o.BrokerOffset-o.ConsumerOffset, s.clockOr(o.LastTimestamp, "-"))
 		} else {
-			s.text(format, broker, "-", "-", "-", "-")
+			s.Text(format, broker, "-", "-", "-", "-")
 		}
 	})
 	if err == nil {
-		s.text("Total Lag Count: %d\n", total)
+		s.Text("Total Lag Count: %d\n", total)
 	}
 	return err
 }
@@ -172,12 +172,12 @@ func (s *session) showLiteLags(ctx context.Context, parent string, h *remoting.L
 	}
 	base.SortStableFunc(most, func(a, b remoting.LiteLag) int { return cmp.Compare(b.Lag, a.Lag) })
 	base.SortStableFunc(longest, func(a, b remoting.LiteLag) int { return cmp.Compare(a.EarliestUnconsumed, b.EarliestUnconsumed) })
-	s.text("------TopK by lag count-----\nTotal Lag Count: %d\n", total)
+	s.Text("------TopK by lag count-----\nTotal Lag Count: %d\n", total)
 	s.printLiteLags(most)
-	s.text("\n------TopK by lag time------\n")
+	s.Text("\n------TopK by lag time------\n")
 	if len(longest) > 0 && longest[0].EarliestUnconsumed > 0 {
 		oldest := longest[0].EarliestUnconsumed
-		s.text("Min Unconsumed Timestamp: %d (%.0f s ago)\n", oldest, s.env.Now().Sub(time.UnixMilli(oldest)).Seconds())
+		s.Text("Min Unconsumed Timestamp: %d (%.0f s ago)\n", oldest, s.Now().Sub(time.UnixMilli(oldest)).Seconds())
 	}
 	s.printLiteLags(longest)
 	return err
@@ -185,9 +185,9 @@ func (s *session) showLiteLags(ctx context.Context, parent string, h *remoting.L
 
 func (s *session) printLiteLags(lags []remoting.LiteLag) {
 	const format = "%-6v %-40v %-12v %v\n"
-	s.text(format, "NO", "Lite Topic", "Lag Count", "UnconsumedTimestamp")
+	s.Text(format, "NO", "Lite Topic", "Lag Count", "UnconsumedTimestamp")
 	for i, l := range lags {
-		s.text(format, i+1, l.LiteTopic, l.Lag, s.clockOr(l.EarliestUnconsumed, "-"))
+		s.Text(format, i+1, l.LiteTopic, l.Lag, s.clockOr(l.EarliestUnconsumed, "-"))
 	}
 }
 
@@ -200,10 +200,10 @@ func triggerLiteDispatch(f flags) action {
 		if len(brokers) == 0 {
 			return cmp.Or(err, admin.NotFoundf("topic %s has no broker named %q", *parent, *name))
 		}
-		s.text("Group And Topic Info: [%s] [%s]\n\n", *group, *parent)
+		s.Text("Group And Topic Info: [%s] [%s]\n\n", *group, *parent)
 		return admin.Each(brokers, func(b admin.Broker) error {
 			err := s.Do(ctx, b.Addr, remoting.ReqTriggerLiteDispatch, &remoting.LiteDispatchRequest{Group: *group, ClientID: *client}, nil)
-			return s.report(err, object{"brokerName": b.Name, "group": *group}, "%-30s dispatched\n", b.Name)
+			return s.Report(err, object{"brokerName": b.Name, "group": *group}, "%-30s dispatched\n", b.Name)
 		})
 	}
 }

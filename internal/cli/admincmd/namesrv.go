@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -33,7 +34,7 @@ func updateNamesrvConfig(f flags) action {
 		if f.given("namesrvAddr") {
 			named = "[" + strings.Join(s.NameServers(), ", ") + "]"
 		}
-		return s.report(s.OnNameServers(ctx, remoting.ReqUpdateNamesrvConfig, nil, change.body()),
+		return s.Report(s.OnNameServers(ctx, remoting.ReqUpdateNamesrvConfig, nil, change.body()),
 			change, "update name server config success!%s\n%s : %s\n", named, *change.Key, *change.Value)
 	}
 }
@@ -42,14 +43,14 @@ func updateKvConfig(f flags) action {
 	space, change := f.name("s,namespace!", "the namespace"), f.setting()
 	return func(ctx context.Context, s *session) error {
 		h := &remoting.PutKVRequest{Namespace: *space, Key: *change.Key, Value: *change.Value}
-		return s.report(s.OnNameServers(ctx, remoting.ReqPutKVConfig, h, nil), change, "create or update kv config to namespace success.\n")
+		return s.Report(s.OnNameServers(ctx, remoting.ReqPutKVConfig, h, nil), change, "create or update kv config to namespace success.\n")
 	}
 }
 
 func deleteKvConfig(f flags) action {
 	space, key := f.name("s,namespace!", "the namespace"), f.name("k,key!", "the key")
 	return func(ctx context.Context, s *session) error {
-		return s.report(s.deleteKey(ctx, *space, *key), object{"key": *key}, "delete kv config from namespace success.\n")
+		return s.Report(s.deleteKey(ctx, *space, *key), object{"key": *key}, "delete kv config from namespace success.\n")
 	}
 }
 
@@ -64,14 +65,14 @@ func updateOrderConf(f flags) action {
 		switch *method {
 		case "get":
 			got, err := s.Order(ctx, *topic)
-			return s.report(err, object{"topic": *topic, "orderConf": got}, "get orderConf success. topic=[%s], orderConf=[%s] \n", *topic, got)
+			return s.Report(err, object{"topic": *topic, "orderConf": got}, "get orderConf success. topic=[%s], orderConf=[%s] \n", *topic, got)
 		case "delete":
-			return s.report(s.deleteKey(ctx, admin.OrderNamespace, *topic), object{"topic": *topic}, "delete orderConf success. topic=[%s]\n", *topic)
+			return s.Report(s.deleteKey(ctx, admin.OrderNamespace, *topic), object{"topic": *topic}, "delete orderConf success. topic=[%s]\n", *topic)
 		}
 		if !regexp.MustCompile(`^([^:;]+:\d+(;|$))+$`).MatchString(*order) { // producers could not read the route
-			return usagef("put needs -v in the form broker-a:4;broker-b:4")
+			return verbs.Usagef("put needs -v in the form broker-a:4;broker-b:4")
 		}
-		return s.report(s.PutOrder(ctx, *topic, strings.TrimSuffix(*order, ";")),
+		return s.Report(s.PutOrder(ctx, *topic, strings.TrimSuffix(*order, ";")),
 			object{"topic": *topic, "orderConf": *order}, "update orderConf success. topic=[%s], orderConf=[%s]\n", *topic, *order)
 	}
 }
@@ -84,11 +85,11 @@ func writePerm(word string, code int32) func(flags) action {
 			return admin.Each(s.NameServers(), func(addr string) error {
 				resp, err := s.Call(ctx, addr, code, &remoting.BrokerNameRequest{BrokerName: *name}, nil)
 				if err != nil {
-					s.text("%s write perm of broker[%s] in name server[%s] Failed\n", word, *name, addr)
+					s.Text("%s write perm of broker[%s] in name server[%s] Failed\n", word, *name, addr)
 					return err
 				}
 				count, _ := resp.Ext.Get(word + "TopicCount")
-				s.row(object{"brokerName": *name, "namesrvAddr": addr, "topicCount": json.Number(count)},
+				s.Row(object{"brokerName": *name, "namesrvAddr": addr, "topicCount": json.Number(count)},
 					"%s write perm of broker[%s] in name server[%s] OK, %s\n", word, *name, addr, count)
 				if count == "0" {
 					return admin.NotFoundf("%s has no topics of a broker named %q", addr, *name)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -46,9 +47,9 @@ func resetOffsetByTime(f flags) action {
 	return func(ctx context.Context, s *session) error {
 		r, ms := rf.to(time.Time{}), int64(-1)
 		if *when != "-1" {
-			t, err := parseMoment(*when, s.env.Now())
+			t, err := parseMoment(*when, s.Now())
 			if err != nil {
-				return usagef("-s: %v", err)
+				return verbs.Usagef("-s: %v", err)
 			}
 			r.To, ms = t, t.UnixMilli()
 		}
@@ -56,10 +57,10 @@ func resetOffsetByTime(f flags) action {
 		if *addr != "" {
 			scope = fmt.Sprintf("queueId[%d], broker[%s]", *queue, *addr)
 		} else if *offset >= 0 {
-			return usagef("-o needs -b and -q")
+			return verbs.Usagef("-o needs -b and -q")
 		}
 		if !*rf.dryRun {
-			s.text("start reset consumer offset by specified, group[%s], topic[%s], %s, timestamp(string)[%s], timestamp(long)[%d]\n", r.Group, r.Topic, scope, *when, ms)
+			s.Text("start reset consumer offset by specified, group[%s], topic[%s], %s, timestamp(string)[%s], timestamp(long)[%d]\n", r.Group, r.Topic, scope, *when, ms)
 		}
 		if *addr != "" {
 			return s.resetQueue(ctx, r, *addr, *queue, *offset, *rf.dryRun)
@@ -82,9 +83,9 @@ func (s *session) reset(ctx context.Context, r admin.Reset, dryRun bool) error {
 	if admin.Failed(err) {
 		return err
 	}
-	s.text(format, "#brokerName", "#queueId", "#offset")
+	s.Text(format, "#brokerName", "#queueId", "#offset")
 	for _, m := range moves {
-		s.row(m, format, m.BrokerName, m.QueueID, m.To)
+		s.Row(m, format, m.BrokerName, m.QueueID, m.To)
 	}
 	if err == nil {
 		s.noteUnmoved(ctx, r, moves)
@@ -95,7 +96,7 @@ func (s *session) reset(ctx context.Context, r admin.Reset, dryRun bool) error {
 // noteUnmoved says what a seek that succeeded has left as it was.
 func (s *session) noteUnmoved(ctx context.Context, r admin.Reset, moves []admin.Move) {
 	if r.BackOnly && !slices.ContainsFunc(moves, func(m admin.Move) bool { return m.To != m.From }) {
-		s.env.Note("no offset was moved: with -f false a group only moves back")
+		s.Note("no offset was moved: with -f false a group only moves back")
 	}
 	if message.IsLight(r.Topic) { // it has no route
 		return
@@ -104,7 +105,7 @@ func (s *session) noteUnmoved(ctx context.Context, r admin.Reset, moves []admin.
 	for _, b := range brokers {
 		wasNamed := r.Cluster == "" || b.Cluster == r.Cluster
 		if wasNamed && !slices.ContainsFunc(moves, func(m admin.Move) bool { return m.BrokerName == b.Name }) {
-			s.env.Note("nothing was moved on %s, which lacks group %s or has no queue to read: create the group there and repeat the command", b.Name, r.Group)
+			s.Note("nothing was moved on %s, which lacks group %s or has no queue to read: create the group there and repeat the command", b.Name, r.Group)
 		}
 	}
 }
@@ -113,12 +114,12 @@ func (s *session) preview(moves []admin.Move, err error) error {
 	if admin.Failed(err) {
 		return err
 	}
-	t := s.table("BROKER", "QUEUE", "FROM", "TO", "AGAIN", "SKIPPED")
+	t := s.Table("BROKER", "QUEUE", "FROM", "TO", "AGAIN", "SKIPPED")
 	for _, m := range moves {
-		t.row(m, m.BrokerName, m.QueueID, m.From, m.To, max(m.From-m.To, 0), max(m.To-m.From, 0))
+		t.Row(m, m.BrokerName, m.QueueID, m.From, m.To, max(m.From-m.To, 0), max(m.To-m.From, 0))
 	}
-	t.print()
-	s.env.Note("dry run: nothing was changed")
+	t.Print()
+	s.Note("dry run: nothing was changed")
 	return err
 }
 
@@ -132,14 +133,14 @@ func (s *session) resetQueue(ctx context.Context, r admin.Reset, addr string, id
 	if dryRun {
 		return s.preview(admin.One(m, err))
 	}
-	return s.report(err, m, "reset consumer offset to %d\n", m.To)
+	return s.Report(err, m, "reset consumer offset to %d\n", m.To)
 }
 
 func cloneGroupOffset(f flags) action {
 	from, to, topic := f.name("s,srcGroup!", "the group to copy from"), f.name("d,destGroup!", "the group to copy to; it must be offline"), f.topic()
 	f.ignored("o,offline")
 	return func(ctx context.Context, s *session) error {
-		return s.report(s.CloneOffsets(ctx, *from, *to, *topic), object{"srcGroup": *from, "destGroup": *to, "topic": *topic},
+		return s.Report(s.CloneOffsets(ctx, *from, *to, *topic), object{"srcGroup": *from, "destGroup": *to, "topic": *topic},
 			"clone group offset success. srcGroup[%s], destGroup=[%s], topic[%s]\n", *from, *to, *topic)
 	}
 }

@@ -72,7 +72,7 @@ func (s *session) showACLs(ctx context.Context, where target, subjects []string,
 	return s.onMasters(ctx, where, func(b admin.Broker) error {
 		acls, err := admin.ACLs.Read(ctx, s.Admin, b.Addr, subjects, filters)
 		if len(acls) > 0 {
-			s.text(aclFormat, "#Subject", "#PolicyType", "#Resource", "#Actions", "#SourceIp", "#Decision")
+			s.Text(aclFormat, "#Subject", "#PolicyType", "#Resource", "#Actions", "#SourceIp", "#Decision")
 		}
 		for _, acl := range acls {
 			s.showACL(b.Addr, acl)
@@ -82,10 +82,10 @@ func (s *session) showACLs(ctx context.Context, where target, subjects []string,
 }
 
 func (s *session) showACL(addr string, acl access.ACLInfo) {
-	s.object(object{"brokerAddr": addr, "subject": acl.Subject, "policies": acl.Policies})
+	s.Object(object{"brokerAddr": addr, "subject": acl.Subject, "policies": acl.Policies})
 	for _, p := range acl.Policies {
 		for _, e := range p.Entries {
-			s.text(aclFormat, acl.Subject, p.Type, e.Resource, listOr(e.Actions, "null"), listOr(e.SourceIPs, "null"), e.Decision)
+			s.Text(aclFormat, acl.Subject, p.Type, e.Resource, listOr(e.Actions, "null"), listOr(e.SourceIPs, "null"), e.Decision)
 		}
 	}
 }

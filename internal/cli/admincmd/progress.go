@@ -57,7 +57,7 @@ func consumerProgress(f flags) action {
 			readers = s.queueReaders(ctx, *group)
 		}
 		s.groupProgress(p, readers)
-		return p.Gaps.Explain(err, s.env.Note)
+		return p.Gaps.Explain(err, s.Note)
 	}
 }
 
@@ -70,16 +70,16 @@ func (s *session) groupProgress(p admin.Progress, readers map[remoting.MessageQu
 		}
 		return fmt.Sprintf("%-20s ", cmp.Or(text, "N/A"))
 	}
-	s.text(format, "#Topic", "#Broker Name", "#QID", "#Broker Offset", "#Consumer Offset", column("#Client IP"), "#Diff", "#Inflight", "#LastTime")
+	s.Text(format, "#Topic", "#Broker Name", "#QID", "#Broker Offset", "#Consumer Offset", column("#Client IP"), "#Diff", "#Inflight", "#LastTime")
 	var inflight int64
 	for _, q := range p.Queues {
 		r := newProgressRow(p, q)
 		r.ClientIP = readers[q.MessageQueue()]
 		inflight += r.Inflight
-		s.row(r, format, q.Topic, q.BrokerName, q.QueueID, q.BrokerOffset, q.ConsumerOffset, column(r.ClientIP),
-			r.Diff, r.Inflight, " "+cmp.Or(s.clock(q.LastTimestamp, toSecond), "N/A"))
+		s.Row(r, format, q.Topic, q.BrokerName, q.QueueID, q.BrokerOffset, q.ConsumerOffset, column(r.ClientIP),
+			r.Diff, r.Inflight, " "+cmp.Or(s.Clock(q.LastTimestamp, toSecond), "N/A"))
 	}
-	s.text("\nConsume TPS: %.2f\nConsume Diff Total: %d\nConsume Inflight Total: %d\n", p.TPS, diff(p.Queues...), inflight)
+	s.Text("\nConsume TPS: %.2f\nConsume Diff Total: %d\nConsume Inflight Total: %d\n", p.TPS, diff(p.Queues...), inflight)
 }
 
 // queueReaders asks the members of a group for their queues. Silent members are only noted.
@@ -87,7 +87,7 @@ func (s *session) queueReaders(ctx context.Context, group string) map[remoting.M
 	online, listErr := s.Consumers(ctx, group)
 	members, err := s.AskMembers(ctx, online, false)
 	if err := errors.Join(listErr, err); err != nil {
-		s.env.Note("%v", err)
+		s.Note("%v", err)
 	}
 	readers := make(map[remoting.MessageQueue]string)
 	for _, m := range members {
@@ -109,7 +109,7 @@ func (s *session) allProgress(ctx context.Context) error {
 	for _, c := range all {
 		online[c.Group] = c
 	}
-	s.text(format, "#Group", "#Count", "#Version", "#Type", "#Model", "#TPS", "#Diff Total")
+	s.Text(format, "#Group", "#Count", "#Version", "#Type", "#Model", "#TPS", "#Diff Total")
 	var gaps admin.Gaps
 	for _, p := range groups {
 		c := online[p.Group]
@@ -118,10 +118,10 @@ func (s *session) allProgress(ctx context.Context) error {
 			continue
 		}
 		version, kind, model := describeMembers(c)
-		s.row(object{"group": p.Group, "count": len(c.Connections), "version": version, "consumeType": kind, "messageModel": model, "consumeTps": p.TPS, "diffTotal": diff(p.Queues...)},
+		s.Row(object{"group": p.Group, "count": len(c.Connections), "version": version, "consumeType": kind, "messageModel": model, "consumeTps": p.TPS, "diffTotal": diff(p.Queues...)},
 			format, p.Group, len(c.Connections), version, kind, model, int64(p.TPS), diff(p.Queues...))
 	}
-	return gaps.Explain(cmp.Or(lagErr, err), s.env.Note)
+	return gaps.Explain(cmp.Or(lagErr, err), s.Note)
 }
 
 func describeMembers(c admin.Consumers) (oldestVersion, kind, model string) {
@@ -156,17 +156,17 @@ func brokerConsumeStats(f flags) action {
 		if err != nil {
 			return err
 		}
-		s.text(format, "#Topic", "#Group", "#Broker Name", "#QID", "#Broker Offset", "#Consumer Offset", "#Diff", "#LastTime")
+		s.Text(format, "#Topic", "#Group", "#Broker Name", "#QID", "#Broker Offset", "#Consumer Offset", "#Diff", "#LastTime")
 		var total int64
 		for _, p := range groups {
 			total += diff(p.Queues...)
 			for _, q := range p.Queues {
 				if diff(q) >= *level && q.LastTimestamp > 0 {
-					s.row(newProgressRow(p, q), format, q.Topic, p.Group, q.BrokerName, q.QueueID, q.BrokerOffset, q.ConsumerOffset, diff(q), s.clock(q.LastTimestamp, toSecond))
+					s.Row(newProgressRow(p, q), format, q.Topic, p.Group, q.BrokerName, q.QueueID, q.BrokerOffset, q.ConsumerOffset, diff(q), s.Clock(q.LastTimestamp, toSecond))
 				}
 			}
 		}
-		s.text("\nDiff Total: %d\n", total)
+		s.Text("\nDiff Total: %d\n", total)
 		return nil
 	}
 }
@@ -189,14 +189,14 @@ func statsAll(f flags) action {
 			return listErr
 		}
 		rows, err := admin.Gather(uses, func(u topicUse) ([]statsRow, error) { return admin.One(s.statsOf(ctx, u)) })
-		s.text("%-64s  %-64s %12s %11s %11s %14s %14s\n", "#Topic", "#Consumer Group", "#Accumulation", "#InTPS", "#OutTPS", "#InMsg24Hour", "#OutMsg24Hour")
+		s.Text("%-64s  %-64s %12s %11s %11s %14s %14s\n", "#Topic", "#Consumer Group", "#Accumulation", "#InTPS", "#OutTPS", "#InMsg24Hour", "#OutMsg24Hour")
 		for _, r := range rows {
 			outTPS, outDay := fmt.Sprintf("%.2f", r.OutTPS), fmt.Sprint(r.OutDay)
 			if r.Group == "" {
 				outTPS, outDay = "", "NO_CONSUMER"
 			}
 			if !*active || r.InDay > 0 || r.OutDay > 0 {
-				s.row(r, "%-64s  %-64s %12d %11.2f %11s %14d %14s\n", r.Topic, r.Group, r.Backlog, r.InTPS, outTPS, r.InDay, outDay)
+				s.Row(r, "%-64s  %-64s %12d %11.2f %11s %14d %14s\n", r.Topic, r.Group, r.Backlog, r.InTPS, outTPS, r.InDay, outDay)
 			}
 		}
 		return errors.Join(listErr, err)

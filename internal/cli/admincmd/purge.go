@@ -7,6 +7,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -22,10 +23,10 @@ func purgeTopic(f flags) action {
 		req := remoting.PurgeTopicRequest{Topic: *topic, Before: math.MaxInt64, DryRun: *dryRun, Erase: *erase}
 		if f.given("before") {
 			req.Before = before.UnixMilli()
-			if err := base.CheckCutoff(req.Before, s.env.Now()); err != nil {
-				return usagef("--before: %v; to purge all messages, leave --before out", err)
+			if err := base.CheckCutoff(req.Before, s.Now()); err != nil {
+				return verbs.Usagef("--before: %v; to purge all messages, leave --before out", err)
 			}
-			s.env.Note("--before is %s", s.clock(max(req.Before, 1), time.RFC3339))
+			s.Note("--before is %s", s.Clock(max(req.Before, 1), time.RFC3339))
 		}
 		outcome := "purged"
 		if req.DryRun {
@@ -37,7 +38,7 @@ func purgeTopic(f flags) action {
 		}
 		return admin.OnMasters(brokers, func(b admin.Broker) error {
 			n, err := s.PurgeTopic(ctx, b.Addr, req)
-			return s.report(err, object{"topic": *topic, "brokerName": b.Name, "messages": n, "dryRun": req.DryRun},
+			return s.Report(err, object{"topic": *topic, "brokerName": b.Name, "messages": n, "dryRun": req.DryRun},
 				"%s: messages of %s %s: %d\n", b.Name, *topic, outcome, n)
 		})
 	}

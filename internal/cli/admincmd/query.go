@@ -3,7 +3,6 @@ package admincmd
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -30,7 +29,7 @@ func (f flags) period(fromSpec, toSpec string) func() admin.Filter {
 	from, to := f.moment(fromSpec, "only messages stored at this time or later"), f.moment(toSpec, "only messages stored at this time or earlier")
 	f.cmd.PreRunE = func(*cobra.Command, []string) error {
 		if !to.IsZero() && from.After(*to) {
-			return usagef("the period begins at %v, after its end at %v", *from, *to)
+			return verbs.Usagef("the period begins at %v, after its end at %v", *from, *to)
 		}
 		return nil
 	}
@@ -39,8 +38,6 @@ func (f flags) period(fromSpec, toSpec string) func() admin.Filter {
 
 // charset declares a flag for the encoding of bodies. Others than UTF-8 need --json.
 func (f flags) charset(spec, usage string) *string { return f.choice(spec, usage, "UTF-8", "UTF8") }
-
-func messageJSON(m *message.Ext) json.RawMessage { return msgtext.AppendJSON(nil, m, false) }
 
 func queryMsgByKey(f flags) action {
 	const format = "%-50s %4v %40v %-200s\n"
@@ -53,16 +50,16 @@ func queryMsgByKey(f flags) action {
 	lastKey := f.text("l,lastKey", "not supported; -m fetches any number of pages")
 	return func(ctx context.Context, s *session) error {
 		if *lastKey != "" {
-			return usagef("-l is not supported: raise -m, or choose older messages with -e")
+			return verbs.Usagef("-l is not supported: raise -m, or choose older messages with -e")
 		}
 		kind := cmp.Or(*keyType, "K")
 		found, err := s.search(ctx, *topic, kind, *key, period(), int(*most))
 		if len(found) > 0 {
-			s.text(format, "#Message ID", "#QID", "#Offset", "#IndexKey")
+			s.Text(format, "#Message ID", "#QID", "#Offset", "#IndexKey")
 		}
 		for _, m := range found {
 			indexKey := fmt.Sprintf("%d@%s@%s@%s@%s@%d", m.StoreTime().Truncate(time.Hour).UnixMilli(), m.Topic, kind, *key, messageID(&m), m.PhysicalOffset)
-			s.row(messageJSON(&m), format, messageID(&m), m.QueueID, m.QueueOffset, indexKey)
+			s.Row(verbs.MessageJSON(&m), format, messageID(&m), m.QueueID, m.QueueOffset, indexKey)
 		}
 		return err
 	}
@@ -82,7 +79,7 @@ func (s *session) search(ctx context.Context, topic, kind, key string, f admin.F
 		return nil, cmp.Or(err, admin.NotFoundf("no message of topic %q has %q", topic, key))
 	}
 	if found.Truncated || len(found.Messages) == most {
-		s.env.Note("there may be more; a shorter period shows them")
+		s.Note("there may be more; a shorter period shows them")
 	}
 	slices.Reverse(found.Messages)
 	return found.Messages, err
@@ -113,7 +110,7 @@ func queryMsgByID(f flags) action {
 				return s.consumeDirectly(ctx, &m, *group, *member)
 			case *resend:
 				sent, err := s.Send(ctx, admin.FreshCopy(&m, m.Topic))
-				return s.report(err, sentObject(sent), "prepare resend msg. originalMsgId=%s%s\n", id, sentText(sent))
+				return s.Report(err, sentObject(sent), "prepare resend msg. originalMsgId=%s%s\n", id, sentText(sent))
 			}
 			return s.showMessage(ctx, &m, layout{withBody: *charset != ""})
 		})
@@ -157,7 +154,7 @@ func queryMsgByOffset(f flags) action {
 			if err != nil {
 				return err
 			}
-			if !*s.env.JSON {
+			if !*s.JSON {
 				m.Properties = withQueueEnds(m.Properties, q)
 			}
 			return s.showMessage(ctx, &m, layout{withBody: *charset != ""})
@@ -186,6 +183,6 @@ func (s *session) consumeDirectly(ctx context.Context, m *message.Ext, group, id
 	defer cancel()
 	r, err := admin.Ask[remoting.ConsumeDirectlyResult](ctx, s.Admin, q.Addr, remoting.ReqConsumeMessageDirectly,
 		&remoting.ConsumeDirectlyRequest{ConsumerGroup: group, ClientID: id, MsgID: m.MsgID(), Topic: m.Topic})
-	return s.report(err, wire(&r), "ConsumeMessageDirectlyResult [order=%t, autoCommit=%t, consumeResult=%v, remark=%s, spentTimeMills=%d]\n",
+	return s.Report(err, wire(&r), "ConsumeMessageDirectlyResult [order=%t, autoCommit=%t, consumeResult=%v, remark=%s, spentTimeMills=%d]\n",
 		r.Order, r.AutoCommit, r.Result, orNull(r.Remark), r.SpentTimeMills)
 }

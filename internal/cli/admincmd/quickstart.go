@@ -26,14 +26,14 @@ var quickStartVerbs = []verb{
 
 func quickStartProducer(flags) action {
 	return func(ctx context.Context, s *session) error {
-		for i := 0; i < 1000 && s.err == nil; i++ {
+		for i := 0; i < 1000 && s.Err == nil; i++ {
 			sent, err := s.Send(ctx, &message.Message{
 				Topic: quickStartTopic, Body: fmt.Appendf(nil, "Hello RocketMQ %d", i), Properties: message.NewProperties(message.PropTags, "TagA"),
 			})
 			if err != nil {
 				return err
 			}
-			s.row(sentObject(sent), "%s\n", sentText(sent))
+			s.Row(sentObject(sent), "%s\n", sentText(sent))
 		}
 		return nil
 	}
@@ -41,19 +41,19 @@ func quickStartProducer(flags) action {
 
 func quickStartConsumer(flags) action {
 	return func(ctx context.Context, s *session) error {
-		c, err := s.env.Connect()
+		c, err := s.Connect()
 		if err != nil {
 			return err
 		}
 		defer c.Close()
 		var printing sync.Mutex
-		s.text("Consumer Started.\n")
+		s.Text("Consumer Started.\n")
 		consumer, err := client.NewConsumer(ctx, c, client.ConsumerOptions{
 			Group: "please_rename_unique_group_name_4", Subscriptions: map[string]client.Expression{quickStartTopic: {}}, From: remoting.FromFirstOffset,
 			Handler: func(_ context.Context, m message.Ext) client.Result {
 				printing.Lock()
 				defer printing.Unlock()
-				s.text("ConsumeMessageThread_1 Receive New Messages: [%s]\n", messageText(&m, admin.Queue{}, m.Body))
+				s.Text("ConsumeMessageThread_1 Receive New Messages: [%s]\n", messageText(&m, admin.Queue{}, m.Body))
 				return client.Consumed()
 			},
 		})

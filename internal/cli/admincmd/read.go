@@ -11,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -34,15 +35,15 @@ func (f flags) selection() func() admin.Filter {
 }
 
 func (s *session) printMessage(m *message.Ext, q admin.Queue, withBody bool) {
-	if *s.env.JSON {
-		s.object(messageJSON(m))
+	if *s.JSON {
+		s.Object(verbs.MessageJSON(m))
 		return
 	}
 	body, shown := admin.PlainBody(m), "NOT PRINT BODY"
 	if withBody {
 		shown = string(body)
 	}
-	s.text("MSGID: %s %s BODY: %s\n", messageID(m), messageText(m, q, body), shown)
+	s.Text("MSGID: %s %s BODY: %s\n", messageID(m), messageText(m, q, body), shown)
 }
 
 func printMsg(f flags) action {
@@ -51,19 +52,19 @@ func printMsg(f flags) action {
 	return func(ctx context.Context, s *session) error {
 		queues, err := s.queuesToPrint(ctx, *topic, *parent)
 		return errors.Join(err, admin.Each(queues, func(q admin.Queue) error {
-			s.text("minOffset=%d, maxOffset=%d, %s\n", q.MinOffset, q.MaxOffset, queueText(q.MessageQueue()))
+			s.Text("minOffset=%d, maxOffset=%d, %s\n", q.MinOffset, q.MaxOffset, queueText(q.MessageQueue()))
 			unmatched := q.MinOffset < q.MaxOffset
 			for m, err := range s.Read(ctx, q, filter()) {
-				if err != nil || s.err != nil {
+				if err != nil || s.Err != nil {
 					return err
 				}
 				s.printMessage(&m, q, *withBody)
 				unmatched = false
 			}
 			if unmatched {
-				s.text("%s no matched msg. status=NO_MATCHED_MSG, offset=%d\n", queueText(q.MessageQueue()), q.MaxOffset)
+				s.Text("%s no matched msg. status=NO_MATCHED_MSG, offset=%d\n", queueText(q.MessageQueue()), q.MaxOffset)
 			}
-			s.text("%s\n", strings.Repeat("-", 56))
+			s.Text("%s\n", strings.Repeat("-", 56))
 			return nil
 		}))
 	}
@@ -97,7 +98,7 @@ func printMsgByQueue(f flags) action {
 		}
 		counts := make(map[string]int64)
 		for m, err := range s.Read(ctx, q, filter()) {
-			if err != nil || s.err != nil {
+			if err != nil || s.Err != nil {
 				return err
 			}
 			if *show {
@@ -108,7 +109,7 @@ func printMsgByQueue(f flags) action {
 			}
 		}
 		for _, tag := range base.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b)) }) {
-			s.row(object{"tag": tag, "count": counts[tag]}, "Tag: %-30s Count: %d\n", tag, counts[tag])
+			s.Row(object{"tag": tag, "count": counts[tag]}, "Tag: %-30s Count: %d\n", tag, counts[tag])
 		}
 		return nil
 	}
@@ -124,7 +125,7 @@ func consumeMessage(f flags) action {
 	)
 	return func(ctx context.Context, s *session) error {
 		if *id >= 0 && *name == "" || f.given("offset") && *id < 0 {
-			return usagef("-o needs -i, and -i needs -b")
+			return verbs.Usagef("-o needs -i, and -i needs -b")
 		}
 		queues, err := s.ReadableQueues(ctx, *topic)
 		queues = slices.DeleteFunc(queues, func(q admin.Queue) bool { return *name != "" && q.BrokerName != *name || *id >= 0 && q.QueueID != *id })
@@ -139,9 +140,9 @@ func consumeMessage(f flags) action {
 				return nil
 			case q.MaxOffset-from <= *left:
 			case *id >= 0:
-				s.text("The oldler %d message will be provided\n", *left) // mqadmin's spelling
+				s.Text("The oldler %d message will be provided\n", *left) // mqadmin's spelling
 			default:
-				s.text("The older %d message of the %d queue will be provided\n", *left, q.QueueID)
+				s.Text("The older %d message of the %d queue will be provided\n", *left, q.QueueID)
 			}
 			n, err := s.printFirst(ctx, q, *offset, filter, *left)
 			*left -= n
@@ -155,11 +156,11 @@ func (s *session) printFirst(ctx context.Context, q admin.Queue, from int64, f a
 	rest := q
 	rest.MinOffset = max(q.MinOffset, from)
 	for m, err := range s.Read(ctx, rest, f) {
-		if err != nil || s.err != nil || n == most {
+		if err != nil || s.Err != nil || n == most {
 			return n, err
 		}
 		if n++; n == 1 {
-			s.text("Consume ok\n")
+			s.Text("Consume ok\n")
 		}
 		s.printMessage(&m, q, true)
 	}
@@ -193,14 +194,14 @@ func queryCq(f flags) action {
 func (s *session) printUnits(c remoting.QueueContent, first int64) {
 	const rule = "\n======================================\n"
 	if c.Subscription != nil {
-		s.text("Subscription data: \n%s"+rule, prettyJSON(wire(c.Subscription)))
+		s.Text("Subscription data: \n%s"+rule, prettyJSON(wire(c.Subscription)))
 	}
 	if c.FilterData != "" {
-		s.text("Filter data: \n%s"+rule, c.FilterData)
+		s.Text("Filter data: \n%s"+rule, c.FilterData)
 	}
-	s.row(wire(&c), "Queue data: \nmax: %d, min: %d"+rule, c.MaxQueueIndex, c.MinQueueIndex)
+	s.Row(wire(&c), "Queue data: \nmax: %d, min: %d"+rule, c.MaxQueueIndex, c.MinQueueIndex)
 	for i, u := range c.Units {
-		s.text("idx: %d\nConsumeQueueData{physicOffset=%d, physicSize=%d, tagsCode=%d, extendDataJson='%s', bitMap='%s', eval=%t, msg='%s'}"+rule,
+		s.Text("idx: %d\nConsumeQueueData{physicOffset=%d, physicSize=%d, tagsCode=%d, extendDataJson='%s', bitMap='%s', eval=%t, msg='%s'}"+rule,
 			first+int64(i), u.PhysicOffset, u.PhysicSize, u.TagsCode, orNull(u.ExtendDataJSON), orNull(u.BitMap), u.Eval, orNull(u.Msg))
 	}
 }

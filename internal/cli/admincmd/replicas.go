@@ -34,20 +34,20 @@ func haStatus(f flags) action {
 func (s *session) printHAStatus(addr string, status remoting.HAStatus) {
 	const format = "%-32s  %-16v %16v %16s %16s %16v\n"
 	speed := func(perSecond int64) string { return fmt.Sprintf("%.2f", float64(perSecond)/1024) }
-	s.object(object{"brokerAddr": addr, "haStatus": wire(&status)})
+	s.Object(object{"brokerAddr": addr, "haStatus": wire(&status)})
 	if c := status.Client; !status.Master {
-		s.text("\n#MasterAddr\t%s\n#CommitLogMaxOffset\t%d\n#TransferSpeed(KB/s)\t%s\n#LastReadTime\t%s\n#LastWriteTime\t%s\n#MasterFlushOffset\t%d\n",
-			orNull(c.MasterAddr), c.MaxOffset, speed(c.BytesPerSecond), s.clock(c.LastReadTimestamp, toMilli), s.clock(c.LastWriteTimestamp, toMilli), c.MasterFlushOffset)
+		s.Text("\n#MasterAddr\t%s\n#CommitLogMaxOffset\t%d\n#TransferSpeed(KB/s)\t%s\n#LastReadTime\t%s\n#LastWriteTime\t%s\n#MasterFlushOffset\t%d\n",
+			orNull(c.MasterAddr), c.MaxOffset, speed(c.BytesPerSecond), s.Clock(c.LastReadTimestamp, toMilli), s.Clock(c.LastWriteTimestamp, toMilli), c.MasterFlushOffset)
 		return
 	}
-	s.text("\n#MasterAddr\t%s\n#MasterCommitLogMaxOffset\t%d\n#SlaveNum\t%d\n#InSyncSlaveNum\t%d\n", addr, status.MasterCommitLogMaxOffset, len(status.Slaves), status.InSyncSlaveNums)
-	s.text(format, "#SlaveAddr", "#SlaveAckOffset", "#Diff", "#TransferSpeed(KB/s)", "#Status", "#TransferFromWhere")
+	s.Text("\n#MasterAddr\t%s\n#MasterCommitLogMaxOffset\t%d\n#SlaveNum\t%d\n#InSyncSlaveNum\t%d\n", addr, status.MasterCommitLogMaxOffset, len(status.Slaves), status.InSyncSlaveNums)
+	s.Text(format, "#SlaveAddr", "#SlaveAckOffset", "#Diff", "#TransferSpeed(KB/s)", "#Status", "#TransferFromWhere")
 	for _, slave := range status.Slaves {
 		state := "Fall Behind"
 		if slave.InSync {
 			state = "OK"
 		}
-		s.text(format, slave.Addr, slave.SlaveAckOffset, slave.Diff, speed(slave.BytesPerSecond), state, slave.TransferFromWhere)
+		s.Text(format, slave.Addr, slave.SlaveAckOffset, slave.Diff, speed(slave.BytesPerSecond), state, slave.TransferFromWhere)
 	}
 }
 
@@ -81,9 +81,9 @@ func (s *session) showEpochs(ctx context.Context, addr string) error {
 	if len(c.Epochs) > 0 {
 		c.Epochs[len(c.Epochs)-1].EndOffset = c.MaxOffset
 	}
-	s.row(object{"brokerAddr": addr, "epochCache": wire(&c)}, "\n#clusterName\t%s\n#brokerName\t%s\n#brokerAddr\t%s\n#brokerId\t%d\n", c.ClusterName, c.BrokerName, addr, c.BrokerID)
+	s.Row(object{"brokerAddr": addr, "epochCache": wire(&c)}, "\n#clusterName\t%s\n#brokerName\t%s\n#brokerAddr\t%s\n#brokerId\t%d\n", c.ClusterName, c.BrokerName, addr, c.BrokerID)
 	for _, e := range c.Epochs {
-		s.text("#Epoch: EpochEntry{epoch=%d, startOffset=%d, endOffset=%d}\n", e.Epoch, e.StartOffset, e.EndOffset)
+		s.Text("#Epoch: EpochEntry{epoch=%d, startOffset=%d, endOffset=%d}\n", e.Epoch, e.StartOffset, e.EndOffset)
 	}
 	return nil
 }

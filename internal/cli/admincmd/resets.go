@@ -35,28 +35,19 @@ func replacedFields(g remoting.GroupConfig) []field {
 
 // A replaced is topics or groups. mqadmin's verbs replace their whole configuration T, and scripts
 // rely on that, so the verbs only warn of the settings that they reset unasked.
-type replaced[T any] struct {
-	noun   string
+type replaced[T admin.Config] struct {
+	*admin.Kind[T]
 	name   func(T) string
 	fields func(T) []field
 	one    func(a *admin.Admin, ctx context.Context, addr, name string) (T, bool, error)
-	all    func(a *admin.Admin, ctx context.Context, addr string) (map[string]T, error)
 }
 
 var (
 	replacedTopics = replaced[remoting.TopicConfig]{
-		"topic", func(t remoting.TopicConfig) string { return t.TopicName }, topicFields, (*admin.Admin).TopicConfigAt,
-		func(a *admin.Admin, ctx context.Context, addr string) (map[string]remoting.TopicConfig, error) {
-			table, err := a.TopicConfigs(ctx, addr)
-			return table.Topics, err
-		},
+		admin.TopicKind, func(t remoting.TopicConfig) string { return t.TopicName }, topicFields, (*admin.Admin).TopicConfigAt,
 	}
 	replacedGroups = replaced[remoting.GroupConfig]{
-		"group", func(g remoting.GroupConfig) string { return g.GroupName }, replacedFields, (*admin.Admin).GroupConfigAt,
-		func(a *admin.Admin, ctx context.Context, addr string) (map[string]remoting.GroupConfig, error) {
-			table, err := a.GroupConfigs(ctx, addr)
-			return table.Groups, err
-		},
+		admin.GroupKind, func(g remoting.GroupConfig) string { return g.GroupName }, replacedFields, (*admin.Admin).GroupConfigAt,
 	}
 )
 
@@ -106,32 +97,32 @@ func (r replaced[T]) warn(ctx context.Context, s *session, where target, after [
 					continue
 				}
 				if cause := omitted(i, old.name); cause != "" {
-					lines = append(lines, fmt.Sprintf("%s of %s %s on %s is reset from %v to %v, because %s", old.name, r.noun, r.name(config), b.Addr, old.value, wanted[j].value, cause))
+					lines = append(lines, fmt.Sprintf("%s of %s %s on %s is reset from %v to %v, because %s", old.name, r.Noun, r.name(config), b.Addr, old.value, wanted[j].value, cause))
 				}
 			}
 		}
 		return lines, err
 	})
 	for _, line := range resets {
-		s.env.Note("warning: %s", line)
+		s.Note("warning: %s", line)
 	}
-	which, name := "these "+r.noun+"s", "NAME"
+	which, name := "these "+r.Noun+"s", "NAME"
 	if len(after) == 1 {
 		name = r.name(after[0])
-		which = r.noun + " " + name
+		which = r.Noun + " " + name
 	}
 	if admin.HasCode(err, remoting.CodeNoPermission) {
-		s.env.Note("warning: you may not read %s, so settings that you have not named may be reset unseen", which)
+		s.Note("warning: you may not read %s, so settings that you have not named may be reset unseen", which)
 	}
 	if len(resets) > 0 {
-		s.env.Note(`"gantry %s update %s" changes only what it names`, r.noun, name)
+		s.Note(`"gantry %s update %s" changes only what it names`, r.Noun, name)
 	}
 }
 
 // read returns at least what a broker has of some names. Reading one needs no right to the cluster.
 func (r replaced[T]) read(ctx context.Context, s *session, addr string, of []T) (map[string]T, error) {
 	if len(of) != 1 {
-		return r.all(s.Admin, ctx, addr)
+		return r.TableAt(s.Admin, ctx, addr)
 	}
 	config, exists, err := r.one(s.Admin, ctx, addr, r.name(of[0]))
 	if !exists {

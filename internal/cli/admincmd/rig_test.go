@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/admin/admintest"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/client"
 )
 
@@ -54,7 +55,7 @@ func (r *rig) note(format string, args ...any) {
 func (r *rig) root(out io.Writer) *cobra.Command {
 	root, parent := &cobra.Command{Use: "gantry", SilenceErrors: true, SilenceUsage: true}, &cobra.Command{Use: "admin"}
 	root.AddCommand(parent)
-	Add(parent, Env{
+	Add(parent, verbs.Env{
 		Out: out, Note: r.note, Now: time.Now, JSON: root.PersistentFlags().Bool("json", false, ""),
 		ScreenRows: func() int { return r.rows },
 		Connect:    r.connect,

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 )
 
 var searchVerbs = []verb{
@@ -25,19 +26,19 @@ func searchContent(f flags) action {
 	seconds := within[int64](f, "max-seconds", 30, 1, 86_400, "stop after this time")
 	return func(ctx context.Context, s *session) error {
 		limits.Hits, limits.Messages, limits.Bytes, limits.Time = int(*hits), *messages, *mebibytes<<20, time.Duration(*seconds)*time.Second
-		search := admin.Search{Topic: *topic, Text: s.args[0], IgnoreCase: *ignoreCase, Filter: period(), Cursor: *cursor, Limits: limits}
+		search := admin.Search{Topic: *topic, Text: s.Args[0], IgnoreCase: *ignoreCase, Filter: period(), Cursor: *cursor, Limits: limits}
 		if err := search.Validate(); err != nil {
-			return UsageError{err}
+			return verbs.Usagef("%v", err)
 		}
 		found, progress, err := s.SearchContent(ctx, search)
 		if admin.Failed(err) {
 			return err
 		}
-		t := s.table("STORED", "ID", "IN", "EXCERPT")
+		t := s.Table("STORED", "ID", "IN", "EXCERPT")
 		for _, h := range found {
-			t.row(h, s.clock(h.Stored, toSecond), h.OffsetMsgID, cmp.Or(h.Property, "body"), h.Excerpt)
+			t.Row(h, s.Clock(h.Stored, toSecond), h.OffsetMsgID, cmp.Or(h.Property, "body"), h.Excerpt)
 		}
-		t.print()
+		t.Print()
 		s.printSearchProgress(progress)
 		if len(found) == 0 {
 			return cmp.Or(err, admin.NotFoundf("none of the messages that were searched has this text"))
@@ -47,16 +48,16 @@ func searchContent(f flags) action {
 }
 
 func (s *session) printSearchProgress(p admin.SearchProgress) {
-	s.row(p, "\nmessages searched: %d, with %s", p.Messages, base.Plural(p.Bytes, "byte"))
+	s.Row(p, "\nmessages searched: %d, with %s", p.Messages, base.Plural(p.Bytes, "byte"))
 	if p.Unreadable > 0 {
-		s.text("; bodies that could not be decompressed whole: %d", p.Unreadable)
+		s.Text("; bodies that could not be decompressed whole: %d", p.Unreadable)
 	}
 	if p.Reached > 0 {
-		s.text("; complete up to %s", s.clock(p.Reached, toMilli))
+		s.Text("; complete up to %s", s.Clock(p.Reached, toMilli))
 	}
 	if p.Cursor == "" {
-		s.text("; none is left\n")
+		s.Text("; none is left\n")
 	} else {
-		s.text("; left: %d\nto go on, add: --cursor %s\n", p.Left, p.Cursor)
+		s.Text("; left: %d\nto go on, add: --cursor %s\n", p.Left, p.Cursor)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/message"
 )
@@ -51,18 +52,18 @@ func sendMessage(f flags) action {
 		case *name != "":
 			sent, err = s.SendTo(ctx, m, *name, *id)
 		case f.given("qid"):
-			err = usagef("-i needs -b")
+			err = verbs.Usagef("-i needs -b")
 		default:
 			sent, err = s.Send(ctx, m)
 		}
 		if err != nil {
 			return err
 		}
-		s.text(sendFormat, "#Broker Name", "#QID", "#Send Result", "#MsgId")
-		s.row(sentObject(sent), sendFormat, sent.Queue.BrokerName, sent.Queue.QueueID, sent.Status, sent.MsgID)
+		s.Text(sendFormat, "#Broker Name", "#QID", "#Send Result", "#MsgId")
+		s.Row(sentObject(sent), sendFormat, sent.Queue.BrokerName, sent.Queue.QueueID, sent.Status, sent.MsgID)
 		if *traced {
 			if err := s.TraceSend(ctx, m, sent, start); err != nil {
-				s.env.Note("the message is stored, but its trace is not: %v", err)
+				s.Note("the message is stored, but its trace is not: %v", err)
 			}
 		}
 		return nil
@@ -111,7 +112,7 @@ func sendMsgStatus(f flags) action {
 			return err
 		}
 		_, err := s.probe(ctx, *name, *count, *size, func(p probe) {
-			s.row(p.object(), "rt=%dms, SendResult=%s\n", p.took.Milliseconds(), sentText(p.SendResult))
+			s.Row(p.object(), "rt=%dms, SendResult=%s\n", p.took.Milliseconds(), sentText(p.SendResult))
 		})
 		return err
 	}
@@ -120,12 +121,12 @@ func sendMsgStatus(f flags) action {
 func checkMsgSendRT(f flags) action {
 	topic, size, count := f.topic(), f.probeSize("s,size"), f.positive("a,amount", 100, "so many messages")
 	return func(ctx context.Context, s *session) error {
-		s.text(sendFormat, "#Broker Name", "#QID", "#Send Result", "#RT")
+		s.Text(sendFormat, "#Broker Name", "#QID", "#Send Result", "#RT")
 		mean, err := s.probe(ctx, *topic, *count, *size, func(p probe) {
-			s.row(p.object(), sendFormat, p.Queue.BrokerName, p.Queue.QueueID, p.Status == client.SendOK, p.took.Milliseconds())
+			s.Row(p.object(), sendFormat, p.Queue.BrokerName, p.Queue.QueueID, p.Status == client.SendOK, p.took.Milliseconds())
 		})
 		if err == nil {
-			s.text("Avg RT: %.2f\n", mean)
+			s.Text("Avg RT: %.2f\n", mean)
 		}
 		return err
 	}
@@ -140,7 +141,7 @@ func clusterRT(f flags) action {
 	)
 	return func(ctx context.Context, s *session) error {
 		if !*asLog {
-			s.text("%-24s  %-24s  %-4s  %-8s  %-8s\n", "#Cluster Name", "#Broker Name", "#RT", "#successCount", "#failCount")
+			s.Text("%-24s  %-24s  %-4s  %-8s  %-8s\n", "#Cluster Name", "#Broker Name", "#RT", "#successCount", "#failCount")
 		}
 		measure := func(b admin.Broker) error {
 			var good int32
@@ -149,13 +150,13 @@ func clusterRT(f flags) action {
 				return nil
 			}
 			if err != nil {
-				s.env.Note("%v", err)
+				s.Note("%v", err)
 			}
 			result := object{"clusterName": b.Cluster, "brokerName": b.Name, "rtMillis": mean, "successCount": good, "failCount": *count - good}
 			if *asLog {
-				s.row(result, "%s|%s|%s|%s|%.0f\n", s.env.Now().Format(toSecond), cmp.Or(*room, "noname"), b.Cluster, b.Name, mean)
+				s.Row(result, "%s|%s|%s|%s|%.0f\n", s.Now().Format(toSecond), cmp.Or(*room, "noname"), b.Cluster, b.Name, mean)
 			} else {
-				s.row(result, "%-24s  %-24s  %-8.2f  %-16d  %-16d\n", b.Cluster, b.Name, mean, good, *count-good)
+				s.Row(result, "%-24s  %-24s  %-8.2f  %-16d  %-16d\n", b.Cluster, b.Name, mean, good, *count-good)
 			}
 			return nil
 		}

@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -30,24 +31,24 @@ func scratchDir(name string) string { return filepath.Join(os.TempDir(), "rocket
 func (s *session) showMessage(ctx context.Context, m *message.Ext, l layout) error {
 	tracks, err := s.tracks(ctx, m)
 	if err != nil {
-		s.env.Note("the list of groups is incomplete: %v", err)
+		s.Note("the list of groups is incomplete: %v", err)
 	}
-	if *s.env.JSON {
+	if *s.JSON {
 		list, err := json.Marshal(append([]track{}, tracks...))
-		s.write(fmt.Appendf(bytes.TrimSuffix(messageJSON(m), []byte("}")), `,"tracks":%s}`+"\n", list))
+		s.Print(fmt.Appendf(bytes.TrimSuffix(verbs.MessageJSON(m), []byte("}")), `,"tracks":%s}`+"\n", list))
 		return err
 	}
 	for _, f := range s.messageFields(m, l) {
-		s.text("%-20s %v\n", f.name+":", f.value)
+		s.Text("%-20s %v\n", f.name+":", f.value)
 	}
-	s.text("\n\n")
+	s.Text("\n\n")
 	if len(tracks) == 0 {
-		s.text("WARN: No Consumer\n")
+		s.Text("WARN: No Consumer\n")
 	}
 	for i, t := range tracks {
-		s.text("MessageTrack [consumerGroup=%s, trackType=%s, exceptionDesc=%s]", t.Group, t.Type, orNull(t.Problem))
+		s.Text("MessageTrack [consumerGroup=%s, trackType=%s, exceptionDesc=%s]", t.Group, t.Type, orNull(t.Problem))
 		if !l.byUniqueKey || i == len(tracks)-1 {
-			s.text("\n")
+			s.Text("\n")
 		}
 	}
 	return nil
@@ -59,7 +60,7 @@ func (s *session) messageFields(m *message.Ext, l layout) []field {
 	fields := []field{
 		{"OffsetID", m.MsgID()}, {"Topic", m.Topic}, {"Tags", "[" + orNull(m.Tags()) + "]"}, {"Keys", "[" + orNull(keys) + "]"},
 		{"Queue ID", m.QueueID}, {"Queue Offset", m.QueueOffset}, {"CommitLog Offset", m.PhysicalOffset}, {"Reconsume Times", m.ReconsumeTimes},
-		{"Born Timestamp", s.clock(m.BornTimestamp, toMilli)}, {"Store Timestamp", s.clock(m.StoreTimestamp, toMilli)},
+		{"Born Timestamp", s.Clock(m.BornTimestamp, toMilli)}, {"Store Timestamp", s.Clock(m.StoreTimestamp, toMilli)},
 		{"Born Host", m.BornHost}, {"Store Host", m.StoreHost}, {"System Flag", int32(m.SysFlag)}, {"Properties", propertiesText(m.Properties)},
 	}
 	if l.byUniqueKey {
@@ -70,7 +71,7 @@ func (s *session) messageFields(m *message.Ext, l layout) []field {
 		path += fmt.Sprint("_", l.copy)
 	}
 	if err := writeBytes(path, body); err != nil {
-		s.env.Note("the body is printed because it cannot be saved: %v", err)
+		s.Note("the body is printed because it cannot be saved: %v", err)
 		l.withBody = true
 	} else {
 		fields = append(fields, field{"Message Body Path", path})

@@ -26,7 +26,7 @@ func stepDown(f flags) action {
 		if err != nil || successor == "" {
 			return err
 		}
-		s.row(object{"masterAddress": successor}, "%s is the master; clients get %v to follow\n", successor, *linger)
+		s.Row(object{"masterAddress": successor}, "%s is the master; clients get %v to follow\n", successor, *linger)
 		base.Sleep(ctx, *linger)
 		return ctx.Err()
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -53,7 +54,7 @@ func (s *session) sample(ctx context.Context) (sample, error) {
 	if admin.Failed(statusErr) {
 		return sample{}, statusErr
 	}
-	now := sample{s.env.Now().UnixMilli(), []admin.BrokerStatus{}, []topRow{}}
+	now := sample{s.Now().UnixMilli(), []admin.BrokerStatus{}, []topRow{}}
 	for _, b := range brokers {
 		b.Runtime = nil
 		now.Brokers = append(now.Brokers, b)
@@ -95,34 +96,34 @@ func (now sample) measureRates(before sample) {
 
 func (s *session) showSample(now sample) {
 	const clearScreen, otherLines = "\x1b[H\x1b[2J", 7
-	if *s.env.JSON {
-		s.object(now)
+	if *s.JSON {
+		s.Object(now)
 		return
 	}
 	shown := len(now.Groups)
-	if rows := s.env.ScreenRows(); rows > 0 {
-		s.text(clearScreen)
+	if rows := s.ScreenRows(); rows > 0 {
+		s.Text(clearScreen)
 		shown = min(shown, max(rows-otherLines-len(now.Brokers), 1))
 	}
-	s.text("%s\n", s.clock(now.Timestamp, toSecond))
+	s.Text("%s\n", s.Clock(now.Timestamp, toSecond))
 	rate := func(tps float64) string { return fmt.Sprintf("%.1f", tps) }
-	t := s.table("BROKER", "ID", "ADDRESS", "IN/S", "OUT/S", "DISK")
+	t := s.Table("BROKER", "ID", "ADDRESS", "IN/S", "OUT/S", "DISK")
 	for _, b := range now.Brokers {
 		if b.Err != nil {
-			t.row(nil, b.Name, b.ID, b.Addr, "-", "-", "no answer")
+			t.Row(nil, b.Name, b.ID, b.Addr, "-", "-", "no answer")
 		} else {
-			t.row(nil, b.Name, b.ID, b.Addr, rate(b.InTPS), rate(b.OutTPS), fmt.Sprintf("%.0f%%", 100*b.DiskRatio))
+			t.Row(nil, b.Name, b.ID, b.Addr, rate(b.InTPS), rate(b.OutTPS), fmt.Sprintf("%.0f%%", 100*b.DiskRatio))
 		}
 	}
-	t.print()
-	s.text("\n")
-	t = s.table("GROUP", "TOPIC", "IN/S", "OUT/S", "LAG", "AGE")
+	t.Print()
+	s.Text("\n")
+	t = s.Table("GROUP", "TOPIC", "IN/S", "OUT/S", "LAG", "AGE")
 	for _, r := range now.Groups[:shown] {
-		t.row(nil, r.Group, r.Topic, rate(r.InTPS), rate(r.OutTPS), r.count(), r.age())
+		t.Row(nil, r.Group, r.Topic, rate(r.InTPS), rate(r.OutTPS), r.count(), verbs.Age(r.Lag, r.AgeMillis))
 	}
-	t.print()
+	t.Print()
 	if shown < len(now.Groups) {
-		s.text("and %d more\n", len(now.Groups)-shown)
+		s.Text("and %d more\n", len(now.Groups)-shown)
 	}
-	s.text("\n")
+	s.Text("\n")
 }

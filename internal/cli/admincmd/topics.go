@@ -43,10 +43,10 @@ func topicList(f flags) action {
 		list, err := admin.Ask[remoting.TopicList](ctx, s.Admin, admin.AnyNameServer, remoting.ReqGetAllTopicListFromNameServer, nil)
 		slices.Sort(list.TopicList)
 		for _, topic := range list.TopicList {
-			s.row(object{"topic": topic}, "%s\n", topic)
+			s.Row(object{"topic": topic}, "%s\n", topic)
 		}
-		if err == nil && s.env.ScreenRows() > 0 {
-			s.env.Note(`"gantry topic list" shows a table of your own topics`)
+		if err == nil && s.ScreenRows() > 0 {
+			s.Note(`"gantry topic list" shows a table of your own topics`)
 		}
 		return err
 	}
@@ -57,10 +57,10 @@ func (s *session) topicsWithGroups(ctx context.Context) error {
 	if admin.Failed(err) {
 		return err
 	}
-	s.text("%-20s  %-48s  %-48s\n", "#Cluster Name", "#Topic", "#Consumer Group")
+	s.Text("%-20s  %-48s  %-48s\n", "#Cluster Name", "#Topic", "#Consumer Group")
 	for _, u := range uses {
 		cluster := u.Brokers[0].Cluster
-		s.row(object{"clusterName": cluster, "topic": u.Name, "group": u.group}, "%-20s  %-64s  %-64s\n", cluster, u.Name, u.group)
+		s.Row(object{"clusterName": cluster, "topic": u.Name, "group": u.group}, "%-20s  %-64s  %-64s\n", cluster, u.Name, u.group)
 	}
 	return err
 }
@@ -102,11 +102,11 @@ func topicRoute(f flags) action {
 		if err != nil {
 			return err
 		}
-		s.object(wire(&route))
+		s.Object(wire(&route))
 		if *asTable {
 			s.routeTable(route)
 		} else {
-			s.text("%s\n", prettyJSON(wire(&route)))
+			s.Text("%s\n", prettyJSON(wire(&route)))
 		}
 		return nil
 	}
@@ -119,14 +119,14 @@ func (s *session) routeTable(route remoting.TopicRouteData) {
 		queues[q.BrokerName] = q
 	}
 	base.SortFunc(route.BrokerDatas, func(a, b remoting.BrokerData) int { return cmp.Compare(a.BrokerName, b.BrokerName) })
-	s.text(format, "#ClusterName", "#BrokerName", "#BrokerAddrs", "#ReadQueue", "#WriteQueue", "#Perm")
+	s.Text(format, "#ClusterName", "#BrokerName", "#BrokerAddrs", "#ReadQueue", "#WriteQueue", "#Perm")
 	var read, write int32
 	for _, b := range route.BrokerDatas {
 		q := queues[b.BrokerName]
 		read, write = read+q.ReadQueueNums, write+q.WriteQueueNums
-		s.text(format, b.Cluster, b.BrokerName, javaMap(b.BrokerAddrs), q.ReadQueueNums, q.WriteQueueNums, q.Perm)
+		s.Text(format, b.Cluster, b.BrokerName, javaMap(b.BrokerAddrs), q.ReadQueueNums, q.WriteQueueNums, q.Perm)
 	}
-	s.text("%s\n"+format, strings.Repeat("-", 158), "Total:", len(queues), "", read, write, "")
+	s.Text("%s\n"+format, strings.Repeat("-", 158), "Total:", len(queues), "", read, write, "")
 }
 
 func topicStatus(f flags) action {
@@ -143,31 +143,30 @@ func topicStatus(f flags) action {
 		if admin.Failed(err) {
 			return err
 		}
-		s.text(format, "#Broker Name", "#QID", "#Min Offset", "#Max Offset", "#Last Updated")
+		s.Text(format, "#Broker Name", "#QID", "#Min Offset", "#Max Offset", "#Last Updated")
 		rate := 0.0
 		for _, part := range parts {
 			rate += part.PutTPS
 		}
 		for _, part := range parts {
 			for _, q := range part.Queues {
-				s.row(struct {
+				s.Row(struct {
 					admin.Queue
 					TopicPutTPS float64 `json:"topicPutTps"`
-				}{q, rate}, format, q.BrokerName, q.QueueID, q.MinOffset, q.MaxOffset, s.clock(q.LastTimestamp, toMilli))
+				}{q, rate}, format, q.BrokerName, q.QueueID, q.MinOffset, q.MaxOffset, s.Clock(q.LastTimestamp, toMilli))
 			}
 		}
-		s.text("\nTopic Put TPS: %s\n", javaDouble(rate))
+		s.Text("\nTopic Put TPS: %s\n", javaDouble(rate))
 		return err
 	}
 }
 
-// one makes a single result fit for admin.Gather.
 func topicClusterList(f flags) action {
 	topic := f.topic()
 	return func(ctx context.Context, s *session) error {
 		brokers, err := s.TopicBrokers(ctx, *topic)
 		for _, b := range slices.CompactFunc(brokers, func(a, b admin.Broker) bool { return a.Cluster == b.Cluster }) {
-			s.row(object{"clusterName": b.Cluster}, "%s\n", b.Cluster)
+			s.Row(object{"clusterName": b.Cluster}, "%s\n", b.Cluster)
 		}
 		return err
 	}
@@ -192,7 +191,7 @@ func allocateMQ(f flags) action {
 			}
 		}
 		line, err := json.Marshal(object{"result": shares})
-		s.write(append(line, '\n'))
+		s.Print(append(line, '\n'))
 		return err
 	}
 }

@@ -44,7 +44,7 @@ func changeStaticTopic(f flags, change func(ctx context.Context, s *session, top
 		}
 		for id, q := range queues {
 			at := q.Leader()
-			s.row(object{"topic": *topic, "queueId": id, "items": q}, "queue %d is queue %d of %s from offset %d\n", id, at.QueueID, at.Broker, at.Base)
+			s.Row(object{"topic": *topic, "queueId": id, "items": q}, "queue %d is queue %d of %s from offset %d\n", id, at.QueueID, at.Broker, at.Base)
 		}
 		return nil
 	}

@@ -67,10 +67,10 @@ func (s *session) createTopic(ctx context.Context, where target, t remoting.Topi
 			if err != nil {
 				return err
 			}
-			s.text("set broker orderConf. isOrder=true, orderConf=[%s]\n", admin.OrderEntry(named, t))
+			s.Text("set broker orderConf. isOrder=true, orderConf=[%s]\n", admin.OrderEntry(named, t))
 		}
 		order = append(order, admin.OrderEntry(b, t))
-		s.row(object{"brokerAddr": b.Addr, "topicConfig": wire(&t)}, "create topic to %s success.\n", b.Addr)
+		s.Row(object{"brokerAddr": b.Addr, "topicConfig": wire(&t)}, "create topic to %s success.\n", b.Addr)
 		return nil
 	})
 	if err != nil {
@@ -80,9 +80,9 @@ func (s *session) createTopic(ctx context.Context, where target, t remoting.Topi
 		if err := s.PutOrder(ctx, t.TopicName, strings.Join(order, ";")); err != nil {
 			return err
 		}
-		s.text("set cluster orderConf. isOrder=true, orderConf=[%s]\n", strings.Join(order, ";"))
+		s.Text("set cluster orderConf. isOrder=true, orderConf=[%s]\n", strings.Join(order, ";"))
 	}
-	s.text("%s\n", topicText(t))
+	s.Text("%s\n", topicText(t))
 	return nil
 }
 
@@ -100,7 +100,7 @@ func updateTopicList(f flags) action {
 
 func (s *session) submitList(ctx context.Context, where target, what string, code int32, list remoting.Body) error {
 	return s.onMasters(ctx, where, func(b admin.Broker) error {
-		return s.report(s.Do(ctx, b.Addr, code, nil, wire(list)), b, "submit batch of %s config to %s success, please check the result later.\n", what, b.Addr)
+		return s.Report(s.Do(ctx, b.Addr, code, nil, wire(list)), b, "submit batch of %s config to %s success, please check the result later.\n", what, b.Addr)
 	})
 }
 
@@ -125,13 +125,13 @@ func (s *session) changePerm(ctx context.Context, b admin.Broker, t remoting.Top
 	old := t.Perm
 	result := object{"brokerAddr": b.Addr, "topic": t.TopicName, "previousPerm": old, "perm": perm}
 	if old == perm {
-		s.row(result, "new perm equals to the old one!\n")
+		s.Row(result, "new perm equals to the old one!\n")
 		return nil
 	}
 	t.Perm, t.Attributes = perm, nil // a request holds changes of attributes only
-	err := s.report(s.UpdateTopic(ctx, b.Addr, t), result, "update topic perm from %d to %d in %s success.\n", old, perm, b.Addr)
+	err := s.Report(s.UpdateTopic(ctx, b.Addr, t), result, "update topic perm from %d to %d in %s success.\n", old, perm, b.Addr)
 	if err == nil && showTopic {
-		s.text("%s.\n", topicText(t))
+		s.Text("%s.\n", topicText(t))
 	}
 	return err
 }
@@ -151,7 +151,7 @@ func deleteTopic(f flags) action {
 		if !*erase && s.lacksTopic(ctx, brokers, *topic) { // it is deleted anyway: a name server may still list it
 			missing = admin.NotFoundf("topic %q does not exist on the brokers of cluster %q", *topic, *cluster)
 		}
-		return s.report(cmp.Or(s.DeleteTopic(ctx, brokers, *topic), missing), object{"topic": *topic, "clusterName": *cluster},
+		return s.Report(cmp.Or(s.DeleteTopic(ctx, brokers, *topic), missing), object{"topic": *topic, "clusterName": *cluster},
 			"delete topic [%s] from cluster [%s] success.\ndelete topic [%[1]s] from NameServer success.\n", *topic, *cluster)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 )
 
 // TopLevel lists the verbs that are commands of their own as well.
@@ -19,13 +21,13 @@ With --export it prints such a file of the cluster's topics and groups.`
 
 // AtTop returns a verb of TopLevel as a command of its own. Unlike under "gantry admin", -c is
 // optional, tables fit a terminal, and apply refuses what would harm messages.
-func AtTop(name string, env Env) *cobra.Command {
+func AtTop(name string, env verbs.Env) *cobra.Command {
 	v := verb{"apply", applySummary + reviewSummary, "-f orders.yaml", reviewedApply}
 	if i := slices.IndexFunc(watchVerbs, func(v verb) bool { return strings.Fields(v.name)[0] == name }); i >= 0 {
 		v = watchVerbs[i]
 		v.define = scoped(v.define)
 	}
-	env.atTop = true
+	env.FitTables = true
 	cmd := v.command(env)
 	cmd.Example = strings.Replace(cmd.Example, "gantry admin ", "gantry ", 1)
 	return cmd
@@ -42,11 +44,11 @@ func reviewedApply(f flags) action {
 			return false, r.stakes.Refusal()
 		}
 		for _, stake := range r.stakes {
-			s.env.Note("only with --force: %v", stake)
+			s.Note("only with --force: %v", stake)
 		}
 		s.printReview(r)
 		if *dryRun {
-			s.env.Note("dry run: nothing is changed")
+			s.Note("dry run: nothing is changed")
 		}
 		return !*dryRun, nil
 	})
@@ -68,13 +70,13 @@ func reviewedApply(f flags) action {
 
 func (s *session) printReview(r *review) {
 	for _, note := range r.notes {
-		s.env.Note("%s", note)
+		s.Note("%s", note)
 	}
-	changes := s.table("NAME", "BROKER", "SETTING", "BEFORE", "AFTER")
+	changes := s.Table("NAME", "BROKER", "SETTING", "BEFORE", "AFTER")
 	for _, c := range r.rows {
-		changes.row(c, c.Kind+" "+c.Name, c.Broker, c.Difference.Name, c.Before, c.After)
+		changes.Row(c, c.Kind+" "+c.Name, c.Broker, c.Difference.Name, c.Before, c.After)
 	}
 	if len(r.rows) > 0 {
-		changes.print()
+		changes.Print()
 	}
 }

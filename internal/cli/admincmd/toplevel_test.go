@@ -11,13 +11,14 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/cli/columns"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 func (r *rig) runAtTop(line string) (string, error) {
 	var out strings.Builder
 	words := strings.Fields(line)
-	cmd := AtTop(words[0], Env{
+	cmd := AtTop(words[0], verbs.Env{
 		Input: func(context.Context, string) io.ReadCloser { return io.NopCloser(strings.NewReader(r.stdin)) },
 		Out:   &out, Note: r.note, Now: time.Now, JSON: new(bool), ScreenRows: func() int { return 0 }, Connect: r.connect, Exit: func(err error) error { return err },
 	})

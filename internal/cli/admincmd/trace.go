@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/trace"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
@@ -27,50 +28,50 @@ func traceKey(f flags) action {
 	from, to := f.moment("from", "only messages stored from this time on"), f.moment("to", "only messages stored up to this time")
 	most := within[int32](f, "c,maxNum", 16, 1, 10_000, "the number of messages, the newest first")
 	return func(ctx context.Context, s *session) error {
-		if s.args[0] == "" {
-			return usagef("KEY is empty")
+		if s.Args[0] == "" {
+			return verbs.Usagef("KEY is empty")
 		}
 		traces, more, err := s.Trace(ctx, admin.TraceQuery{
-			Key: s.args[0], Topic: *topic, TraceTopic: cmp.Or(*traceTopic, metadata.TraceTopic),
+			Key: s.Args[0], Topic: *topic, TraceTopic: cmp.Or(*traceTopic, metadata.TraceTopic),
 			QueryOptions: client.QueryOptions{From: *from, To: *to, Max: int(*most)},
 		})
 		if len(traces) == 0 {
-			return cmp.Or(err, admin.NotFoundf("no message has the key or id %q", s.args[0]))
+			return cmp.Or(err, admin.NotFoundf("no message has the key or id %q", s.Args[0]))
 		}
 		for _, t := range traces {
 			s.printTrace(t)
 		}
 		if more {
-			s.env.Note("there are more; -c, --from and --to choose others")
+			s.Note("there are more; -c, --from and --to choose others")
 		}
-		s.text("%s\n", admin.TraceCaveat)
+		s.Text("%s\n", admin.TraceCaveat)
 		return err
 	}
 }
 
 func (s *session) printTrace(t admin.Trace) {
-	s.row(t, "message %s of topic %s\n", t.MsgID, cmp.Or(t.Topic, "(unknown)"))
+	s.Row(t, "message %s of topic %s\n", t.MsgID, cmp.Or(t.Topic, "(unknown)"))
 	for _, step := range t.Steps {
 		detail := step.Detail.String()
 		if step.Due > 0 {
-			detail += ", due " + s.clock(step.Due, toMilli)
+			detail += ", due " + s.Clock(step.Due, toMilli)
 		}
 		if step.Group != "" {
 			detail = step.Group + ": " + detail
 		}
-		s.text("  %-23s  %-19s %s\n", s.clock(step.Timestamp, toMilli), step.Event, detail)
+		s.Text("  %-23s  %-19s %s\n", s.Clock(step.Timestamp, toMilli), step.Event, detail)
 	}
 	if x := t.Transaction; x != nil {
-		s.text("  %-23s  %-19s %s\n", "transaction", x.State, x.Detail.String())
+		s.Text("  %-23s  %-19s %s\n", "transaction", x.State, x.Detail.String())
 	}
 	for _, g := range t.Groups {
-		s.text("  group %-17s  %-19s %s", g.Group, g.State, g.Detail.String())
+		s.Text("  group %-17s  %-19s %s", g.Group, g.State, g.Detail.String())
 		if g.Retries > 0 {
-			s.text("; retries: %d", g.Retries)
+			s.Text("; retries: %d", g.Retries)
 		}
-		s.text("\n")
+		s.Text("\n")
 	}
-	s.text("\n")
+	s.Text("\n")
 }
 
 func queryMsgTraceByID(f flags) action {
@@ -84,7 +85,7 @@ func queryMsgTraceByID(f flags) action {
 		}
 		consumed := make(map[string][]trace.Line)
 		for _, l := range lines {
-			switch s.object(l); l.Kind {
+			switch s.Object(l); l.Kind {
 			case trace.Pub:
 				s.traceTable("Pub", "#ProducerGroup", "#SendTime", l)
 			case trace.SubAfter:
@@ -100,13 +101,13 @@ func queryMsgTraceByID(f flags) action {
 
 func (s *session) traceTable(kind, groupHeading, timeHeading string, lines ...trace.Line) {
 	const row = "%-10s %-20s %-20s %-20s %-10s %-10s\n"
-	s.text(row, "#Type", groupHeading, "#ClientHost", timeHeading, "#CostTimes", "#Status")
+	s.Text(row, "#Type", groupHeading, "#ClientHost", timeHeading, "#CostTimes", "#Status")
 	for _, l := range lines {
 		status := "failed"
 		if l.Success {
 			status = "success"
 		}
-		s.text(row, kind, orNull(l.Group), l.ClientHost, s.clock(l.Timestamp, toSecond), fmt.Sprintf("%dms", l.Cost), status)
+		s.Text(row, kind, orNull(l.Group), l.ClientHost, s.Clock(l.Timestamp, toSecond), fmt.Sprintf("%dms", l.Cost), status)
 	}
-	s.text("\n")
+	s.Text("\n")
 }

@@ -40,7 +40,7 @@ func getColdDataInfo(f flags) action {
 		return s.onTitledBrokers(ctx, where, func(b admin.Broker, title string) error {
 			resp, err := s.Call(ctx, b.Addr, remoting.ReqGetColdDataInfo, nil, nil)
 			if err == nil {
-				s.row(object{"brokerAddr": b.Addr, "coldData": json.RawMessage(resp.Body)}, " "+banner+"%s\n", title, prettyJSON(resp.Body))
+				s.Row(object{"brokerAddr": b.Addr, "coldData": json.RawMessage(resp.Body)}, " "+banner+"%s\n", title, prettyJSON(resp.Body))
 			}
 			return err
 		})
@@ -52,7 +52,7 @@ func updateColdDataLimit(f flags) action {
 	return func(ctx context.Context, s *session) error {
 		body := setting{group, new(fmt.Sprint(*limit))}.body()
 		return s.onMasters(ctx, where, func(b admin.Broker) error {
-			return s.report(s.Do(ctx, b.Addr, remoting.ReqUpdateColdDataConfig, nil, body), b, "updateColdDataFlowCtrGroupConfig success, %s\n", b.Addr)
+			return s.Report(s.Do(ctx, b.Addr, remoting.ReqUpdateColdDataConfig, nil, body), b, "updateColdDataFlowCtrGroupConfig success, %s\n", b.Addr)
 		})
 	}
 }
@@ -61,7 +61,7 @@ func removeColdDataLimit(f flags) action {
 	where, group := f.target(), f.group("consumerGroup")
 	return func(ctx context.Context, s *session) error {
 		return s.onMasters(ctx, where, func(b admin.Broker) error {
-			return s.report(s.Do(ctx, b.Addr, remoting.ReqRemoveColdDataConfig, nil, []byte(*group)), b, "remove broker cold read threshold success, %s\n", b.Addr)
+			return s.Report(s.Do(ctx, b.Addr, remoting.ReqRemoveColdDataConfig, nil, []byte(*group)), b, "remove broker cold read threshold success, %s\n", b.Addr)
 		})
 	}
 }
@@ -72,7 +72,7 @@ func setReadAheadMode(f flags) action {
 		return s.onTitledBrokers(ctx, where, func(b admin.Broker, title string) error {
 			resp, err := s.Invoke(ctx, b.Addr, request(remoting.ReqSetCommitLogReadMode, "READ_AHEAD_MODE", *mode))
 			if err == nil {
-				s.row(b, " "+banner+"commitLog set readAhead mode rstStr%s\n", title, resp.Remark)
+				s.Row(b, " "+banner+"commitLog set readAhead mode rstStr%s\n", title, resp.Remark)
 			}
 			return err
 		})
@@ -83,7 +83,7 @@ func resetMasterFlushOffset(f flags) action {
 	addr, offset := f.address("b,brokerAddr!", "the slave"), f.offset("o,offset!", 0, "the position in the commit log")
 	return func(ctx context.Context, s *session) error {
 		_, err := s.Invoke(ctx, *addr, request(remoting.ReqResetMasterFlushOffset, "masterFlushOffset", fmt.Sprint(*offset)))
-		return s.report(err, object{"brokerAddr": *addr, "offset": *offset}, "reset master flush offset to %d success\n", *offset)
+		return s.Report(err, object{"brokerAddr": *addr, "offset": *offset}, "reset master flush offset to %d success\n", *offset)
 	}
 }
 
@@ -96,7 +96,7 @@ func switchTimerEngine(f flags) action {
 		}
 		return s.onMasters(ctx, where, func(b admin.Broker) error {
 			_, err := s.Invoke(ctx, b.Addr, request(remoting.ReqSwitchTimerEngine, "E_T", *engine))
-			return s.report(err, b, "switchTimerEngine to %s success, %s\n", name, b.Addr)
+			return s.Report(err, b, "switchTimerEngine to %s success, %s\n", name, b.Addr)
 		})
 	}
 }
@@ -106,7 +106,7 @@ func checkRocksDB(f flags) action {
 	where, topic := inCluster(f.name("c,cluster!", "the cluster")), f.name("t,topic", "only this topic")
 	from := f.moment("cf,checkFrom", "only messages since this time, by default 30 days ago")
 	return func(ctx context.Context, s *session) error {
-		since := cmp.Or(*from, s.env.Now().AddDate(0, 0, -30)).UnixMilli()
+		since := cmp.Or(*from, s.Now().AddDate(0, 0, -30)).UnixMilli()
 		return s.onMasters(ctx, where, func(b admin.Broker) error {
 			resp, err := s.Invoke(ctx, b.Addr, request(remoting.ReqCheckRocksDBProgress, "topic", *topic, "checkStoreTime", fmt.Sprint(since)))
 			if err != nil {
@@ -116,7 +116,7 @@ func checkRocksDB(f flags) action {
 			if json.Unmarshal(resp.Body, &r) != nil || r.CheckStatus == checkFailed {
 				return fmt.Errorf("broker %s cannot check: %.200s", b.Name, resp.Body)
 			}
-			s.row(b, "%s check doing, please wait and get the result from log... \n", b.Name)
+			s.Row(b, "%s check doing, please wait and get the result from log... \n", b.Name)
 			return nil
 		})
 	}
@@ -130,7 +130,7 @@ func exportPopRecord(f flags) action {
 			if err == nil && !*dryRun {
 				err = s.Do(ctx, b.Addr, remoting.ReqPopRollback, nil, nil)
 			}
-			return s.report(err, b, "Export broker records, brokerName=%s, brokerAddr=%s, dryRun=%t\n", b.Name, b.Addr, *dryRun)
+			return s.Report(err, b, "Export broker records, brokerName=%s, brokerAddr=%s, dryRun=%t\n", b.Name, b.Addr, *dryRun)
 		})
 	}
 }

@@ -70,13 +70,13 @@ func (s *session) showUsers(ctx context.Context, where target, names []string, f
 		if len(users) == 0 {
 			return err
 		}
-		s.text(format, "#UserName", "#Password", "#UserType", "#UserStatus")
+		s.Text(format, "#UserName", "#Password", "#UserType", "#UserStatus")
 		for _, u := range users {
 			u.Password = mask(u.Password)
-			s.row(row{u, b.Addr}, format, u.Name, cmp.Or(u.Password, "null"), u.Type, u.Status)
+			s.Row(row{u, b.Addr}, format, u.Name, cmp.Or(u.Password, "null"), u.Type, u.Status)
 		}
 		if names == nil && !where.single() {
-			s.text("get user from %s success.\n", b.Addr)
+			s.Text("get user from %s success.\n", b.Addr)
 		}
 		return err
 	})

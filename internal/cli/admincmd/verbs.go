@@ -3,39 +3,14 @@
 package admincmd
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 )
-
-// Env is what the verbs get from the command line around them.
-type Env struct {
-	// Input returns the standard input, from which what is to be read.
-	Input func(ctx context.Context, what string) io.ReadCloser
-
-	Out        io.Writer                        // results
-	Note       func(format string, args ...any) // a line on the standard error
-	Now        func() time.Time                 // its zone is that of all printed times
-	JSON       *bool
-	ScreenRows func() int // 0 unless Out is a terminal
-	Connect    func() (*client.Client, error)
-	Exit       func(error) error // adds the exit code to the result of a verb
-	// Origin describes the name servers, with the context that they come from. It may be nil.
-	Origin func(nameServers []string) string
-	// Reach returns the flags by which another command reaches the same cluster. It may be nil.
-	Reach func(nameServers []string) []string
-
-	atTop bool // the verb is a command of its own; see AtTop
-}
 
 // A verb is one subcommand.
 type verb struct {
@@ -69,7 +44,7 @@ var sections = []struct {
 }
 
 // Add adds all verbs to parent.
-func Add(parent *cobra.Command, env Env) {
+func Add(parent *cobra.Command, env verbs.Env) {
 	addAbsent(parent, env)
 	for _, v := range quickStartVerbs {
 		cmd := v.command(env)
@@ -86,50 +61,28 @@ func Add(parent *cobra.Command, env Env) {
 	}
 }
 
-func (v verb) command(env Env) *cobra.Command {
+func (v verb) command(env verbs.Env) *cobra.Command {
 	words := strings.Fields(v.name)
-	short, more, _ := strings.Cut(v.summary, "\n")
-	cmd := &cobra.Command{
-		Use:               v.name,
-		Short:             short,
-		Long:              strings.TrimSpace(short + ".\n\n" + more),
-		Example:           strings.TrimRight("  gantry admin "+words[0]+" "+v.example, " "),
-		Annotations:       map[string]string{},
-		ValidArgsFunction: cobra.NoFileCompletions,
-		Args: func(_ *cobra.Command, args []string) error {
-			switch want := words[1:]; {
-			case len(args) < len(want):
-				return usagef("%s is missing", want[len(args)])
-			case len(args) > len(want):
-				return usagef("unexpected argument %q", args[len(want)])
-			}
-			return nil
-		},
-	}
+	cmd := verbs.Command(v.name, v.summary)
+	cmd.Example = strings.TrimRight("  gantry admin "+words[0]+" "+v.example, " ")
+	cmd.Annotations = map[string]string{}
+	cmd.Args = func(_ *cobra.Command, args []string) error { return verbs.CountArguments(words[1:], args) }
+	cmd.ValidArgsFunction = cobra.NoFileCompletions
 	act := v.define(flags{cmd, env.Now})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		c, err := env.Connect()
-		if err != nil {
-			return err
-		}
-		defer c.Close()
-		s := &session{Admin: admin.New(c), env: env, args: args}
-		if deletes(cmd) {
-			s.announce(cmd.Context(), cmd)
-		}
-		err = act(cmd.Context(), s)
-		if err == nil && s.err == nil {
-			err = s.checkReached(cmd.Context(), cmd)
-		}
-		return env.Exit(cmp.Or(s.err, err))
+		return env.Run(args, func(shared *verbs.Session) error {
+			ctx, s := cmd.Context(), &session{shared}
+			if deletes(cmd) {
+				s.announce(ctx, cmd)
+			}
+			if err := act(ctx, s); err != nil || s.Err != nil {
+				return err
+			}
+			return s.checkReached(ctx, cmd)
+		})
 	}
 	return cmd
 }
-
-// A UsageError says that the flags of a verb do not fit together.
-type UsageError struct{ error }
-
-func usagef(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }
 
 // Respell rewrites what mqadmin accepts and cobra does not: a verb in any letter case,
 // and short flags of two letters such as -bn. Other commands' arguments stay as they are.

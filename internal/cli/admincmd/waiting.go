@@ -28,10 +28,10 @@ func (f flags) waitingFlags(groupUsage, summaryUsage string) (query func() waitw
 // noteWaiting says what a list leaves out.
 func (s *session) noteWaiting(listed, total int64, gaps []waitwire.Gap) {
 	if listed < total {
-		s.env.Note("these are %d of %s; -t, -g and -c choose others", listed, base.Plural(total, "message"))
+		s.Note("these are %d of %s; -t, -g and -c choose others", listed, base.Plural(total, "message"))
 	}
 	for _, g := range gaps {
-		s.env.Note("broker %q: %s", g.BrokerName, g.Reason)
+		s.Note("broker %q: %s", g.BrokerName, g.Reason)
 	}
 }
 
@@ -53,7 +53,7 @@ func (s *session) checkGroup(ctx context.Context, group string, total int64, gap
 
 // age formats the time since ms.
 func (s *session) age(ms int64) time.Duration {
-	return max(s.env.Now().Sub(time.UnixMilli(ms)), 0).Round(time.Second)
+	return max(s.Now().Sub(time.UnixMilli(ms)), 0).Round(time.Second)
 }
 
 func idOf(l waitwire.Label) string { return cmp.Or(l.MsgID, l.OffsetMsgID, "-") }
@@ -74,23 +74,23 @@ func listDelayed(f flags) action {
 			}
 			return fmt.Sprint("level ", level)
 		}
-		t, listed := s.table("DUE", "TOPIC", "BROKER", "DELAY", "ID", "KEYS"), int64(0)
+		t, listed := s.Table("DUE", "TOPIC", "BROKER", "DELAY", "ID", "KEYS"), int64(0)
 		if *summary {
-			t = s.table("TOPIC", "BROKER", "DELAY", "COUNT")
+			t = s.Table("TOPIC", "BROKER", "DELAY", "COUNT")
 			for _, c := range all.Counts {
-				t.row(c, cmp.Or(c.Topic, "-"), c.BrokerName, kind(c.Level), c.Count)
+				t.Row(c, cmp.Or(c.Topic, "-"), c.BrokerName, kind(c.Level), c.Count)
 				listed += c.Count
 			}
 		} else {
 			for _, m := range all.Messages {
-				t.row(m, s.clock(m.Due, toSecond), m.Topic, m.BrokerName, kind(m.Level), idOf(m.Label), m.Keys)
+				t.Row(m, s.Clock(m.Due, toSecond), m.Topic, m.BrokerName, kind(m.Level), idOf(m.Label), m.Keys)
 				listed++
 			}
 			if len(all.Messages) < query().Max { // the total includes recalled timers
 				listed = all.Total
 			}
 		}
-		t.print()
+		t.Print()
 		s.noteWaiting(listed, all.Total, all.Gaps)
 		return err
 	}
@@ -104,21 +104,21 @@ func listTransactions(f flags) action {
 			return err
 		}
 		producer := map[bool]string{true: "connected", false: "none"}
-		t, listed := s.table("GROUP", "TOPIC", "BROKER", "AGE", "CHECKS", "PRODUCER", "ID", "KEYS"), int64(0)
+		t, listed := s.Table("GROUP", "TOPIC", "BROKER", "AGE", "CHECKS", "PRODUCER", "ID", "KEYS"), int64(0)
 		if *summary {
-			t = s.table("GROUP", "TOPIC", "BROKER", "OPEN", "OLDEST", "MOST CHECKS", "PRODUCER")
+			t = s.Table("GROUP", "TOPIC", "BROKER", "OPEN", "OLDEST", "MOST CHECKS", "PRODUCER")
 			for _, g := range all.Groups {
 				m := g.Oldest
-				t.row(g, m.Group, m.Topic, m.BrokerName, g.Count, s.age(m.Since), g.MostChecks, producer[m.ProducerConnected])
+				t.Row(g, m.Group, m.Topic, m.BrokerName, g.Count, s.age(m.Since), g.MostChecks, producer[m.ProducerConnected])
 				listed += g.Count
 			}
 		} else {
 			for _, m := range all.Messages {
-				t.row(m, m.Group, m.Topic, m.BrokerName, s.age(m.Since), m.Checks, producer[m.ProducerConnected], idOf(m.Label), m.Keys)
+				t.Row(m, m.Group, m.Topic, m.BrokerName, s.age(m.Since), m.Checks, producer[m.ProducerConnected], idOf(m.Label), m.Keys)
 				listed++
 			}
 		}
-		t.print()
+		t.Print()
 		s.noteWaiting(listed, all.Total, all.Gaps)
 		return err
 	}
@@ -139,20 +139,20 @@ func listInFlight(f flags) action {
 			blocks := map[bool]string{true: "yes", false: "no"}[m.Ordered]
 			return append([]any{m.Group, cmp.Or(m.RetryTopic, m.Topic), m.BrokerName, m.QueueID, m.Offset, s.age(m.Since), m.Attempt, blocks, cmp.Or(m.ClientID, m.ClientAddr, "-")}, more...)
 		}
-		t, listed := s.table(append(headings, "REDELIVERY", "ID", "KEYS")...), int64(0)
+		t, listed := s.Table(append(headings, "REDELIVERY", "ID", "KEYS")...), int64(0)
 		if *summary {
-			t = s.table(append(headings, "IN FLIGHT", "BEHIND")...)
+			t = s.Table(append(headings, "IN FLIGHT", "BEHIND")...)
 			for _, q := range all.Queues {
-				t.row(q, cells(q.Oldest, q.Count, q.Behind)...)
+				t.Row(q, cells(q.Oldest, q.Count, q.Behind)...)
 				listed += q.Count
 			}
 		} else {
 			for _, m := range all.Messages {
-				t.row(m, cells(m, s.clock(m.VisibleAt, toSecond), idOf(m.Label), m.Keys)...)
+				t.Row(m, cells(m, s.Clock(m.VisibleAt, toSecond), idOf(m.Label), m.Keys)...)
 				listed++
 			}
 		}
-		t.print()
+		t.Print()
 		s.noteWaiting(listed, all.Total, all.Gaps)
 		return err
 	}

@@ -3,15 +3,13 @@ package admincmd
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"strings"
-	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/summarywire"
-	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -34,19 +32,7 @@ type lagRow struct {
 	queues     []admin.QueueProgress
 }
 
-func (r lagRow) count() string {
-	if r.Incomplete {
-		return fmt.Sprint(r.Lag, "+ (incomplete)", admin.LimitText(r.Limit))
-	}
-	return fmt.Sprint(r.Lag) + admin.LimitText(r.Limit)
-}
-
-func (r lagRow) age() string {
-	if r.Lag == 0 {
-		return "-"
-	}
-	return (time.Duration(r.AgeMillis) * time.Millisecond).Round(time.Second).String()
-}
+func (r lagRow) count() string { return verbs.AtLeast(r.Lag, r.Incomplete) + admin.LimitText(r.Limit) }
 
 // progressOf returns the progress of a group, of the groups of a topic, or else of all
 // groups. Only the last needs rights on the cluster.
@@ -91,12 +77,12 @@ func lag(f flags) action {
 		if *by == "age" {
 			base.SortStableFunc(rows, func(a, b lagRow) int { return cmp.Compare(b.AgeMillis, a.AgeMillis) })
 		}
-		t := s.table("GROUP", "TOPIC", "LAG", "AGE")
+		t := s.Table("GROUP", "TOPIC", "LAG", "AGE")
 		for _, r := range rows {
-			t.row(r, r.Group, r.Topic, r.count(), r.age())
+			t.Row(r, r.Group, r.Topic, r.count(), verbs.Age(r.Lag, r.AgeMillis))
 		}
-		t.print()
-		return gaps.Explain(err, s.env.Note)
+		t.Print()
+		return gaps.Explain(err, s.Note)
 	}
 }
 
@@ -110,29 +96,20 @@ func tail(f flags) action {
 	f.cmd.MarkFlagsMutuallyExclusive("last", "from")
 	return func(ctx context.Context, s *session) error {
 		noted := make(map[string]bool) // a broker that is down fails again every few seconds
-		for m, err := range s.Follow(ctx, s.args[0], admin.Filter{From: *from, Expression: client.Expression{Text: *tags}}, int(*last)) {
+		for m, err := range s.Follow(ctx, s.Args[0], admin.Filter{From: *from, Expression: client.Expression{Text: *tags}}, int(*last)) {
 			switch {
 			case admin.Failed(err):
 				return err
 			case err == nil:
-				s.printPlain(&m)
-				if *count--; *count == 0 || s.err != nil {
+				s.Message(&m)
+				if *count--; *count == 0 || s.Err != nil {
 					return nil
 				}
 			case !noted[err.Error()]:
 				noted[err.Error()] = true
-				s.env.Note("%v; trying again", err)
+				s.Note("%v; trying again", err)
 			}
 		}
 		return nil
-	}
-}
-
-// printPlain prints a message as the commands outside of "gantry admin" do.
-func (s *session) printPlain(m *message.Ext) {
-	if *s.env.JSON {
-		s.object(messageJSON(m))
-	} else {
-		s.write([]byte(msgtext.Text(*m, false, s.env.Now().Location())))
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/spelling"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
 
@@ -31,18 +32,18 @@ func (s *session) pass(g guard, stakes admin.Stakes) error {
 	for _, stake := range stakes {
 		switch {
 		case refused:
-			s.object(object{"refused": stake.String(), "messages": stake.Messages, "unread": stake.Unread, "brokers": stake.Brokers, "incomplete": stake.Err != nil})
+			s.Object(object{"refused": stake.String(), "messages": stake.Messages, "unread": stake.Unread, "brokers": stake.Brokers, "incomplete": stake.Err != nil})
 		case *g.force:
-			s.env.Note("forced: %v", stake)
+			s.Note("forced: %v", stake)
 		default:
-			s.env.Note("needs --force: %v", stake)
+			s.Note("needs --force: %v", stake)
 		}
 	}
 	if refused {
 		return stakes.Refusal()
 	}
 	if *g.dryRun {
-		s.env.Note("dry run: nothing is changed")
+		s.Note("dry run: nothing is changed")
 	}
 	return nil
 }
@@ -113,10 +114,10 @@ func (k kind[T]) create(f flags) action {
 	edited := k.wanted(f, true)
 	g, mayExist := f.guard(), f.Bool("if-not-exists", false, "succeed if it exists already")
 	return func(ctx context.Context, s *session) error {
-		name := s.args[0]
+		name := s.Args[0]
 		e, err := edited()
 		if err = errors.Join(k.Valid(name), err); err != nil {
-			return usagef("%v", err)
+			return verbs.Usagef("%v", err)
 		}
 		copies, err := k.read(ctx, s, name)
 		if err != nil {
@@ -132,7 +133,7 @@ func (k kind[T]) create(f flags) action {
 		}
 		have := namesOf(admin.BrokersOf(admin.Existing(copies)))
 		if len(have) == len(copies) && *mayExist {
-			s.row(object{k.Noun: name, "created": false}, "%s %s exists already and was left as it is\n", k.Noun, name)
+			s.Row(object{k.Noun: name, "created": false}, "%s %s exists already and was left as it is\n", k.Noun, name)
 			return nil
 		}
 		if len(have) == len(copies) {
@@ -141,10 +142,10 @@ func (k kind[T]) create(f flags) action {
 		apply := admin.Edit[T](e.Apply)
 		if model, ok := k.model(ctx, s, copies, name); ok {
 			apply = e.Like(model.Config)
-			s.env.Note("%s %s exists on %s, where it stays as it is; the settings that no flag names are taken from there", k.Noun, name, model.Broker.Name)
+			s.Note("%s %s exists on %s, where it stays as it is; the settings that no flag names are taken from there", k.Noun, name, model.Broker.Name)
 		}
 		if err := s.RequireAll(ctx, s.reach(admin.BrokersOf(copies), "")); admin.Partial(err) { // the plan refuses a broker without a master
-			s.env.Note("a broker will lack %s %s until this command is repeated: %v", k.Noun, name, err)
+			s.Note("a broker will lack %s %s until this command is repeated: %v", k.Noun, name, err)
 		}
 		return k.change(ctx, s, g, slices.DeleteFunc(copies, func(c admin.Copy[T]) bool { return c.Exists }), apply)
 	}
@@ -170,20 +171,20 @@ func (k kind[T]) update(f flags) action {
 	f.VisitAll(func(flag *pflag.Flag) { settings = append(settings, flag.Name) })
 	g := f.guard()
 	return func(ctx context.Context, s *session) error {
-		name := s.args[0]
+		name := s.Args[0]
 		if !slices.ContainsFunc(settings, f.Changed) {
-			return usagef("name what is to change: --%s", strings.Join(settings, ", --"))
+			return verbs.Usagef("name what is to change: --%s", strings.Join(settings, ", --"))
 		}
 		e, err := edited()
 		if err != nil {
-			return usagef("%v", err)
+			return verbs.Usagef("%v", err)
 		}
 		have, lacking, err := k.existing(ctx, s, name)
 		if err == nil {
 			err = k.change(ctx, s, g, have, e.Apply)
 		}
 		if err == nil && len(lacking) > 0 {
-			s.env.Note(`%s %s does not exist on %s; "gantry %[1]s create %[2]s" adds it there`, k.Noun, name, joined(lacking))
+			s.Note(`%s %s does not exist on %s; "gantry %[1]s create %[2]s" adds it there`, k.Noun, name, joined(lacking))
 		}
 		return err
 	}
@@ -192,7 +193,7 @@ func (k kind[T]) update(f flags) action {
 func (k kind[T]) change(ctx context.Context, s *session, g guard, copies []admin.Copy[T], apply admin.Edit[T]) error {
 	plan, err := k.Plan(ctx, s.Admin, copies, apply)
 	if _, invalid := errors.AsType[*metadata.InvalidError](err); invalid {
-		return usagef("%v", err)
+		return verbs.Usagef("%v", err)
 	}
 	if err == nil {
 		err = s.pass(g, plan.Stakes)
@@ -201,12 +202,12 @@ func (k kind[T]) change(ctx context.Context, s *session, g guard, copies []admin
 		return err
 	}
 	for _, note := range plan.Notes {
-		s.env.Note("%s", note)
+		s.Note("%s", note)
 	}
 	steps := plan.Steps
 	if !*g.dryRun {
 		if len(plan.Stakes) > 0 {
-			s.announce("change "+k.Noun+" "+s.args[0], admin.BrokersOf(copies))
+			s.announce("change "+k.Noun+" "+s.Args[0], admin.BrokersOf(copies))
 		}
 		steps, err = k.CarryOut(ctx, s.Admin, plan.Steps)
 	}
@@ -220,7 +221,7 @@ func (k kind[T]) change(ctx context.Context, s *session, g guard, copies []admin
 // printSteps prints the settings of new copies, and before and after of the others. Brokers with
 // the same outcome share their lines.
 func (k kind[T]) printSteps(s *session, steps []admin.Revision[T], limits []admin.ClusterLimit, dryRun bool) {
-	name := s.args[0]
+	name := s.Args[0]
 	for _, step := range steps {
 		result := object{k.Noun: name, "brokerName": step.Broker.Name, "created": !step.Exists, "dryRun": dryRun, "after": settingsObject(step.After)}
 		if step.Exists {
@@ -229,7 +230,7 @@ func (k kind[T]) printSteps(s *session, steps []admin.Revision[T], limits []admi
 		if len(limits) > 0 {
 			result["clusterLimits"] = limits
 		}
-		s.object(result)
+		s.Object(result)
 	}
 	outcome := func(step admin.Revision[T]) string {
 		if step.Exists {
@@ -242,17 +243,17 @@ func (k kind[T]) printSteps(s *session, steps []admin.Revision[T], limits []admi
 		changes := admin.Differences(step.Config, step.After)
 		switch {
 		case !step.Exists:
-			s.text("%s %s %s on %s\n", k.Noun, name, tense("created", dryRun), brokers)
+			s.Text("%s %s %s on %s\n", k.Noun, name, tense("created", dryRun), brokers)
 			k.printSettings(s, step.After)
 		case len(changes) == 0:
-			s.text("%s %s has these settings already on %s\n", k.Noun, name, brokers)
+			s.Text("%s %s has these settings already on %s\n", k.Noun, name, brokers)
 		default:
-			s.text("%s %s %s on %s\n", k.Noun, name, tense("updated", dryRun), brokers)
-			t := s.table("SETTING", "BEFORE", "AFTER")
+			s.Text("%s %s %s on %s\n", k.Noun, name, tense("updated", dryRun), brokers)
+			t := s.Table("SETTING", "BEFORE", "AFTER")
 			for _, c := range changes {
-				t.row(nil, c.Name, c.Before, c.After)
+				t.Row(nil, c.Name, c.Before, c.After)
 			}
-			t.print()
+			t.Print()
 		}
 	}
 }
@@ -266,28 +267,28 @@ func tense(participle string, dryRun bool) string {
 
 // printSettings leaves out the rare settings that have their defaults.
 func (k kind[T]) printSettings(s *session, config T) {
-	t := s.table()
+	t := s.Table()
 	for _, setting := range admin.SettingsOf(config) {
 		if !setting.Rare || setting.Value != admin.SettingOf(k.Defaults(""), setting.Name) {
-			t.row(nil, "  "+setting.Name, setting.Value)
+			t.Row(nil, "  "+setting.Name, setting.Value)
 		}
 	}
-	t.print()
+	t.Print()
 }
 
 // printCopies prints the settings of a name once for each set of brokers that agree.
 func (k kind[T]) printCopies(s *session, copies []admin.Copy[T]) {
 	sets := alike(admin.Existing(copies), func(c admin.Copy[T]) string { return fmt.Sprint(admin.SettingsOf(c.Config)) })
 	for _, same := range sets {
-		s.wrapped("%s %s on %s", k.Noun, s.args[0], joined(namesOf(admin.BrokersOf(same))))
+		s.Wrapped("%s %s on %s", k.Noun, s.Args[0], joined(namesOf(admin.BrokersOf(same))))
 		k.printSettings(s, same[0].Config)
 	}
 	s.printLimits(admin.ClusterLimits(copies))
 	if len(sets) > 1 {
-		s.text("The brokers differ; \"gantry %s update\" makes them agree on what it names.\n", k.Noun)
+		s.Text("The brokers differ; \"gantry %s update\" makes them agree on what it names.\n", k.Noun)
 	}
 	if lacking := lackingIn(copies); len(lacking) > 0 {
-		s.text("It does not exist on %s.\n", joined(lacking))
+		s.Text("It does not exist on %s.\n", joined(lacking))
 	}
 }
 
@@ -322,7 +323,7 @@ func (k kind[T]) remove(f flags,
 	return func(ctx context.Context, s *session) error {
 		where := make(map[string][]admin.Broker)
 		var stakes admin.Stakes
-		for _, name := range slices.Compact(slices.Sorted(slices.Values(s.args))) {
+		for _, name := range slices.Compact(slices.Sorted(slices.Values(s.Args))) {
 			have, _, err := k.existing(ctx, s, name)
 			if err != nil {
 				return err
@@ -345,7 +346,7 @@ func (k kind[T]) remove(f flags,
 					return err
 				}
 			}
-			s.row(object{k.Noun: name, "clusterName": brokers[0].Cluster, "brokers": namesOf(brokers), "deleted": !*g.dryRun},
+			s.Row(object{k.Noun: name, "clusterName": brokers[0].Cluster, "brokers": namesOf(brokers), "deleted": !*g.dryRun},
 				"%s %s %s from %s\n", k.Noun, name, tense("deleted", *g.dryRun), joined(namesOf(brokers)))
 			return nil
 		})

@@ -34,7 +34,7 @@ func clusterStatus(flags) action {
 		brokers := slices.DeleteFunc(slices.Clone(servers), func(m admin.Server) bool { return m.Kind != admin.KindBroker })
 		s.printServers(servers[:len(servers)-len(brokers)])
 		for _, cluster := range distinctOf(brokers, func(m admin.Server) string { return m.Cluster }) {
-			s.text("\ncluster %s\n", cluster)
+			s.Text("\ncluster %s\n", cluster)
 			s.printBrokers(slices.DeleteFunc(slices.Clone(brokers), func(m admin.Server) bool { return m.Cluster != cluster }))
 		}
 		s.printRelays(brokers)
@@ -53,29 +53,29 @@ func clusterStatus(flags) action {
 
 // printServers prints name servers and controllers.
 func (s *session) printServers(servers []admin.Server) {
-	out := s.table("SERVER", "ADDRESS", "STATE", "VERSION", "DETAIL")
+	out := s.Table("SERVER", "ADDRESS", "STATE", "VERSION", "DETAIL")
 	for _, m := range servers {
-		out.row(m, strings.TrimSpace(m.Kind+" "+m.Name), m.Addr, m.State, cmp.Or(m.Release, "-"), cmp.Or(m.Detail, m.Role))
+		out.Row(m, strings.TrimSpace(m.Kind+" "+m.Name), m.Addr, m.State, cmp.Or(m.Release, "-"), cmp.Or(m.Detail, m.Role))
 	}
-	out.print()
+	out.Print()
 }
 
 // printBrokers prints the brokers of a cluster. What is wrong follows the table, which has no room for it.
 func (s *session) printBrokers(brokers []admin.Server) {
-	out, details := s.table("BROKER", "ROLE", "ADDRESS", "STATE", "VERSION", "IN", "OUT", "DISK"), s.table()
+	out, details := s.Table("BROKER", "ROLE", "ADDRESS", "STATE", "VERSION", "IN", "OUT", "DISK"), s.Table()
 	for _, m := range brokers {
 		cells := []any{m.Name, m.Role, cmp.Or(m.Addr, "-"), cmp.Or(when(m.Draining && m.State == admin.Up, "draining"), m.State), "-", "-", "-", "-"}
 		if m.Load != nil {
 			cells = append(cells[:4], m.Release, fmt.Sprintf("%.0f", m.InTPS), fmt.Sprintf("%.0f", m.OutTPS), fmt.Sprintf("%.0f%%", 100*m.DiskRatio))
 		}
-		out.row(m, cells...)
+		out.Row(m, cells...)
 		if m.Detail != "" {
-			details.row(nil, m.Name+" "+cmp.Or(m.Addr, m.Role)+":", m.Detail)
+			details.Row(nil, m.Name+" "+cmp.Or(m.Addr, m.Role)+":", m.Detail)
 		}
 	}
-	out.print()
-	if len(details.rows) > 0 {
-		s.text("\n")
-		details.print()
+	out.Print()
+	if len(details.Rows) > 0 {
+		s.Text("\n")
+		details.Print()
 	}
 }

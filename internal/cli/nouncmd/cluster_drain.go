@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
 )
 
@@ -42,7 +43,7 @@ func clusterDrain(f flags) action {
 	})
 	f.cmd.MarkFlagsMutuallyExclusive("dry-run", "wait")
 	return func(ctx context.Context, s *session) error {
-		name := s.args[0]
+		name := s.Args[0]
 		if err := s.checkInScope(ctx, name); err != nil {
 			return err
 		}
@@ -63,16 +64,16 @@ func clusterDrain(f flags) action {
 		s.printDrain(d)
 		last, err := s.AwaitDrain(ctx, d, w)
 		if ctx.Err() != nil {
-			s.env.Note(`broker %s goes on draining; "gantry cluster undrain %s" ends that`, name, admin.ShellWord(name))
+			s.Note(`broker %s goes on draining; "gantry cluster undrain %s" ends that`, name, admin.ShellWord(name))
 			return ctx.Err()
 		}
 		if last.Done != d.Done || len(last.Items) != len(d.Items) || last.Outline() != d.Outline() {
-			s.text("\n")
+			s.Text("\n")
 			s.printDrain(last)
 		}
 		if err == nil {
-			s.text("\n%s\n", last.Verdict().String())
-			s.text("Stop all its replicas, then run \"gantry cluster retire %s\".\n", admin.ShellWord(name))
+			s.Text("\n%s\n", last.Verdict().String())
+			s.Text("Stop all its replicas, then run \"gantry cluster retire %s\".\n", admin.ShellWord(name))
 		}
 		return err
 	}
@@ -85,7 +86,7 @@ func (s *session) checkInScope(ctx context.Context, name string) error {
 	}
 	brokers, err := s.Brokers(ctx)
 	if err == nil && !slices.Contains(namesOf(brokers), name) {
-		return usagef("broker %s is not among those of -c and --broker: %s", name, joined(namesOf(brokers)))
+		return verbs.Usagef("broker %s is not among those of -c and --broker: %s", name, joined(namesOf(brokers)))
 	}
 	return err
 }
@@ -96,27 +97,27 @@ func (s *session) previewDrain(ctx context.Context, name string, force bool) err
 	if err != nil {
 		return err
 	}
-	s.env.Note("dry run: nothing is changed")
+	s.Note("dry run: nothing is changed")
 	s.printDrain(d)
 	if d.Done {
-		s.text("\n%s\n", d.Verdict().String())
+		s.Text("\n%s\n", d.Verdict().String())
 	}
 	err = d.PreviewErr()
 	if err == nil && !d.Draining {
-		s.text("\n")
-		s.wrapped("A drain would turn the producers of %s to the other brokers, refuse its sends once none has come for %v, and wait until no message is left to deliver there.", name, drainwire.Grace)
+		s.Text("\n")
+		s.Wrapped("A drain would turn the producers of %s to the other brokers, refuse its sends once none has come for %v, and wait until no message is left to deliver there.", name, drainwire.Grace)
 	}
 	return err
 }
 
 // drainProgress returns what notes the changes of a drain after its first state.
 func (s *session) drainProgress(first admin.Drain) func(admin.Drain) {
-	outline, noted := first.Outline(), s.env.Now()
+	outline, noted := first.Outline(), s.Now()
 	return func(d admin.Drain) {
-		if d.Done || d.Outline() == outline || s.env.Now().Sub(noted) < progressInterval {
+		if d.Done || d.Outline() == outline || s.Now().Sub(noted) < progressInterval {
 			return
 		}
-		outline, noted = d.Outline(), s.env.Now()
+		outline, noted = d.Outline(), s.Now()
 		var waiting int64
 		for _, i := range d.Items {
 			if i.Waits {
@@ -124,66 +125,63 @@ func (s *session) drainProgress(first admin.Drain) func(admin.Drain) {
 			}
 		}
 		if len(d.Unknown) > 0 {
-			s.env.Note("unknown: %s", d.Unknown[0])
+			s.Note("unknown: %s", d.Unknown[0])
 		} else {
-			s.env.Note("messages that wait at %s: %d", d.Broker, waiting)
+			s.Note("messages that wait at %s: %d", d.Broker, waiting)
 		}
 	}
 }
 
 func (s *session) printDrain(d admin.Drain) {
-	s.object(d)
+	s.Object(d)
 	switch {
 	case !d.Draining:
-		s.text("broker %s is not draining\n", d.Broker)
+		s.Text("broker %s is not draining\n", d.Broker)
 	case d.Since > 0:
-		s.text("broker %s has been draining since %s\n", d.Broker, s.clock(d.Since))
+		s.Text("broker %s has been draining since %s\n", d.Broker, s.clock(d.Since))
 	}
-	waits, only := s.table("STILL WAITS", "TOPIC", "GROUP", "COUNT"), s.table("ONLY HERE", "TOPIC", "GROUP", "COUNT")
+	waits, only := s.Table("STILL WAITS", "TOPIC", "GROUP", "COUNT"), s.Table("ONLY HERE", "TOPIC", "GROUP", "COUNT")
 	for _, i := range d.Items {
 		out := only
 		if i.Waits {
 			out = waits
 		}
-		out.row(nil, i.What, cmp.Or(i.Topic, "-"), cmp.Or(i.Group, "-"), cmp.Or(when(i.Count > 0, strconv.FormatInt(i.Count, 10)), "-"))
+		out.Row(nil, i.What, cmp.Or(i.Topic, "-"), cmp.Or(i.Group, "-"), cmp.Or(when(i.Count > 0, strconv.FormatInt(i.Count, 10)), "-"))
 	}
-	for _, out := range []*table{waits, only} {
-		if len(out.rows) > 1 {
-			s.text("\n")
-			out.print()
+	for _, out := range []*verbs.Table{waits, only} {
+		if len(out.Rows) > 1 {
+			s.Text("\n")
+			out.Print()
 		}
 	}
 	for _, i := range d.Items {
 		if !i.Remedy.IsZero() {
-			s.text("\n")
-			s.wrapped("%v", i.Remedy)
+			s.Text("\n")
+			s.Wrapped("%v", i.Remedy)
 		}
 		for _, command := range i.Commands {
-			s.text("  %s\n", command)
+			s.Text("  %s\n", command)
 		}
 	}
 	for _, what := range d.Unknown {
-		s.text("\n")
-		s.wrapped("Unknown: %s", what)
+		s.Text("\n")
+		s.Wrapped("Unknown: %s", what)
 	}
 	if len(d.Unstarted) > 0 {
-		s.text("\n")
-		s.wrapped("These groups have no known members: %s. The drain has waited for them only in the topics in which they have offsets. If one needs another topic of %s, start it before you switch that off.",
+		s.Text("\n")
+		s.Wrapped("These groups have no known members: %s. The drain has waited for them only in the topics in which they have offsets. If one needs another topic of %s, start it before you switch that off.",
 			joined(d.Unstarted), d.Broker)
 	}
 }
 
 func clusterUndrain(flags) action {
 	return func(ctx context.Context, s *session) error {
-		name := s.args[0]
+		name := s.Args[0]
 		err := s.checkInScope(ctx, name)
 		if err == nil {
 			err = s.Undrain(ctx, name)
 		}
-		if err == nil {
-			s.row(object{"brokerName": name, "draining": false}, "broker %s is not draining; producers use it again within 30 s\n", name)
-		}
-		return err
+		return s.Report(err, object{"brokerName": name, "draining": false}, "broker %s is not draining; producers use it again within 30 s\n", name)
 	}
 }
 
@@ -199,7 +197,7 @@ func withoutDraining[T admin.Config](ctx context.Context, s *session, copies []a
 		return nil, errors.New(`every broker is draining; "gantry cluster undrain" ends that, and --broker chooses one all the same`)
 	}
 	if len(draining) > 0 {
-		s.env.Note("left out because of a drain: %s", joined(draining))
+		s.Note("left out because of a drain: %s", joined(draining))
 	}
 	return slices.DeleteFunc(copies, func(c admin.Copy[T]) bool { return slices.Contains(draining, c.Broker.Name) }), nil
 }

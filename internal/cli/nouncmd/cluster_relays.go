@@ -11,16 +11,16 @@ func (s *session) printRelays(brokers []admin.Server) {
 	if !slices.ContainsFunc(brokers, func(b admin.Server) bool { return len(b.Relays) > 0 }) {
 		return
 	}
-	out, unnamed := s.table("RELAY", "BROKER", "CONNECTIONS", "WITHOUT ADDRESS"), 0
+	out, unnamed := s.Table("RELAY", "BROKER", "CONNECTIONS", "WITHOUT ADDRESS"), 0
 	for _, b := range brokers {
 		for _, r := range b.Relays {
-			out.row(nil, r.Addr, b.Name, r.Connections, r.Unnamed)
+			out.Row(nil, r.Addr, b.Name, r.Connections, r.Unnamed)
 			unnamed += r.Unnamed
 		}
 	}
-	s.text("\n")
-	out.print()
+	s.Text("\n")
+	out.Print()
 	if unnamed > 0 {
-		s.text("Whitelists and sourceIps need the address: give those brokers --proxy-protocol and --proxy-from.\n")
+		s.Text("Whitelists and sourceIps need the address: give those brokers --proxy-protocol and --proxy-from.\n")
 	}
 }

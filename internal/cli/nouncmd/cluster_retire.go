@@ -5,6 +5,8 @@ import (
 	"errors"
 	"path"
 	"slices"
+
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 )
 
 const retireSummary = `Say that a stopped broker or replica will not return
@@ -26,26 +28,20 @@ func clusterRetire(f flags) action {
 	f.cmd.MarkFlagsRequiredTogether("keep", "replicas")
 	return func(ctx context.Context, s *session) error {
 		switch {
-		case f.Changed("keep") == (len(s.args) > 0):
-			return usagef("give either the name of a broker or the address of a replica, or else --keep")
-		case len(s.args) > 0 && *onlyAt != "":
-			return usagef("--only-at needs --keep")
-		case len(s.args) > 0:
-			name, err := s.whole.Retire(ctx, s.args[0])
-			if err == nil {
-				s.row(object{"retired": s.args[0], "brokerName": name}, "%s is retired\n", s.args[0])
-			}
-			return err
+		case f.Changed("keep") == (len(s.Args) > 0):
+			return verbs.Usagef("give either the name of a broker or the address of a replica, or else --keep")
+		case len(s.Args) > 0 && *onlyAt != "":
+			return verbs.Usagef("--only-at needs --keep")
+		case len(s.Args) > 0:
+			name, err := s.whole.Retire(ctx, s.Args[0])
+			return s.Report(err, object{"retired": s.Args[0], "brokerName": name}, "%s is retired\n", s.Args[0])
 		case *s.scope.cluster == "" || len(*keep) == 0 || slices.Contains(*keep, ""):
-			return usagef("--keep needs the names of brokers, and their cluster in -c")
+			return verbs.Usagef("--keep needs the names of brokers, and their cluster in -c")
 		}
 		shrunk, err := s.whole.Shrink(ctx, *s.scope.cluster, *keep, int(*replicas), func(addr string) bool {
 			matches, _ := path.Match(*onlyAt, addr) // the flag has checked the pattern
 			return matches || *onlyAt == ""
 		})
-		if err == nil {
-			s.row(object{"shrunk": append([]string{}, shrunk...)}, "brokers with replicas to retire: %s\n", joined(shrunk))
-		}
-		return err
+		return s.Report(err, object{"shrunk": append([]string{}, shrunk...)}, "brokers with replicas to retire: %s\n", joined(shrunk))
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 )
 
 const spreadSummary = `Give a new broker the users, groups and topics of its cluster
@@ -26,26 +26,16 @@ func clusterSpread(f flags) action {
 	ifNew := f.Bool("if-new", false, "leave a broker alone that has topics; for deployments")
 	wait := f.span("wait", "try for this long, for a cluster that is starting")
 	return func(ctx context.Context, s *session) error {
-		asked := admin.Spread{Broker: s.args[0], Topics: *topics, Exclude: *exclude, IfNew: *ifNew}
+		asked := admin.Spread{Broker: s.Args[0], Topics: *topics, Exclude: *exclude, IfNew: *ifNew}
 		if f.Changed("lead") {
 			asked.Lead = lead
 		}
-		for began, noted := time.Now(), ""; ; {
-			err := s.spread(ctx, asked, *dryRun)
-			if _, wrong := errors.AsType[admin.ChoiceError](err); wrong {
-				return usagef("%v", err)
-			}
-			if err == nil || time.Since(began) >= *wait {
-				return err
-			}
-			if err.Error() != noted {
-				noted = err.Error()
-				s.env.Note("waiting: %v", err)
-			}
-			if !base.Sleep(ctx, spreadInterval) {
-				return err
-			}
+		isWrong := func(err error) bool { return errors.As(err, new(admin.ChoiceError)) }
+		err := s.Retry(ctx, *wait, spreadInterval, isWrong, func() error { return s.spread(ctx, asked, *dryRun) })
+		if isWrong(err) {
+			return verbs.Usagef("%v", err)
 		}
+		return err
 	}
 }
 
@@ -66,14 +56,14 @@ func (s *session) spread(ctx context.Context, asked admin.Spread, dryRun bool) e
 		return err
 	}
 	if cluster := *s.scope.cluster; cluster != "" && cluster != p.Target.Cluster {
-		return usagef("broker %s belongs to cluster %s, not to %s", p.Target.Name, p.Target.Cluster, cluster)
+		return verbs.Usagef("broker %s belongs to cluster %s, not to %s", p.Target.Name, p.Target.Cluster, cluster)
 	}
 	s.printSpread(p)
 	if p.Lead > 0 {
-		s.env.Note("some topics open only after %v, so that their consumers are ready first", p.Lead)
+		s.Note("some topics open only after %v, so that their consumers are ready first", p.Lead)
 	}
 	if dryRun {
-		s.env.Note("dry run: nothing is changed")
+		s.Note("dry run: nothing is changed")
 	} else if err := s.CarryOutSpread(ctx, p); err != nil {
 		return err
 	}
@@ -84,25 +74,25 @@ func (s *session) spread(ctx context.Context, asked admin.Spread, dryRun bool) e
 		}
 	}
 	users, groups, topics := changed[admin.SpreadUser], changed[admin.SpreadGroup], changed[admin.SpreadTopic]
-	s.object(object{"brokerName": p.Target.Name, "from": append([]string{}, p.Sources...), "dryRun": dryRun, "users": users, "groups": groups, "topics": topics})
+	s.Object(object{"brokerName": p.Target.Name, "from": append([]string{}, p.Sources...), "dryRun": dryRun, "users": users, "groups": groups, "topics": topics})
 	switch {
 	case p.NotNew:
-		s.text("%s has topics already and was left as it is\n", p.Target.Name)
+		s.Text("%s has topics already and was left as it is\n", p.Target.Name)
 	case !p.HasWork():
-		s.text("there is nothing to spread to %s\n", p.Target.Name)
+		s.Text("there is nothing to spread to %s\n", p.Target.Name)
 	default:
-		s.wrapped("%s to %s from %s: users %d, groups %d, topics %d", tense("spread", dryRun), p.Target.Name, joined(p.Sources), users, groups, topics)
+		s.Wrapped("%s to %s from %s: users %d, groups %d, topics %d", tense("spread", dryRun), p.Target.Name, joined(p.Sources), users, groups, topics)
 	}
 	return nil
 }
 
 // printSpread prints a plan. Only the JSON form has the items that the broker has already.
 func (s *session) printSpread(p admin.SpreadPlan) {
-	t := s.table("NAME", "KIND", "ACTION", "DETAIL")
+	t := s.Table("NAME", "KIND", "ACTION", "DETAIL")
 	var doubtful []string
 	for _, item := range p.Items {
 		if item.Action == admin.SpreadNothing {
-			s.object(item)
+			s.Object(item)
 			continue
 		}
 		var details []string
@@ -112,18 +102,18 @@ func (s *session) printSpread(p admin.SpreadPlan) {
 		if len(item.Groups) > 0 {
 			details = append(details, "read from the start by "+joined(item.Groups))
 		}
-		t.row(item, item.Name, item.Kind, item.Action, strings.Join(details, "; "))
+		t.Row(item, item.Name, item.Kind, item.Action, strings.Join(details, "; "))
 		if item.MayBeOrdered {
 			doubtful = append(doubtful, item.Name)
 		}
 	}
-	if len(t.rows) > 1 {
-		t.print()
+	if len(t.Rows) > 1 {
+		t.Print()
 	}
 	if len(doubtful) > 0 {
-		s.wrapped("These topics may be ordered: %s. If producers choose their queues by key, a key's new messages can overtake its unread ones; --exclude leaves a topic out.", joined(doubtful))
+		s.Wrapped("These topics may be ordered: %s. If producers choose their queues by key, a key's new messages can overtake its unread ones; --exclude leaves a topic out.", joined(doubtful))
 	}
 	for _, note := range p.Notes {
-		s.env.Note("%v", note)
+		s.Note("%v", note)
 	}
 }

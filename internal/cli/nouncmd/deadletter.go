@@ -5,12 +5,10 @@ import (
 	"context"
 	"errors"
 	"io"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/internal/cli/userfile"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
 
@@ -49,27 +47,27 @@ const letterPage = 1000
 func deadLetterList(f flags) action {
 	choose := f.letterChoice()
 	return func(ctx context.Context, s *session) error {
-		if len(s.args) == 0 {
+		if len(s.Args) == 0 {
 			if slices.ContainsFunc(letterFlags, f.Changed) {
-				return usagef("choosing dead letters needs GROUP")
+				return verbs.Usagef("choosing dead letters needs GROUP")
 			}
 			return s.countDeadLetters(ctx)
 		}
-		choice, err := choose(s.args[0])
+		choice, err := choose(s.Args[0])
 		if err != nil {
 			return err
 		}
-		out, n := s.table("ID", "STORED", "TOPIC", "TRIES", "KEYS"), 0
+		out, n := s.Table("ID", "STORED", "TOPIC", "TRIES", "KEYS"), 0
 		err = s.EachDeadLetter(ctx, choice, func(d admin.DeadLetter) error {
-			out.row(messageJSON(&d.Ext), d.MsgID(), s.clock(d.StoreTimestamp), cmp.Or(admin.OriginTopic(&d.Ext), "-"), d.ReconsumeTimes, keysOf(&d.Ext))
+			out.Row(verbs.MessageJSON(&d.Ext), d.MsgID(), s.clock(d.StoreTimestamp), cmp.Or(admin.OriginTopic(&d.Ext), "-"), d.ReconsumeTimes, keysOf(&d.Ext))
 			if n++; n%letterPage == 0 {
-				out.print()
-				out = s.table()
+				out.Print()
+				out = s.Table()
 			}
-			return s.err
+			return s.Err
 		})
 		if n%letterPage != 0 {
-			out.print()
+			out.Print()
 		}
 		return errors.Join(err, s.checkLetters(ctx, choice))
 	}
@@ -80,11 +78,11 @@ func (s *session) countDeadLetters(ctx context.Context) error {
 	if admin.Failed(err) {
 		return err
 	}
-	out := s.table("GROUP", "DEAD LETTERS", "NEWEST")
+	out := s.Table("GROUP", "DEAD LETTERS", "NEWEST")
 	for _, c := range counts {
-		out.row(c, c.Group, c.Count, s.clock(c.LastTimestamp))
+		out.Row(c, c.Group, c.Count, s.clock(c.LastTimestamp))
 	}
-	out.print()
+	out.Print()
 	return err
 }
 
@@ -95,7 +93,7 @@ func deadLetterResend(f flags) action {
 	dryRun := f.Bool("dry-run", false, "only list them")
 	f.cmd.MarkFlagsMutuallyExclusive("all", "id")
 	return func(ctx context.Context, s *session) error {
-		choice, err := choose(s.args[0])
+		choice, err := choose(s.Args[0])
 		if err != nil {
 			return err
 		}
@@ -105,23 +103,21 @@ func deadLetterResend(f flags) action {
 		if !*dryRun && !slices.ContainsFunc(letterFlags, f.Changed) {
 			queues, err := s.Queues(ctx, metadata.DLQTopic(choice.Group)) // the resending reports an error
 			if n := messagesIn(queues); n > 0 {
-				s.env.Note("about to resend all dead letters of group %s: %s", choice.Group, atLeast(n, err != nil))
+				s.Note("about to resend all dead letters of group %s: %s", choice.Group, verbs.AtLeast(n, err != nil))
 			}
 		}
 		r := s.Resender(choice.Group, *toTopic)
 		err = s.EachDeadLetter(ctx, choice, func(d admin.DeadLetter) error {
 			if *dryRun {
-				s.row(object{"msgId": d.MsgID(), "dryRun": true}, "%s would be sent again\n", d.MsgID())
-				return s.err
+				s.Row(object{"msgId": d.MsgID(), "dryRun": true}, "%s would be sent again\n", d.MsgID())
+				return s.Err
 			}
 			topic, err := r.Resend(ctx, d)
-			if err == nil {
-				s.row(object{"msgId": d.MsgID(), "topic": topic}, "%s sent to %s\n", d.MsgID(), topic)
-			}
-			return cmp.Or(err, s.err)
+			err = s.Report(err, object{"msgId": d.MsgID(), "topic": topic}, "%s sent to %s\n", d.MsgID(), topic)
+			return cmp.Or(err, s.Err)
 		})
 		for _, caveat := range r.Caveats() {
-			s.env.Note("%s", caveat)
+			s.Note("%s", caveat)
 		}
 		return err
 	}
@@ -131,22 +127,13 @@ func deadLetterExport(f flags) action {
 	choose, out := f.letterChoice(), f.name("out", "o", "a new file instead of the standard output")
 	format := f.choice("format", "by default csv for a file named *.csv, else ndjson", "ndjson", "csv")
 	return func(ctx context.Context, s *session) error {
-		choice, err := choose(s.args[0])
+		choice, err := choose(s.Args[0])
 		if err != nil {
 			return err
 		}
-		isCSV := *format == "csv" || *format == "" && strings.EqualFold(filepath.Ext(*out), ".csv")
-		write := func(w io.Writer) error {
+		return s.ExportLetters(*out, *format, "wrote %s\n", func(w io.Writer, isCSV bool) error {
 			return errors.Join(s.ExportDeadLetters(ctx, w, choice, isCSV), s.checkLetters(ctx, choice))
-		}
-		if *out == "" {
-			return write(s.env.Out)
-		}
-		if err := userfile.Create(*out, write); err != nil {
-			return err
-		}
-		s.row(object{"file": *out}, "wrote %s\n", *out)
-		return nil
+		})
 	}
 }
 

@@ -3,13 +3,13 @@ package nouncmd
 import (
 	"errors"
 	"fmt"
-	"reflect"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 )
 
@@ -20,44 +20,14 @@ type flags struct {
 	now func() time.Time
 }
 
-// value is a flag's value with its parser.
-type value[T any] struct {
-	v     T
-	kind  string
-	parse func(string) (T, error)
-}
-
-func (v *value[T]) Type() string { return v.kind }
-
-func (v *value[T]) Set(s string) (err error) {
-	v.v, err = v.parse(s)
-	return err
-}
-
-// String returns "" for a zero value, so the help shows no default for it.
-func (v *value[T]) String() string {
-	if reflect.ValueOf(v.v).IsZero() {
-		return ""
-	}
-	return fmt.Sprint(v.v)
-}
-
-// parsed declares a flag with a parser of its own. short may be "", and kind names the value in the help.
+// parsed is verbs.Flag for a flag without a default.
 func parsed[T any](f flags, long, short, kind, usage string, parse func(string) (T, error)) *T {
-	v := &value[T]{kind: kind, parse: parse}
-	f.VarP(v, long, short, usage)
-	return &v.v
+	return verbs.Flag(f.FlagSet, long, short, kind, *new(T), usage, parse)
 }
 
-// name declares a flag for a name. An empty one is refused: it is mostly an unset shell
-// variable, and would widen the verb to everything.
+// name declares a flag for a name.
 func (f flags) name(long, short, usage string) *string {
-	return parsed(f, long, short, "NAME", usage, func(s string) (string, error) {
-		if s = strings.TrimSpace(s); s == "" {
-			return "", errors.New("it is empty")
-		}
-		return s, nil
-	})
+	return parsed(f, long, short, "NAME", usage, verbs.ParseName)
 }
 
 // names declares a flag for names with commas between them. Repeating it adds names.
@@ -137,7 +107,7 @@ func checkSet(cmd *cobra.Command) error {
 		key, _, _ := strings.Cut(pair, "=")
 		word, _, _ := strings.Cut(key, ".") // as in Kafka's retention.ms
 		if f := cmd.LocalFlags().Lookup(word); f != nil {
-			return usagef("--set %s: --set is for the properties of a configuration file; use --%s", key, f.Name)
+			return verbs.Usagef("--set %s: --set is for the properties of a configuration file; use --%s", key, f.Name)
 		}
 	}
 	return nil

@@ -14,10 +14,10 @@ var groupNoun = noun{name: "group", summary: "List, describe, create, change, pa
 	{"describe GROUP", "Show a group's settings, members, lag and dead letters", "billing", groupDescribe},
 	{"create GROUP", `Create a consumer group
 It is created on every broker of the cluster that lacks it. If another broker has it, the
-settings that no flag names are taken from there.`, "billing --ordered --retries 3", groupCreate},
+settings that no flag names are taken from there.`, "billing --ordered --retries 3", groups.create},
 	{"update GROUP", `Change the settings that the flags name, and no others
 It prints them before and after. A change that would hide or end messages, or break their
-order, is refused without --force. A switch is turned off by =false.`, "billing --rate 500\nbilling --keep-unread\nbilling --keep-unread=false --force", groupUpdate},
+order, is refused without --force. A switch is turned off by =false.`, "billing --rate 500\nbilling --keep-unread\nbilling --keep-unread=false --force", groups.update},
 	{"pause GROUP", `Stop delivering to a group, without an error for its members
 They finish what they have fetched, and stay connected. The group keeps its --rate.`, "billing", groupPause},
 	{"resume GROUP", "Deliver to a paused group again, at the rate that it had", "billing", groupResume},
@@ -34,9 +34,6 @@ can get become dead letters. "gantry doctor" prints this command when it is need
 }}
 
 var groups = kind[remoting.GroupConfig]{admin.GroupKind}
-
-func groupCreate(f flags) action { return groups.create(f) }
-func groupUpdate(f flags) action { return groups.update(f) }
 
 func groupDelete(f flags) action {
 	return groups.remove(f, func(a *admin.Admin, ctx context.Context, brokers []admin.Broker, group string) (admin.Stakes, error) {

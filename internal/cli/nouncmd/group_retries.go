@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -13,9 +14,9 @@ func groupResendRetries(f flags) action {
 	toTopic := f.Bool("to-topic", false, "send them to their topic, where every group gets them again")
 	dryRun := f.Bool("dry-run", false, "only list them")
 	return func(ctx context.Context, s *session) error {
-		stranded := admin.StrandedRetries{Group: s.args[0], RetryTopic: *topic, ToTopic: *toTopic, DryRun: *dryRun}
+		stranded := admin.StrandedRetries{Group: s.Args[0], RetryTopic: *topic, ToTopic: *toTopic, DryRun: *dryRun}
 		if err := stranded.Check(); err != nil {
-			return usagef("%v", err)
+			return verbs.Usagef("%v", err)
 		}
 		count, outcome := 0, "sent"
 		if *dryRun {
@@ -23,11 +24,11 @@ func groupResendRetries(f flags) action {
 		}
 		err := s.ResendRetries(ctx, stranded, func(m *message.Ext, to string) error {
 			count++
-			s.row(object{"msgId": m.MsgID(), "topic": to, "dryRun": *dryRun}, "%s %s to %s\n", m.MsgID(), outcome, to)
-			return s.err
+			s.Row(object{"msgId": m.MsgID(), "topic": to, "dryRun": *dryRun}, "%s %s to %s\n", m.MsgID(), outcome, to)
+			return s.Err
 		})
 		if count == 0 && err == nil {
-			s.env.Note("group %s has no unread messages in %s", s.args[0], *topic)
+			s.Note("group %s has no unread messages in %s", s.Args[0], *topic)
 		}
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/doctor"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -130,7 +131,7 @@ func TestDrainNamesTheRemedyForStrandedRetries(t *testing.T) {
 func TestResendRetriesRefuses(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.refuses("group resend-retries G", "topic")
-		if _, err := r.run("group resend-retries G --topic T"); !errors.As(err, new(UsageError)) {
+		if _, err := r.run("group resend-retries G --topic T"); !errors.As(err, new(verbs.UsageError)) {
 			r.t.Errorf("a topic that is no retry topic: %v, want an error of usage", err)
 		}
 		r.refuses("group resend-retries G --topic %RETRY%GH", "not a retry topic")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -19,9 +20,9 @@ func groupSeek(f flags) action {
 	f.suggest("to", "earliest", "latest")
 	named, g := f.StringSliceP("topic", "t", nil, "only this `topic`; repeatable"), f.guard()
 	return func(ctx context.Context, s *session) error {
-		group := s.args[0]
+		group := s.Args[0]
 		if f.Changed("topic") && (len(*named) == 0 || slices.Contains(*named, "")) {
-			return usagef("--topic is empty")
+			return verbs.Usagef("--topic is empty")
 		}
 		have, lacking, err := groups.existing(ctx, s, group)
 		if err != nil {
@@ -52,7 +53,7 @@ func groupSeek(f flags) action {
 				s.announce("skip messages of group "+group, admin.BrokersOf(have))
 			}
 			// What arrives after the preview of a seek to the end must not be skipped unasked.
-			backOnly := !*g.force && (to.IsZero() || to.After(s.env.Now()))
+			backOnly := !*g.force && (to.IsZero() || to.After(s.Now()))
 			moves, err = s.seek(ctx, admin.Reset{Group: group, To: *to, BackOnly: backOnly}, chosen)
 		}
 		s.printMoves(group, moves, *g.dryRun)
@@ -104,15 +105,15 @@ func (s *session) printMoves(group string, moves []admin.Move, dryRun bool) {
 		return
 	}
 	var again, skipped int64
-	t := s.table("TOPIC", "BROKER", "QUEUE", "BEFORE", "AFTER", "AGAIN", "SKIPPED")
+	t := s.Table("TOPIC", "BROKER", "QUEUE", "BEFORE", "AFTER", "AGAIN", "SKIPPED")
 	for _, m := range moves {
 		again, skipped = again+max(m.From-m.To, 0), skipped+max(m.To-m.From, 0)
-		t.row(struct {
+		t.Row(struct {
 			admin.Move
 			Group  string `json:"group"`
 			DryRun bool   `json:"dryRun"`
 		}{m, group, dryRun}, m.Topic, m.BrokerName, m.QueueID, m.From, m.To, max(m.From-m.To, 0), max(m.To-m.From, 0))
 	}
-	t.print()
-	s.text("group %s %s: %d to consume again, %d skipped\n", group, tense("moved", dryRun), again, skipped)
+	t.Print()
+	s.Text("group %s %s: %d to consume again, %d skipped\n", group, tense("moved", dryRun), again, skipped)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -42,25 +43,25 @@ func groupList(f flags) action {
 		for _, c := range online {
 			members[c.Group] = len(c.Connections)
 		}
-		out := s.table("GROUP", "MEMBERS", "LAG", "AGE", "SETTINGS", "TOPICS")
+		out := s.Table("GROUP", "MEMBERS", "LAG", "AGE", "SETTINGS", "TOPICS")
 		for _, copies := range list {
 			name := copies[0].Config.GroupName
 			if metadata.IsBuiltInGroup(name) {
 				if *all { // their lag is not measured
-					out.row(object{"group": name, "system": true}, name, "-", "-", "-", "system", "-")
+					out.Row(object{"group": name, "system": true}, name, "-", "-", "-", "system", "-")
 				}
 				continue
 			}
 			p, traits := progress[name], traitsOf(copies)
 			incomplete := cmp.Or(listErr, lagErr) != nil || len(p.Gaps) > 0
 			read := append([]string{}, slices.DeleteFunc(p.Topics, isRetries)...)
-			out.row(object{
+			out.Row(object{
 				"group": name, "members": members[name], "lag": p.Lag, "lagMillis": p.Age, "topics": read, "traits": traits,
 				"brokers": namesOf(admin.BrokersOf(copies)), "system": false, "incomplete": incomplete,
-			}, name, members[name], atLeast(p.Lag, incomplete)+admin.LimitText(p.Limit), age(p.Lag, p.Age), cmp.Or(strings.Join(traits, ", "), "-"), cmp.Or(strings.Join(read, ", "), "-"))
+			}, name, members[name], verbs.AtLeast(p.Lag, incomplete)+admin.LimitText(p.Limit), verbs.Age(p.Lag, p.Age), cmp.Or(strings.Join(traits, ", "), "-"), cmp.Or(strings.Join(read, ", "), "-"))
 		}
-		out.print()
-		return gaps.Explain(err, s.env.Note)
+		out.Print()
+		return gaps.Explain(err, s.Note)
 	}
 }
 
@@ -96,13 +97,13 @@ type heldQueue struct {
 func groupDescribe(f flags) action {
 	allQueues := f.Bool("all-queues", false, "list the queues, however many there are")
 	return func(ctx context.Context, s *session) error {
-		group := s.args[0]
+		group := s.Args[0]
 		copies, copiesErr := s.GroupCopies(ctx, group)
 		have := admin.Existing(copies)
 		switch {
 		case len(have) > 0:
 		case admin.HasCode(copiesErr, remoting.CodeNoPermission): // the owner of a group may still see its progress
-			s.env.Note("the group's settings and dead letters are left out; they need Get on the cluster")
+			s.Note("the group's settings and dead letters are left out; they need Get on the cluster")
 			copiesErr = nil
 		case copiesErr != nil:
 			return copiesErr
@@ -123,7 +124,7 @@ func groupDescribe(f flags) action {
 
 		groups.printCopies(s, copies)
 		if n := messagesIn(dead); n > 0 {
-			s.text("Dead letters: %d; \"gantry deadletter list\" shows them.\n", n)
+			s.Text("Dead letters: %d; \"gantry deadletter list\" shows them.\n", n)
 		}
 		s.printConflicts(conflicts)
 		members := s.printMembers(online, conflicts)
@@ -140,11 +141,11 @@ func groupDescribe(f flags) action {
 		for _, c := range have {
 			settings[c.Broker.Name] = settingsObject(c.Config)
 		}
-		s.object(object{
+		s.Object(object{
 			"group": group, "settings": settings, "lackingBrokers": lackingIn(copies), "members": members, "subscriptions": subscriptionsOf(online),
 			"lag": progress.Lag, "lagMillis": progress.Age.Milliseconds(), "topics": lags, "queues": queues, "deadLetters": messagesIn(dead), "subscriptionConflicts": conflicts, "incomplete": err != nil || len(progress.Gaps) > 0,
 		})
-		return progress.Gaps.Explain(err, s.env.Note)
+		return progress.Gaps.Explain(err, s.Note)
 	}
 }
 
@@ -161,26 +162,26 @@ func subscriptionsOf(online admin.Consumers) map[string]string {
 func (s *session) printMembers(online admin.Consumers, conflicts *admin.Conflicts) []member {
 	members := []member{}
 	if len(online.Connections) == 0 {
-		s.text("\nNo member is online.\n")
+		s.Text("\nNo member is online.\n")
 		return members
 	}
-	s.text("\n")
-	t := s.table("MEMBER", "ADDRESS", "LANGUAGE", "VERSION", "PROTOCOL", "KIND")
+	s.Text("\n")
+	t := s.Table("MEMBER", "ADDRESS", "LANGUAGE", "VERSION", "PROTOCOL", "KIND")
 	for _, c := range online.Connections {
 		m := member{c.ClientID, c.ClientAddr, fmt.Sprint(c.Language), admin.VersionOf(c), online.KindOf(c).String(), admin.ProtocolOf(c)}
 		members = append(members, m)
-		t.row(nil, m.ClientID, m.Addr, m.Language, cmp.Or(m.Version, "-"), m.Protocol, m.Kind)
+		t.Row(nil, m.ClientID, m.Addr, m.Language, cmp.Or(m.Version, "-"), m.Protocol, m.Kind)
 	}
-	t.print()
+	t.Print()
 	subscriptions, who := subscriptionsOf(online), "They subscribe to"
 	if conflicts != nil && conflicts.WaitingQueues > 0 { // a broker names only one subscription for each topic
 		who = "Some subscribe to"
 	}
-	t = s.table()
+	t = s.Table()
 	for _, topic := range base.SortedKeys(subscriptions) {
-		t.row(nil, who, topic+": "+subscriptions[topic]+when(online.Model == remoting.Broadcasting, " (by broadcast)"))
+		t.Row(nil, who, topic+": "+subscriptions[topic]+when(online.Model == remoting.Broadcasting, " (by broadcast)"))
 	}
-	t.print()
+	t.Print()
 	return members
 }
 
@@ -210,13 +211,13 @@ func (s *session) printHeldQueues(queues []heldQueue, all bool) {
 	if len(shown) == 0 {
 		return
 	}
-	s.text("\n")
-	t := s.table("TOPIC", "BROKER", "QUEUE", "OFFSET", "END", "LAG", "MEMBER")
+	s.Text("\n")
+	t := s.Table("TOPIC", "BROKER", "QUEUE", "OFFSET", "END", "LAG", "MEMBER")
 	for _, q := range shown {
-		t.row(nil, q.Topic, q.BrokerName, q.QueueID, q.ConsumerOffset, q.BrokerOffset, q.Lag, cmp.Or(strings.Join(q.Members, ", "), "-"))
+		t.Row(nil, q.Topic, q.BrokerName, q.QueueID, q.ConsumerOffset, q.BrokerOffset, q.Lag, cmp.Or(strings.Join(q.Members, ", "), "-"))
 	}
-	t.print()
+	t.Print()
 	if len(shown) < len(queues) {
-		s.text("These lag most; --all-queues lists the %d queues.\n", len(queues))
+		s.Text("These lag most; --all-queues lists the %d queues.\n", len(queues))
 	}
 }

@@ -2,9 +2,9 @@ package nouncmd
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/rpc/summarywire"
 )
 
@@ -24,29 +24,16 @@ func lagOf(p admin.Progress, topic string, err error) lag {
 }
 
 func (s *session) printLags(heading string, lags []lag, name func(lag) string, none string) {
-	s.text("\n")
+	s.Text("\n")
 	if len(lags) == 0 {
-		s.text("%s\n", none)
+		s.Text("%s\n", none)
 		return
 	}
-	t := s.table(heading, "LAG", "AGE")
+	t := s.Table(heading, "LAG", "AGE")
 	for _, l := range lags {
-		t.row(nil, name(l), atLeast(l.Lag, l.Incomplete)+admin.LimitText(l.Limit), age(l.Lag, l.AgeMillis))
+		t.Row(nil, name(l), verbs.AtLeast(l.Lag, l.Incomplete)+admin.LimitText(l.Limit), verbs.Age(l.Lag, l.AgeMillis))
 	}
-	t.print()
-}
-
-// atLeast marks a count to which a broker has not contributed.
-func atLeast(n int64, incomplete bool) string {
-	return fmt.Sprint(n) + when(incomplete, "+ (incomplete)")
-}
-
-// age says how long the oldest of some messages has waited.
-func age(messages, millis int64) string {
-	if messages == 0 {
-		return "-"
-	}
-	return (time.Duration(millis) * time.Millisecond).Round(time.Second).String()
+	t.Print()
 }
 
 func rate(perSecond float64) string { return fmt.Sprintf("%.1f", perSecond) }

@@ -16,7 +16,7 @@ func changePause(f flags, pause bool) action {
 	g := guard{force: new(false), dryRun: f.Bool("dry-run", false, "show what would change, and change nothing")}
 	return func(ctx context.Context, s *session) error {
 		var w admin.Wanted[remoting.GroupConfig]
-		have, _, err := groups.existing(ctx, s, s.args[0])
+		have, _, err := groups.existing(ctx, s, s.Args[0])
 		if err = cmp.Or(err, w.Set(groups.Property("paused"), strconv.FormatBool(pause))); err != nil {
 			return err
 		}
@@ -27,6 +27,6 @@ func changePause(f flags, pause bool) action {
 // printLimits says what the limits of the brokers make for the cluster.
 func (s *session) printLimits(limits []admin.ClusterLimit) {
 	for _, l := range limits {
-		s.wrapped("%v", l)
+		s.Wrapped("%v", l)
 	}
 }

@@ -3,7 +3,6 @@ package nouncmd
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -11,10 +10,10 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
-	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -51,13 +50,11 @@ func (f flags) period() func() (admin.Filter, error) {
 	from, to := f.moment("from", "only those stored from this time on, such as -2h"), f.moment("to", "only those stored up to this time")
 	return func() (admin.Filter, error) {
 		if !to.IsZero() && from.After(*to) {
-			return admin.Filter{}, usagef("--from is after --to")
+			return admin.Filter{}, verbs.Usagef("--from is after --to")
 		}
 		return admin.Filter{From: *from, To: *to}, nil
 	}
 }
-
-func messageJSON(m *message.Ext) json.RawMessage { return msgtext.AppendJSON(nil, m, false) }
 
 func keysOf(m *message.Ext) string {
 	keys, _ := m.Properties.Get(message.PropKeys)
@@ -67,12 +64,11 @@ func keysOf(m *message.Ext) string {
 func messageGet(f flags) action {
 	topic := f.topicOfMessage()
 	return func(ctx context.Context, s *session) error {
-		m, err := s.Original(ctx, *topic, s.args[0])
+		m, err := s.Original(ctx, *topic, s.Args[0])
 		if err != nil {
 			return err
 		}
-		s.object(messageJSON(&m))
-		s.verbatim(msgtext.Text(m, false, s.env.Now().Location()))
+		s.Message(&m)
 		return nil
 	}
 }
@@ -91,23 +87,23 @@ func messageSearch(f flags) action {
 	return func(ctx context.Context, s *session) error {
 		filter, err := period()
 		filter.Expression.Text = *tag
-		wanted := cmp.Or(*key, strings.Join(s.args, ""))
+		wanted := cmp.Or(*key, strings.Join(s.Args, ""))
 		switch {
 		case err != nil:
 			return err
 		case *limit < 1 || *limit > 100_000:
-			return usagef("--limit %d is not between 1 and 100000", *limit)
-		case *key != "" && len(s.args) > 0:
-			return usagef("the argument is a key, and so is --key; name the topic with --topic")
+			return verbs.Usagef("--limit %d is not between 1 and 100000", *limit)
+		case *key != "" && len(s.Args) > 0:
+			return verbs.Usagef("the argument is a key, and so is --key; name the topic with --topic")
 		case wanted != "" && *tag+*text != "":
-			return usagef("a key does not go with --tag or --text")
+			return verbs.Usagef("a key does not go with --tag or --text")
 		case *text == "" && (*ignoreCase || f.Changed("cursor")):
-			return usagef("--ignore-case and --cursor need --text")
+			return verbs.Usagef("--ignore-case and --cursor need --text")
 		case wanted != "":
 			found, err := s.Find(ctx, *topic, wanted, client.QueryOptions{From: filter.From, To: filter.To, Max: *limit + 1})
 			return s.listMessages(found.Messages, *limit, found.Truncated, *topic == "", err)
 		case *topic == "":
-			return usagef("give --key or --topic")
+			return verbs.Usagef("give --key or --topic")
 		case *text != "":
 			limits := admin.DefaultSearchLimits
 			limits.Hits, limits.Time = *limit, 30*time.Second
@@ -127,13 +123,13 @@ func (s *session) listMessages(found []message.Ext, limit int, more, withTopic b
 	if withTopic {
 		heading, label = "TOPIC", func(m *message.Ext) string { return m.Topic }
 	}
-	out := s.table("ID", "STORED", heading, "KEYS", "BODY")
+	out := s.Table("ID", "STORED", heading, "KEYS", "BODY")
 	for _, m := range found[:min(len(found), limit)] {
-		out.row(messageJSON(&m), m.MsgID(), s.clock(m.StoreTimestamp), label(&m), keysOf(&m), beginningOf(admin.PlainBody(&m)))
+		out.Row(verbs.MessageJSON(&m), m.MsgID(), s.clock(m.StoreTimestamp), label(&m), keysOf(&m), beginningOf(admin.PlainBody(&m)))
 	}
-	out.print()
+	out.Print()
 	if more || len(found) > limit {
-		s.env.Note("there are more; --limit, --from and --to choose others")
+		s.Note("there are more; --limit, --from and --to choose others")
 	}
 	return err
 }
@@ -152,7 +148,7 @@ func beginningOf(body []byte) string {
 
 func (s *session) searchText(ctx context.Context, search admin.Search) error {
 	if err := search.Validate(); err != nil {
-		return UsageError{err}
+		return verbs.Usagef("%v", err)
 	}
 	hits, progress, err := s.SearchContent(ctx, search)
 	if admin.Failed(err) {
@@ -161,17 +157,17 @@ func (s *session) searchText(ctx context.Context, search admin.Search) error {
 	if len(hits) == 0 {
 		err = cmp.Or(err, admin.NotFoundf("no message has this text (%s searched)", base.Plural(progress.Messages, "message")))
 	} else {
-		out := s.table("ID", "STORED", "IN", "EXCERPT")
+		out := s.Table("ID", "STORED", "IN", "EXCERPT")
 		for _, h := range hits {
-			out.row(h, h.OffsetMsgID, s.clock(h.Stored), cmp.Or(h.Property, "body"), h.Excerpt)
+			out.Row(h, h.OffsetMsgID, s.clock(h.Stored), cmp.Or(h.Property, "body"), h.Excerpt)
 		}
-		out.print()
+		out.Print()
 	}
 	if progress.Unreadable > 0 {
-		s.env.Note("bodies that could not be decompressed whole: %d", progress.Unreadable)
+		s.Note("bodies that could not be decompressed whole: %d", progress.Unreadable)
 	}
 	if progress.Cursor != "" {
-		s.env.Note("messages that are not searched yet: %d; to go on, add --cursor %s", progress.Left, progress.Cursor)
+		s.Note("messages that are not searched yet: %d; to go on, add --cursor %s", progress.Left, progress.Cursor)
 	}
 	return err
 }
@@ -186,50 +182,50 @@ func messageTrace(f flags) action {
 			return err
 		}
 		if *limit < 1 || *limit > 10_000 {
-			return usagef("--limit %d is not between 1 and 10000", *limit)
+			return verbs.Usagef("--limit %d is not between 1 and 10000", *limit)
 		}
 		traces, more, err := s.Trace(ctx, admin.TraceQuery{
-			Key: s.args[0], Topic: *topic, TraceTopic: cmp.Or(*traceTopic, metadata.TraceTopic),
+			Key: s.Args[0], Topic: *topic, TraceTopic: cmp.Or(*traceTopic, metadata.TraceTopic),
 			QueryOptions: client.QueryOptions{From: filter.From, To: filter.To, Max: *limit},
 		})
 		if len(traces) == 0 {
-			return cmp.Or(err, admin.NotFoundf("no message has the key or id %q", s.args[0]))
+			return cmp.Or(err, admin.NotFoundf("no message has the key or id %q", s.Args[0]))
 		}
 		for _, t := range traces {
 			s.printTrace(t)
 		}
 		if more {
-			s.env.Note("there are more; --limit, --from and --to choose others")
+			s.Note("there are more; --limit, --from and --to choose others")
 		}
-		s.env.Note("%s", admin.TraceCaveat)
+		s.Note("%s", admin.TraceCaveat)
 		return err
 	}
 }
 
 func (s *session) printTrace(t admin.Trace) {
-	s.row(t, "message %s of topic %s\n\n", t.MsgID, cmp.Or(t.Topic, "(unknown)"))
-	steps := s.table("TIME", "EVENT", "GROUP", "DETAIL")
+	s.Row(t, "message %s of topic %s\n\n", t.MsgID, cmp.Or(t.Topic, "(unknown)"))
+	steps := s.Table("TIME", "EVENT", "GROUP", "DETAIL")
 	for _, step := range t.Steps {
 		detail := step.Detail.String()
 		if step.Due > 0 {
 			detail += ", due " + s.clock(step.Due)
 		}
-		steps.row(nil, s.clock(step.Timestamp), step.Event, cmp.Or(step.Group, "-"), detail)
+		steps.Row(nil, s.clock(step.Timestamp), step.Event, cmp.Or(step.Group, "-"), detail)
 	}
 	if x := t.Transaction; x != nil {
-		steps.row(nil, "transaction", x.State, "-", x.Detail)
+		steps.Row(nil, "transaction", x.State, "-", x.Detail)
 	}
-	steps.print()
-	s.text("\n")
+	steps.Print()
+	s.Text("\n")
 	if len(t.Groups) == 0 {
 		return
 	}
-	groups := s.table("GROUP", "STATE", "RETRIES", "DETAIL")
+	groups := s.Table("GROUP", "STATE", "RETRIES", "DETAIL")
 	for _, g := range t.Groups {
-		groups.row(nil, g.Group, g.State, g.Retries, g.Detail)
+		groups.Row(nil, g.Group, g.State, g.Retries, g.Detail)
 	}
-	groups.print()
-	s.text("\n")
+	groups.Print()
+	s.Text("\n")
 }
 
 func messageRedeliver(f flags) action {
@@ -237,7 +233,7 @@ func messageRedeliver(f flags) action {
 	dryRun := f.Bool("dry-run", false, "only tell whether and how it would reach the group")
 	f.require("group")
 	return func(ctx context.Context, s *session) error {
-		m, err := s.Original(ctx, *topic, s.args[0])
+		m, err := s.Original(ctx, *topic, s.Args[0])
 		if err != nil {
 			return err
 		}
@@ -249,10 +245,10 @@ func messageRedeliver(f flags) action {
 		if err != nil {
 			return err
 		}
-		s.row(object{"msgId": m.MsgID(), "topic": r.Topic, "group": r.Group, "brokerName": r.Queue.BrokerName, "retryTopic": r.RetryTopic, "dryRun": *dryRun},
-			"group %s %s message %s of %s again, through %s\n", r.Group, outcome, s.args[0], r.Topic, r.RetryTopic)
+		s.Row(object{"msgId": m.MsgID(), "topic": r.Topic, "group": r.Group, "brokerName": r.Queue.BrokerName, "retryTopic": r.RetryTopic, "dryRun": *dryRun},
+			"group %s %s message %s of %s again, through %s\n", r.Group, outcome, s.Args[0], r.Topic, r.RetryTopic)
 		if !r.Caveat.IsZero() {
-			s.env.Note("%s", r.Caveat)
+			s.Note("%s", r.Caveat)
 		}
 		return nil
 	}
@@ -260,19 +256,15 @@ func messageRedeliver(f flags) action {
 
 func messageRecall(flags) action {
 	return func(ctx context.Context, s *session) error {
-		h, err := ops.ParseRecallHandle(s.args[0])
+		h, err := ops.ParseRecallHandle(s.Args[0])
 		if err != nil {
-			return usagef("%q is no recall handle; gantry send prints one with --delay or --at", s.args[0])
+			return verbs.Usagef("%q is no recall handle; gantry send prints one with --delay or --at", s.Args[0])
 		}
-		err = s.Recall(ctx, h.Topic, h.Broker, s.args[0])
-		if admin.HasCode(err, remoting.CodeIllegalOperation) && h.Due <= s.env.Now().UnixMilli() {
+		err = s.Recall(ctx, h.Topic, h.Broker, s.Args[0])
+		if admin.HasCode(err, remoting.CodeIllegalOperation) && h.Due <= s.Now().UnixMilli() {
 			return fmt.Errorf("the timer for %s is due already: %w", s.clock(h.Due), err)
 		}
-		if err != nil {
-			return err
-		}
-		s.row(object{"msgId": h.UniqKey, "topic": h.Topic, "brokerName": h.Broker},
+		return s.Report(err, object{"msgId": h.UniqKey, "topic": h.Topic, "brokerName": h.Broker},
 			"message %s of %s is recalled; it was due at %s\n", h.UniqKey, h.Topic, s.clock(h.Due))
-		return nil
 	}
 }

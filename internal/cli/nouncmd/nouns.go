@@ -3,32 +3,15 @@
 package nouncmd
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 )
-
-// Env is what the verbs get from the command line around them.
-type Env struct {
-	In      io.Reader
-	Out     io.Writer                        // results
-	Note    func(format string, args ...any) // a line on the standard error
-	Now     func() time.Time                 // its zone is that of all printed times
-	JSON    *bool
-	Connect func() (*client.Client, error)
-	Exit    func(error) error // adds the exit code to the result of a verb
-	// Origin describes the name servers, with the context that they come from. It may be nil.
-	Origin func(nameServers []string) string
-}
 
 // nouns lists the nouns in the order of the help.
 var nouns = []noun{
@@ -74,12 +57,13 @@ var synonyms = map[string][]string{
 
 // Commands returns a command for each noun. connect adds the flags by which a noun finds its
 // cluster, and returns the Env of its verbs.
-func Commands(connect func(*cobra.Command) Env) []*cobra.Command {
+func Commands(connect func(*cobra.Command) verbs.Env) []*cobra.Command {
 	var all []*cobra.Command
 	for _, n := range nouns {
-		cmd := described(n.name, n.summary)
+		cmd := verbs.Command(n.name, n.summary)
 		cmd.Aliases = append([]string{n.name + "s"}, n.aliases...)
 		env, where := connect(cmd), addScope(cmd)
+		env.FitTables = true
 		var examples []string
 		for _, v := range n.verbs {
 			sub := v.command(n, env, where)
@@ -93,15 +77,10 @@ func Commands(connect func(*cobra.Command) Env) []*cobra.Command {
 	return all
 }
 
-func described(use, summary string) *cobra.Command {
-	short, more, _ := strings.Cut(summary, "\n")
-	return &cobra.Command{Use: use, Short: short, Long: strings.TrimSpace(short + ".\n\n" + more)}
-}
-
 func (v verb) word() string { return strings.Fields(v.name)[0] }
 
-func (v verb) command(n noun, env Env, where *scope) *cobra.Command {
-	cmd := described(v.name, v.summary)
+func (v verb) command(n noun, env verbs.Env, where *scope) *cobra.Command {
+	cmd := verbs.Command(v.name, v.summary)
 	for _, word := range synonyms[v.word()] {
 		if !slices.ContainsFunc(n.verbs, func(other verb) bool { return other.word() == word }) {
 			cmd.Aliases = append(cmd.Aliases, word)
@@ -120,17 +99,13 @@ func (v verb) command(n noun, env Env, where *scope) *cobra.Command {
 		if err := checkSet(cmd); err != nil {
 			return env.Exit(err)
 		}
-		c, err := env.Connect()
-		if err != nil {
-			return err
-		}
-		defer c.Close()
-		whole := admin.New(c)
-		s := &session{Admin: whole, whole: whole, env: env, args: args, scope: *where}
-		if err = s.narrow(cmd.Context()); err == nil {
-			err = act(cmd.Context(), s)
-		}
-		return env.Exit(cmp.Or(s.err, err))
+		return env.Run(args, func(shared *verbs.Session) error {
+			s := &session{shared, shared.Admin, *where}
+			if err := s.narrow(cmd.Context()); err != nil {
+				return err
+			}
+			return act(cmd.Context(), s)
+		})
 	}
 	allowBestEffort(cmd, env)
 	return cmd
@@ -139,20 +114,11 @@ func (v verb) command(n noun, env Env, where *scope) *cobra.Command {
 // checkArguments compares args with the names in a verb's usage. An empty argument is refused:
 // it is mostly an unset shell variable.
 func checkArguments(names, args []string) error {
-	repeats := len(names) > 0 && strings.HasSuffix(names[len(names)-1], "...")
-	switch n := len(args); {
-	case n < len(names) && names[n][0] != '[':
-		return usagef("%s is missing", strings.TrimSuffix(names[n], "..."))
-	case n > len(names) && !repeats:
-		return usagef("unexpected argument %q", args[len(names)])
+	if err := verbs.CountArguments(names, args); err != nil {
+		return err
 	}
 	if i := slices.Index(args, ""); i >= 0 {
-		return usagef("%s is empty", strings.Trim(names[min(i, len(names)-1)], "[]."))
+		return verbs.Usagef("%s is empty", strings.Trim(names[min(i, len(names)-1)], "[]."))
 	}
 	return nil
 }
-
-// A UsageError says that the flags and arguments of a verb do not fit together.
-type UsageError struct{ error }
-
-func usagef(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }

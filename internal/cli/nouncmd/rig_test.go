@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/admin/admintest"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/client"
 )
 
@@ -31,7 +32,7 @@ func withRig(t *testing.T, test func(r *rig), settings ...string) {
 
 func (r *rig) root(out io.Writer) *cobra.Command {
 	root := &cobra.Command{Use: "gantry", SilenceErrors: true, SilenceUsage: true}
-	env := Env{
+	env := verbs.Env{
 		In: strings.NewReader(r.stdin), Out: out, Now: time.Now, JSON: root.PersistentFlags().Bool("json", false, ""),
 		Note:    func(format string, args ...any) { fmt.Fprintf(&r.notes, format+"\n", args...) },
 		Connect: func() (*client.Client, error) { return r.Connect(), nil },
@@ -40,7 +41,7 @@ func (r *rig) root(out io.Writer) *cobra.Command {
 	root.PersistentFlags().StringArray("set", nil, "")
 	root.SetOut(out)
 	root.SetErr(io.Discard)
-	root.AddCommand(Commands(func(*cobra.Command) Env { return env })...)
+	root.AddCommand(Commands(func(*cobra.Command) verbs.Env { return env })...)
 	return root
 }
 

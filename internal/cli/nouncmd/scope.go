@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 )
 
 // A scope is the brokers that -c and --broker name. Without either it is all brokers.
@@ -70,7 +71,7 @@ func (s *session) oneCluster(brokers []admin.Broker) error {
 	case 1:
 		return nil
 	default:
-		return usagef("there are several clusters, %s: name one with -c", joined(clusters))
+		return verbs.Usagef("there are several clusters, %s: name one with -c", joined(clusters))
 	}
 }
 
@@ -85,11 +86,7 @@ func (s *session) checkVanished(ctx context.Context, brokers []admin.Broker, top
 
 // announce says where a command is about to delete. what is like `delete topic Orders`.
 func (s *session) announce(what string, brokers []admin.Broker) {
-	origin := "name server " + strings.Join(s.NameServers(), ";")
-	if s.env.Origin != nil {
-		origin = s.env.Origin(s.NameServers())
-	}
-	s.env.Note("about to %s in cluster %s (%s)", what, joined(clustersOf(brokers)), origin)
+	s.Note("about to %s in cluster %s (%s)", what, joined(clustersOf(brokers)), s.Origin())
 }
 
 func clustersOf(brokers []admin.Broker) []string {

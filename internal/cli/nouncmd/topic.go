@@ -3,7 +3,6 @@ package nouncmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -20,7 +20,7 @@ var topicNoun = noun{name: "topic", summary: "List, describe, create, change and
 	{"describe TOPIC", "Show a topic's settings, brokers, queues and groups", "Orders", topicDescribe},
 	{"create TOPIC", `Create a topic
 It is created on every broker of the cluster that lacks it. If another broker has it, the
-settings that no flag names are taken from there.`, "Orders --queues 16 --type fifo --retention 30d\nPrices --compaction", topicCreate},
+settings that no flag names are taken from there.`, "Orders --queues 16 --type fifo --retention 30d\nPrices --compaction", topics.create},
 	{"update TOPIC", `Change the settings that the flags name, and no others
 It prints them before and after. A change that would hide or end messages, or break their
 order, is refused without --force.`, "Orders --retention 7d\nOrders --queues 32 --dry-run\nOrders --send-rate 2000 --send-bytes 10MiB", topicUpdate},
@@ -31,16 +31,14 @@ The topic, its offsets and its groups stay. A purge of unread messages is refuse
 
 var topics = kind[remoting.TopicConfig]{admin.TopicKind}
 
-func topicCreate(f flags) action { return topics.create(f) }
-
 func topicUpdate(f flags) action {
 	update := topics.update(f)
 	return func(ctx context.Context, s *session) error {
 		err := update(ctx, s)
-		if _, wrong := errors.AsType[UsageError](err); wrong && strings.Contains(err.Error(), metadata.AttrCleanupPolicy) {
-			queues, _ := s.Queues(ctx, s.args[0]) // the count only illustrates the refusal
-			return usagef("%v, also with --force: compaction keeps only the newest message of each key, and %s has %s; create another topic",
-				err, s.args[0], base.Plural(messagesIn(queues), "message"))
+		if verbs.IsUsage(err) && strings.Contains(err.Error(), metadata.AttrCleanupPolicy) {
+			queues, _ := s.Queues(ctx, s.Args[0]) // the count only illustrates the refusal
+			return verbs.Usagef("%v, also with --force: compaction keeps only the newest message of each key, and %s has %s; create another topic",
+				err, s.Args[0], base.Plural(messagesIn(queues), "message"))
 		}
 		return err
 	}
@@ -67,14 +65,14 @@ func topicPurge(f flags) action {
 	before, g := f.moment("before", "keep the messages from this time on"), f.guard()
 	erase := f.Bool("erase", false, "delete the archived messages at once, so that they cannot be restored")
 	return func(ctx context.Context, s *session) error {
-		topic := s.args[0]
+		topic := s.Args[0]
 		req := remoting.PurgeTopicRequest{Topic: topic, Before: math.MaxInt64, DryRun: *g.dryRun, Erase: *erase}
 		if f.Changed("before") {
 			req.Before = before.UnixMilli()
-			if err := base.CheckCutoff(req.Before, s.env.Now()); err != nil {
-				return usagef("--before: %v; to purge all messages, leave --before out", err)
+			if err := base.CheckCutoff(req.Before, s.Now()); err != nil {
+				return verbs.Usagef("--before: %v; to purge all messages, leave --before out", err)
 			}
-			s.env.Note("--before is %s", before.In(s.env.Now().Location()).Format(time.RFC3339))
+			s.Note("--before is %s", before.In(s.Now().Location()).Format(time.RFC3339))
 		}
 		have, _, err := topics.existing(ctx, s, topic)
 		if err != nil {
@@ -93,11 +91,8 @@ func topicPurge(f flags) action {
 		}
 		return admin.Each(brokers, func(b admin.Broker) error {
 			n, err := s.PurgeTopic(ctx, b.Addr, req)
-			if err == nil {
-				s.row(object{"topic": topic, "brokerName": b.Name, "messages": n, "dryRun": req.DryRun},
-					"%s: messages of %s that %s: %d\n", b.Name, topic, cmp.Or(when(req.DryRun, "would be purged"), "were purged"), n)
-			}
-			return err
+			return s.Report(err, object{"topic": topic, "brokerName": b.Name, "messages": n, "dryRun": req.DryRun},
+				"%s: messages of %s that %s: %d\n", b.Name, topic, cmp.Or(when(req.DryRun, "would be purged"), "were purged"), n)
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -26,17 +27,17 @@ func topicList(f flags) action {
 		list = slices.DeleteFunc(list, func(t admin.Topic) bool { return !*all && !t.IsUsers() })
 		sums, err := s.TopicSummaries(ctx, list)
 		err = errors.Join(listErr, err, s.checkVanished(ctx, nil, ""))
-		out := s.table("TOPIC", "TYPE", "TOTAL QUEUES", "MESSAGES", "SIZE", "RETENTION", "LAST MESSAGE")
+		out := s.Table("TOPIC", "TYPE", "TOTAL QUEUES", "MESSAGES", "SIZE", "RETENTION", "LAST MESSAGE")
 		for _, t := range list {
 			sum, kind, retention := sums[t.Name], agreed(t.Configs, "type"), agreed(t.Configs, "retention")
-			out.row(object{
+			out.Row(object{
 				"topic": t.Name, "type": kind, "retention": retention, "queues": t.ReadQueues, "writeQueues": t.WriteQueues, "brokers": namesOf(t.Brokers),
 				"messages": sum.Messages, "bytes": sum.Bytes, "lastTimestamp": sum.LastTimestamp, "system": !t.IsUsers(), "incomplete": err != nil,
-			}, t.Name, strings.Replace(kind, "unspecified", "-", 1), t.ReadQueues, atLeast(sum.Messages, err != nil), size(sum.Bytes), retention, s.clock(sum.LastTimestamp))
+			}, t.Name, strings.Replace(kind, "unspecified", "-", 1), t.ReadQueues, verbs.AtLeast(sum.Messages, err != nil), size(sum.Bytes), retention, s.clock(sum.LastTimestamp))
 		}
-		out.print()
+		out.Print()
 		if len(list) == 0 && err == nil {
-			s.env.Note(`there are no topics yet; "gantry topic create NAME" or the first message creates one`)
+			s.Note(`there are no topics yet; "gantry topic create NAME" or the first message creates one`)
 		}
 		return err
 	}
@@ -93,7 +94,7 @@ func (s *session) topicAt(ctx context.Context, c admin.Copy[remoting.TopicConfig
 func topicDescribe(f flags) action {
 	allQueues := f.Bool("all-queues", false, "list the queues, however many there are")
 	return func(ctx context.Context, s *session) error {
-		topic := s.args[0]
+		topic := s.Args[0]
 		copies, copiesErr := s.TopicCopies(ctx, topic)
 		if len(admin.Existing(copies)) == 0 {
 			if copiesErr != nil {
@@ -107,16 +108,16 @@ func topicDescribe(f flags) action {
 
 		topics.printCopies(s, copies)
 		var queues []admin.Queue
-		s.text("\n")
-		t := s.table("BROKER", "ADDRESS", "QUEUES", "MESSAGES", "IN/S", "KEPT FOR")
+		s.Text("\n")
+		t := s.Table("BROKER", "ADDRESS", "QUEUES", "MESSAGES", "IN/S", "KEPT FOR")
 		for _, p := range parts {
 			queues = append(queues, p.Queues...)
-			t.row(nil, p.Name, p.Addr+when(p.ID != 0, " (no master)"), p.numbered, p.Messages, rate(p.PutTPS), cmp.Or(when(p.KeptHours > 0, admin.HoursText(p.KeptHours)), "?"))
+			t.Row(nil, p.Name, p.Addr+when(p.ID != 0, " (no master)"), p.numbered, p.Messages, rate(p.PutTPS), cmp.Or(when(p.KeptHours > 0, admin.HoursText(p.KeptHours)), "?"))
 		}
-		t.print()
+		t.Print()
 		for _, p := range parts {
 			if p.OutOfReach > 0 {
-				s.text("Messages on %s in queues that consumers no longer read: %d. --read-queues %d opens them.\n", p.Name, p.OutOfReach, p.Queues[len(p.Queues)-1].QueueID+1)
+				s.Text("Messages on %s in queues that consumers no longer read: %d. --read-queues %d opens them.\n", p.Name, p.OutOfReach, p.Queues[len(p.Queues)-1].QueueID+1)
 			}
 		}
 		s.printQueues(queues, *allQueues)
@@ -125,9 +126,9 @@ func topicDescribe(f flags) action {
 		for i, p := range readers {
 			lags[i], gaps = lagOf(p, topic, err), append(gaps, p.Gaps...)
 		}
-		err = gaps.Explain(cmp.Or(err, s.checkVanished(ctx, admin.BrokersOf(admin.Existing(copies)), topic)), s.env.Note)
+		err = gaps.Explain(cmp.Or(err, s.checkVanished(ctx, admin.BrokersOf(admin.Existing(copies)), topic)), s.Note)
 		s.printLags("GROUP", lags, func(l lag) string { return l.Group }, "No group has read it.")
-		s.object(object{
+		s.Object(object{
 			"topic": topic, "messages": messagesIn(queues), "brokers": parts, "lackingBrokers": lackingIn(copies), "groups": lags, "incomplete": err != nil || len(gaps) > 0,
 		})
 		return err
@@ -136,13 +137,13 @@ func topicDescribe(f flags) action {
 
 func (s *session) printQueues(queues []admin.Queue, all bool) {
 	if len(queues) > screenQueues && !all {
-		s.text("--all-queues lists the %d queues.\n", len(queues))
+		s.Text("--all-queues lists the %d queues.\n", len(queues))
 		return
 	}
-	s.text("\n")
-	t := s.table("BROKER", "QUEUE", "FIRST", "NEXT", "MESSAGES", "LAST MESSAGE")
+	s.Text("\n")
+	t := s.Table("BROKER", "QUEUE", "FIRST", "NEXT", "MESSAGES", "LAST MESSAGE")
 	for _, q := range queues {
-		t.row(nil, q.BrokerName, q.QueueID, q.MinOffset, q.MaxOffset, q.MaxOffset-q.MinOffset, s.clock(q.LastTimestamp))
+		t.Row(nil, q.BrokerName, q.QueueID, q.MinOffset, q.MaxOffset, q.MaxOffset-q.MinOffset, s.clock(q.LastTimestamp))
 	}
-	t.print()
+	t.Print()
 }

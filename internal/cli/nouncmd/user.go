@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 )
 
@@ -49,8 +50,8 @@ func userList(flags) action {
 		if admin.Failed(err) {
 			return err
 		}
-		if len(copies) == 0 && len(s.args) > 0 {
-			return cmp.Or(err, admin.NotFoundf("there is no user %q", s.args[0]))
+		if len(copies) == 0 && len(s.Args) > 0 {
+			return cmp.Or(err, admin.NotFoundf("there is no user %q", s.Args[0]))
 		}
 		same := make(map[string]userRow)
 		for _, u := range copies {
@@ -58,7 +59,7 @@ func userList(flags) action {
 			u.Brokers = append(same[key].Brokers, u.Brokers...)
 			same[key] = u
 		}
-		out := s.table("USER", "TYPE", "STATUS", "BROKERS", "RIGHTS")
+		out := s.Table("USER", "TYPE", "STATUS", "BROKERS", "RIGHTS")
 		for _, key := range base.SortedKeys(same) {
 			u, where := same[key], "all"
 			if len(u.Brokers) < len(leaders) {
@@ -68,12 +69,12 @@ func userList(flags) action {
 			if u.Type == "Super" {
 				rights = []string{"everything"}
 			}
-			out.row(u, u.Name, strings.ToLower(u.Type), statusOf(u.UserInfo), where, cmp.Or(append(rights, "none")...))
+			out.Row(u, u.Name, strings.ToLower(u.Type), statusOf(u.UserInfo), where, cmp.Or(append(rights, "none")...))
 			for i := 1; i < len(rights); i++ {
-				out.row(nil, "", "", "", "", rights[i])
+				out.Row(nil, "", "", "", "", rights[i])
 			}
 		}
-		out.print()
+		out.Print()
 		return err
 	}
 }
@@ -93,7 +94,7 @@ func (s *session) usersOf(ctx context.Context, b admin.Broker) (rows []userRow, 
 		policies[acl.Subject] = acl.Policies
 	}
 	for _, u := range users {
-		if u.Password = ""; len(s.args) == 0 || u.Name == s.args[0] {
+		if u.Password = ""; len(s.Args) == 0 || u.Name == s.Args[0] {
 			rows = append(rows, userRow{u, append([]access.PolicyInfo{}, policies[admin.SubjectOf(u.Name)]...), []string{b.Name}})
 		}
 	}
@@ -143,10 +144,10 @@ func (f flags) password() func(*session) (string, error) {
 		if !*fromInput {
 			return *given, nil
 		}
-		text, err := base.ReadAtMost(s.env.In, "the standard input", 64<<10)
+		text, err := base.ReadAtMost(s.In, "the standard input", 64<<10)
 		password := strings.TrimSpace(string(base.CleanText(text)))
 		if err == nil && (password == "" || strings.ContainsAny(password, "\r\n")) {
-			err = usagef("--password-stdin wants one line with the password")
+			err = verbs.Usagef("--password-stdin wants one line with the password")
 		}
 		return password, err
 	}
@@ -167,7 +168,7 @@ func (s *session) changeUsers(ctx context.Context, brokers []admin.Broker, chang
 		warning, err := s.ChangeAccess(ctx, b.Addr, changeAt(b))
 		if warning != "" && !warned[warning] {
 			warned[warning] = true
-			s.env.Note("warning of %s: %s", b.Name, warning)
+			s.Note("warning of %s: %s", b.Name, warning)
 		}
 		if err == nil {
 			done = append(done, b)
@@ -186,7 +187,7 @@ func (s *session) holdersOf(ctx context.Context, brokers []admin.Broker) (holder
 	}
 	users = make(map[admin.Broker]access.UserInfo)
 	for _, b := range brokers {
-		u, err := admin.Users.Get(ctx, s.Admin, b.Addr, s.args[0])
+		u, err := admin.Users.Get(ctx, s.Admin, b.Addr, s.Args[0])
 		if err != nil && call.Code(err) == call.NoResponse {
 			err = fmt.Errorf("%w; nothing is changed, and --broker limits the command to others", err)
 		}
@@ -207,11 +208,11 @@ func (s *session) existingUser(ctx context.Context) (holders []admin.Broker, use
 		return nil, nil, err
 	}
 	if holders, users, err = s.holdersOf(ctx, brokers); err == nil && len(holders) == 0 {
-		err = admin.NotFoundf("there is no user %q; \"gantry user list\" shows the users", s.args[0])
+		err = admin.NotFoundf("there is no user %q; \"gantry user list\" shows the users", s.Args[0])
 	}
 	if err == nil && len(holders) < len(brokers) {
 		lacking := slices.DeleteFunc(brokers, func(b admin.Broker) bool { return slices.Contains(holders, b) })
-		s.env.Note("these brokers have no user %s: %s", s.args[0], joined(namesOf(lacking)))
+		s.Note("these brokers have no user %s: %s", s.Args[0], joined(namesOf(lacking)))
 	}
 	return holders, users, err
 }
@@ -231,8 +232,8 @@ func (f flags) keepAdministrator() func(context.Context, *session, []admin.Broke
 			if err != nil {
 				return fmt.Errorf("broker %s: %w", b.Name, err)
 			}
-			if !slices.ContainsFunc(all, func(u access.UserInfo) bool { return u.Name != s.args[0] && isAdministrator(u) }) {
-				return fmt.Errorf(`%s is the last enabled super user on %s, so this would lock you out; "gantry user create NAME --super" adds another, and --force goes on without`, s.args[0], b.Name)
+			if !slices.ContainsFunc(all, func(u access.UserInfo) bool { return u.Name != s.Args[0] && isAdministrator(u) }) {
+				return fmt.Errorf(`%s is the last enabled super user on %s, so this would lock you out; "gantry user create NAME --super" adds another, and --force goes on without`, s.Args[0], b.Name)
 			}
 		}
 		return nil
@@ -255,7 +256,7 @@ func userCreate(f flags) action {
 			return err
 		}
 		// The same command completes a creation that has failed on some brokers.
-		u := access.UserInfo{Name: s.args[0], Password: cmp.Or(given, rand.Text()), Type: typeOf(*super)}
+		u := access.UserInfo{Name: s.Args[0], Password: cmp.Or(given, rand.Text()), Type: typeOf(*super)}
 		if len(holders) == len(brokers) || slices.ContainsFunc(holders, func(b admin.Broker) bool { return users[b].Password != u.Password || users[b].Type != u.Type }) {
 			return fmt.Errorf("the user %s exists already on %s; \"gantry user update\" changes it", u.Name, joined(namesOf(holders)))
 		}
@@ -265,12 +266,12 @@ func userCreate(f flags) action {
 			return err
 		}
 		result := object{"username": u.Name, "userType": u.Type, "brokerNames": namesOf(done)}
-		s.text("created the user %s on %s\n", u.Name, joined(namesOf(done)))
+		s.Text("created the user %s on %s\n", u.Name, joined(namesOf(done)))
 		if given == "" {
 			result["password"] = u.Password
-			s.text("password: %s\n", u.Password)
+			s.Text("password: %s\n", u.Password)
 		}
-		s.object(result)
+		s.Object(result)
 		return err
 	}
 }
@@ -281,7 +282,7 @@ func userUpdate(f flags) action {
 	f.cmd.MarkFlagsOneRequired("password", "password-stdin", "super", "enabled")
 	checkLast := f.keepAdministrator()
 	return func(ctx context.Context, s *session) (err error) {
-		u := access.UserInfo{Name: s.args[0]} // servers keep what is blank
+		u := access.UserInfo{Name: s.Args[0]} // servers keep what is blank
 		if u.Password, err = password(s); err != nil {
 			return err
 		}
@@ -302,10 +303,10 @@ func userUpdate(f flags) action {
 		if len(done) == 0 {
 			return err
 		}
-		out := s.table("BROKER", "SETTING", "BEFORE", "AFTER")
+		out := s.Table("BROKER", "SETTING", "BEFORE", "AFTER")
 		for _, b := range admin.Leaders(done) {
 			row := func(setting, before, after string) {
-				out.row(object{"username": u.Name, "brokerName": b.Name, "setting": setting, "before": before, "after": after}, b.Name, setting, before, after)
+				out.Row(object{"username": u.Name, "brokerName": b.Name, "setting": setting, "before": before, "after": after}, b.Name, setting, before, after)
 			}
 			if u.Password != "" {
 				row("password", "(hidden)", "(new)")
@@ -317,7 +318,7 @@ func userUpdate(f flags) action {
 				row("status", statusOf(users[b]), statusOf(u))
 			}
 		}
-		out.print()
+		out.Print()
 		return err
 	}
 }
@@ -332,11 +333,11 @@ func userDelete(f flags) action {
 		if err != nil {
 			return err
 		}
-		name := s.args[0]
+		name := s.Args[0]
 		s.announce("delete user "+name, holders)
 		done, err := s.changeUsers(ctx, holders, func(admin.Broker) admin.AccessChange { return admin.DeleteUser(name) })
 		if len(done) > 0 {
-			s.row(object{"username": name, "brokerNames": namesOf(done)}, "deleted the user %s on %s\n", name, joined(namesOf(done)))
+			s.Row(object{"username": name, "brokerNames": namesOf(done)}, "deleted the user %s on %s\n", name, joined(namesOf(done)))
 		}
 		return err
 	}
@@ -360,7 +361,7 @@ func (f flags) entries(decision string) func() ([]access.EntryInfo, error) {
 		for _, word := range *words {
 			i := slices.IndexFunc(known, func(action string) bool { return strings.EqualFold(action, word) })
 			if i < 0 {
-				return nil, usagef("--actions: %q is none of %s", word, strings.ToLower(joined(known)))
+				return nil, verbs.Usagef("--actions: %q is none of %s", word, strings.ToLower(joined(known)))
 			}
 			if actions = append(actions, known[i]); known[i] == "Sub" && decision == admin.Allow {
 				actions = append(actions, "Get")
@@ -376,7 +377,7 @@ func (f flags) entries(decision string) func() ([]access.EntryInfo, error) {
 		for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 			e := access.EntryInfo{Resource: name, Actions: actions, Decision: decision, SourceIPs: *sources}
 			if err := e.Check(); err != nil {
-				return nil, usagef("%s: %v", name, err)
+				return nil, verbs.Usagef("%s: %v", name, err)
 			}
 			entries = append(entries, e)
 		}
@@ -406,27 +407,27 @@ func userGrant(decision string) func(flags) action {
 			if err != nil {
 				return err
 			}
-			name, plans := s.args[0], make(map[admin.Broker][]admin.EntryChange)
+			name, plans := s.Args[0], make(map[admin.Broker][]admin.EntryChange)
 			for _, b := range holders {
 				if plans[b], err = s.PlanGrant(ctx, b.Addr, name, wanted, *force); err != nil {
 					return err
 				}
 			}
 			if users[holders[0]].Type == "Super" {
-				s.env.Note("%s is a super user, who may do everything whatever its rights say", name)
+				s.Note("%s is a super user, who may do everything whatever its rights say", name)
 			}
 			done, err := s.changeUsers(ctx, holders, func(b admin.Broker) admin.AccessChange { return admin.Grant(name, plans[b]) })
 			if len(done) == 0 {
 				return err
 			}
-			out := s.table("RESOURCE", "BROKER", "BEFORE", "AFTER")
+			out := s.Table("RESOURCE", "BROKER", "BEFORE", "AFTER")
 			for _, b := range admin.Leaders(done) {
 				for _, c := range plans[b] {
-					out.row(object{"username": name, "brokerName": b.Name, "before": c.Before, "after": c.After},
+					out.Row(object{"username": name, "brokerName": b.Name, "before": c.Before, "after": c.After},
 						c.After.Resource, b.Name, joined(distinctOf(c.Before, describeEntry)), describeEntry(c.After))
 				}
 			}
-			out.print()
+			out.Print()
 			return err
 		}
 	}

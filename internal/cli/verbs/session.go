@@ -1,0 +1,59 @@
+package verbs
+
+import (
+	"context"
+	"io"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cli/userfile"
+)
+
+// A Session is one run of a verb.
+type Session struct {
+	*admin.Admin
+	Env
+	Args []string
+	Err  error // of the first write that failed
+}
+
+// Origin tells people which name servers the verb asks, and by which context.
+func (s *Session) Origin() string {
+	servers := "name server " + strings.Join(s.NameServers(), ";")
+	if s.Context == nil || s.Context() == "" {
+		return servers
+	}
+	return "context " + s.Context() + ", " + servers
+}
+
+// Retry repeats attempt, for a cluster that is starting, until it succeeds, its error is a lasting
+// one, or wait has passed. It notes each error that differs from the one before.
+func (s *Session) Retry(ctx context.Context, wait, interval time.Duration, isLasting func(error) bool, attempt func() error) error {
+	for began, noted := time.Now(), ""; ; {
+		err := attempt()
+		if err == nil || isLasting(err) || time.Since(began) >= wait {
+			return err
+		}
+		if err.Error() != noted {
+			noted = err.Error()
+			s.Note("waiting: %v", err)
+		}
+		if !base.Sleep(ctx, interval) {
+			return err
+		}
+	}
+}
+
+// ExportLetters lets export write dead letters to a new file, or for "" to the standard output. Without
+// a format, the file's name decides. done is the text that reports the file.
+func (s *Session) ExportLetters(file, format, done string, export func(w io.Writer, isCSV bool) error) error {
+	isCSV := format == "csv" || format == "" && strings.EqualFold(filepath.Ext(file), ".csv")
+	if file == "" {
+		return export(s.Out, isCSV)
+	}
+	err := userfile.Create(file, func(w io.Writer) error { return export(w, isCSV) })
+	return s.Report(err, map[string]any{"file": file}, done, file)
+}
