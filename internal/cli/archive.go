@@ -45,10 +45,9 @@ type archiveFlags struct {
 	broker, generations string
 }
 
-// newArchiveFlags adds LOCATION and the flags, with --topic unless the command has it.
+// newArchiveFlags adds the flags, with --topic unless the command has it.
 func newArchiveFlags(cmd *cobra.Command) *archiveFlags {
 	f := &archiveFlags{cmd: cmd}
-	arguments(cmd, "LOCATION")
 	if cmd.Flags().Lookup("topic") == nil {
 		cmd.Flags().String("topic", "", "only the archives of `TOPIC`")
 	}

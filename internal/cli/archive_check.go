@@ -35,7 +35,7 @@ var outcomeColor = map[trial.Outcome]color{trial.Passed: green, trial.Warning: y
 
 func (a *app) archiveCheck() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "check",
+		Use:   "check LOCATION",
 		Short: "Try whether a directory or a bucket can hold an archive or back-ups",
 		Long: `Writes a few small objects into a hidden folder of LOCATION, tries on them what a
 broker relies on, and deletes them: that none can be overwritten, that parts can
@@ -45,9 +45,8 @@ it as the broker's user, with the broker's credentials.
 Exits with 1 when a step fails, and with 3 when nothing could be written.`,
 		Example: "  gantry archive check /mnt/archive\n  gantry archive check 's3://messages/archive?endpoint=oss-cn-hangzhou.aliyuncs.com'",
 	}
-	arguments(cmd, "LOCATION")
 	timeout := cmd.Flags().Duration("timeout", 15*time.Second, "how long one step may take")
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		if *timeout <= 0 {
 			return usagef("--timeout must be positive")
 		}
@@ -63,21 +62,18 @@ Exits with 1 when a step fails, and with 3 when nothing could be written.`,
 			case trial.Warning:
 				sum.Warnings++
 			}
-			a.printTrialStep(r)
+			_ = a.report(trialStepJSON{"step", r.Step, r.Outcome, r.Detail, r.Took.Milliseconds()},
+				"%s%*s %-10s  %s\n", a.paint(outcomeColor[r.Outcome], string(r.Outcome)), len(trial.Warning)+1-len(r.Outcome), "", r.Step, r.Detail)
 		})
 		sum.Usable = err == nil && sum.Errors == 0
-		if printErr := cmp.Or(a.writeError(), a.printTrialSummary(sum, err)); printErr != nil || ctx.Err() != nil {
-			return cmp.Or(printErr, ctx.Err())
+		if err := cmp.Or(a.printTrialSummary(sum, err), ctx.Err()); err != nil {
+			return err
 		}
-		switch {
-		case err != nil:
-			return failed(errors.New("the location could not be tried, because the step create has failed"))
-		case !sum.Usable:
-			return found()
+		if err != nil {
+			return errors.New("the location could not be tried, because the step create has failed")
 		}
-		return nil
+		return conclude(nil, !sum.Usable)
 	})
-	return cmd
 }
 
 func (a *app) openScratch(ctx context.Context, given string, timeout time.Duration) (place.Scratch, error) {
@@ -100,21 +96,12 @@ func (a *app) openScratch(ctx context.Context, given string, timeout time.Durati
 	return scratch, nil
 }
 
-// printTrialStep leaves its error to writeError.
-func (a *app) printTrialStep(r trial.Result) {
-	if a.json {
-		_ = a.printJSON(trialStepJSON{"step", r.Step, r.Outcome, r.Detail, r.Took.Milliseconds()})
-		return
-	}
-	_ = a.printf("%s%*s %-10s  %s\n", a.paint(outcomeColor[r.Outcome], string(r.Outcome)), len(trial.Warning)+1-len(r.Outcome), "", r.Step, r.Detail)
-}
-
 func (a *app) printTrialSummary(sum trialSummaryJSON, notTried error) error {
 	switch {
 	case a.json:
 		return a.printJSON(sum)
 	case notTried != nil:
-		return nil
+		return a.writeError()
 	case sum.Usable:
 		return a.printf("%s: %s can hold an archive or back-ups\n", a.paint(green, "OK"), sum.Location)
 	}

@@ -2,13 +2,13 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/storage/archive"
@@ -26,7 +26,7 @@ type archiveExportJSON struct {
 
 func (a *app) archiveExport() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "export",
+		Use:   "export LOCATION",
 		Short: "Write archived messages with every field, for import",
 		Long: `Writes the archived messages, or those that fit the flags, in the order in which
 they were stored and in the formats of gantry store export, which gantry store
@@ -42,7 +42,7 @@ told; the exit code is then 1.`,
 	}
 	selection, output := a.selectionFlags(cmd), newExportFlags(cmd)
 	f := newArchiveFlags(cmd)
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		if err := output.check(); err != nil {
 			return err
 		}
@@ -63,20 +63,8 @@ told; the exit code is then 1.`,
 		if err != nil {
 			return failed(err)
 		}
-		switch size := humanize.IBytes(uint64(sum.Bytes)); {
-		case output.out == "":
-			a.note("%s, %s", plural(sum.Messages, "message"), size)
-		case a.json:
-			err = a.printJSON(sum)
-		default:
-			err = a.printWritten(sum.Messages, sum.Bytes, output.out)
-		}
-		if err == nil && (damaged || sum.DamagedRanges > 0) {
-			err = found()
-		}
-		return err
+		return conclude(a.reportExport(sum, sum.Messages, sum.Bytes, output.out, ""), damaged || sum.DamagedRanges > 0)
 	})
-	return cmd
 }
 
 func (a *app) rangesToExport(all []*archive.Surveyed, joined bool) ([]inspect.ArchiveRange, error) {
@@ -101,10 +89,7 @@ func (a *app) exportArchiveTo(ctx context.Context, ranges []inspect.ArchiveRange
 	if f.out == "" {
 		w := bufio.NewWriterSize(a.console, 256<<10)
 		sum, err := a.exportArchive(ctx, ranges, filter, f, w)
-		if flushErr := w.Flush(); err == nil {
-			err = flushErr
-		}
-		return sum, err
+		return sum, cmp.Or(err, w.Flush())
 	}
 	for _, name := range []string{f.out, f.out + partSuffix} {
 		if _, err := os.Lstat(name); err == nil {
@@ -135,7 +120,7 @@ func (a *app) exportArchive(ctx context.Context, ranges []inspect.ArchiveRange, 
 		Filter: filter,
 		Take: func(v *message.View) error {
 			m := v.Decode()
-			line = appendExported(line[:0], &m, f.isCSV(), f.raw)
+			line = appendExported(line[:0], &m, f.isCSV(), *f.raw)
 			n, err := w.Write(line)
 			sum.Bytes += int64(n)
 			return err

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"text/tabwriter"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
@@ -41,7 +40,7 @@ type archivedQueueJSON struct {
 
 func (a *app) archiveLs() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "ls",
+		Use:   "ls LOCATION",
 		Short: "List the topics of an archive, with offsets, times and sizes",
 		Long: `Lists each generation of each topic, the oldest first, and its queues. The max
 offset is the one after the last message. It reads only the ends of each queue,
@@ -49,7 +48,7 @@ and exits with 1 if it meets damage there.`,
 		Example: "  gantry archive ls ./data\n  gantry archive ls /mnt/archive --topic Orders --json",
 	}
 	f := newArchiveFlags(cmd)
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		all, err := a.surveyArchive(ctx, args[0], f)
 		if err != nil {
 			return err
@@ -71,25 +70,21 @@ and exits with 1 if it meets damage there.`,
 				return err
 			}
 		}
-		if a.noteArchiveDamage(all) {
-			return found()
-		}
-		return nil
+		return conclude(nil, a.noteArchiveDamage(all))
 	})
-	return cmd
 }
 
 func (a *app) printGeneration(g generationJSON, queues []archivedQueueJSON) error {
 	if a.json {
-		err := a.printJSON(g)
-		for i := 0; i < len(queues) && err == nil; i++ {
-			err = a.printJSON(queues[i])
+		_ = a.printJSON(g)
+		for _, q := range queues {
+			_ = a.printJSON(q)
 		}
-		return err
+		return a.writeError()
 	}
 	var out bytes.Buffer
 	fmt.Fprintf(&out, "%s on %s: generation %s, begun %s, %s in %s\n", msgtext.Printable(g.Topic), msgtext.Printable(g.BrokerName), g.Generation,
-		a.clock(g.CreatedTimestamp), humanize.IBytes(uint64(g.Bytes)), plural(g.Queues, "queue"))
+		a.clock(g.CreatedTimestamp), bytesText(g.Bytes), plural(g.Queues, "queue"))
 	w := tabwriter.NewWriter(&out, 0, 8, 2, ' ', tabwriter.AlignRight)
 	if len(queues) > 0 {
 		fmt.Fprintln(w, "queue\tmin offset\tmax offset\tfirst stored\tlast stored\tsegments\tsize\t")
@@ -100,7 +95,7 @@ func (a *app) printGeneration(g generationJSON, queues []archivedQueueJSON) erro
 			state = "  damaged"
 		}
 		fmt.Fprintf(w, "%d\t%d\t%d\t%s\t%s\t%d\t%s\t%s\n", q.QueueID, q.MinOffset, q.MaxOffset, a.clock(q.EarliestTimestamp), a.clock(q.LatestTimestamp),
-			q.Segments, humanize.IBytes(uint64(q.Bytes)), state)
+			q.Segments, bytesText(q.Bytes), state)
 	}
 	w.Flush()
 	return a.printf("%s", out.String())

@@ -51,7 +51,7 @@ var archiveRules = map[archive.Rule]check.Finding{
 
 func (a *app) archiveVerify() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "verify",
+		Use:   "verify LOCATION",
 		Short: "Check every segment of an archive",
 		Long: `Reads all of the archive. It checks every checksum, that the segments cover each
 queue's offsets without a hole, and that their tables and key indexes agree with
@@ -62,7 +62,7 @@ Exits with 1 when a finding is an error.`,
 		Example: "  gantry archive verify ./data\n  gantry archive verify /mnt/archive --topic Orders --json",
 	}
 	f := newArchiveFlags(cmd)
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		all, err := a.surveyArchive(ctx, args[0], f)
 		if err != nil {
 			return err
@@ -77,12 +77,8 @@ Exits with 1 when a finding is an error.`,
 			}
 			return failed(err)
 		}
-		if err := v.printVerdict(); err != nil || v.sum.Errors == 0 {
-			return err
-		}
-		return found()
+		return conclude(v.printVerdict(), v.sum.Errors > 0)
 	})
-	return cmd
 }
 
 // archiveVerifier is one run of verify.
@@ -174,14 +170,11 @@ func (v *archiveVerifier) report(g *archive.Surveyed, folder string, p archive.P
 
 func (v *archiveVerifier) printVerdict() error {
 	a, s := v.a, v.sum
-	if a.json {
-		return a.printJSON(s)
-	}
 	verdict := a.paint(green, "OK")
 	if s.Errors > 0 {
 		verdict = a.paint(red, plural(s.Errors, "error"))
 	}
-	err := a.printf("%s: %s in %s of %s, %s, %s read\n", verdict, plural(s.Messages, "intact message"), plural(s.Queues, "queue"),
-		plural(s.Generations, "generation"), plural(s.Segments, "segment"), humanize.IBytes(uint64(s.Bytes)))
-	return errors.Join(err, a.printFindings(v.list))
+	_ = a.report(s, "%s: %s in %s of %s, %s, %s read\n", verdict, plural(s.Messages, "intact message"), plural(s.Queues, "queue"),
+		plural(s.Generations, "generation"), plural(s.Segments, "segment"), bytesText(s.Bytes))
+	return a.printFindings(v.list)
 }

@@ -19,11 +19,11 @@ func (a *app) bench() *cobra.Command {
 	}, a.benchStore(), a.benchBroker())
 }
 
-// runAndCleanUp is run for a command that has things to remove at its end. A closed
+// runsAndCleansUp is runs for a command that has things to remove at its end. A closed
 // pipe becomes a write error and a closed terminal an interrupt; both would otherwise
 // kill the process.
-func (a *app) runAndCleanUp(f func(context.Context) error) func(*cobra.Command, []string) error {
-	return run(func(ctx context.Context, _ []string) error {
+func (a *app) runsAndCleansUp(cmd *cobra.Command, f func(context.Context) error) *cobra.Command {
+	return runs(cmd, func(ctx context.Context, _ []string) error {
 		defer a.outliveReaders()()
 		if signal.Ignored(syscall.SIGHUP) { // under nohup
 			return f(ctx)

@@ -66,13 +66,6 @@ The last two make 20000 without --count, and delete them afterwards, also after 
 		Args: cobra.NoArgs,
 	}
 	f := cmd.Flags()
-	cmd.RunE = a.runAndCleanUp(func(ctx context.Context) error {
-		if f.Changed("dir") && (b.dir == "" || b.cf.namesrv != "" || b.cf.context != "") {
-			return usagef("--dir wants a directory and no --namesrv or --context; --peer names other clusters")
-		}
-		b.countGiven = f.Changed("count")
-		return a.measureBrokers(ctx, &b)
-	})
 	f.IntVarP(&b.load.Messages, "count", "n", 100_000, "messages for each mode")
 	b.cf.add(cmd)
 	f.StringVar(&b.dir, "dir", "", "start a broker with a temporary store inside this `directory`")
@@ -84,7 +77,13 @@ The last two make 20000 without --count, and delete them afterwards, also after 
 	f.StringSliceVar(&b.modes, "mode", []string{"sync", "async", "batch"}, "the modes to run, in this order")
 	f.StringArrayVar(&b.peers, "peer", nil, "measure another cluster too, `NAME=ADDR` of its name server; repeatable")
 	f.StringArrayVar(&b.pids, "pid", nil, "the process of the broker or a peer on this machine, `[NAME=]PID`; repeatable")
-	return cmd
+	return a.runsAndCleansUp(cmd, func(ctx context.Context) error {
+		if f.Changed("dir") && (b.dir == "" || b.cf.namesrv != "" || b.cf.context != "") {
+			return usagef("--dir wants a directory and no --namesrv or --context; --peer names other clusters")
+		}
+		b.countGiven = f.Changed("count")
+		return a.measureBrokers(ctx, &b)
+	})
 }
 
 func (b *brokerBench) check() error {
@@ -179,11 +178,8 @@ func (a *app) measureBroker(ctx context.Context, b *brokerBench, target benchTar
 	defer c.Close()
 	r, err := loads.Broker(ctx, c, mode, load)
 	r.Name = target.name
-	switch {
-	case err != nil:
+	if err != nil {
 		return unanswered(fmt.Errorf("%s, %s: %w", r.Name, mode, err))
-	case a.json:
-		return a.printJSON(r)
 	}
-	return a.printf("%-10s %-11s %v\n", r.Name, mode, r)
+	return a.report(r, "%-10s %-11s %v\n", r.Name, mode, r)
 }

@@ -38,7 +38,6 @@ was due. On a virtual machine use --warm: its host may be slow to supply memory.
 Modes:` + caseList() + "\n\nA mode with * takes long, and runs only if it is named or with --mode all.",
 		Example: "  gantry bench store --dir /mnt/disk --warm\n  gantry bench store --mode burst,sync-64 --size 4096 -n 200000",
 		Args:    cobra.NoArgs,
-		RunE:    a.runAndCleanUp(func(ctx context.Context) error { return a.measureStore(ctx, &b) }),
 	}
 	f := cmd.Flags()
 	f.StringVar(&b.dir, "dir", ".", "a `directory` on the disk to measure")
@@ -49,7 +48,7 @@ Modes:` + caseList() + "\n\nA mode with * takes long, and runs only if it is nam
 	f.IntVar(&b.custom.Size, "size", 0, "`BYTES` of a body (default: by mode)")
 	f.IntVar(&b.custom.Writers, "writers", 0, "goroutines that put (default: by mode)")
 	f.IntVar(&b.custom.Batch, "batch", 0, "messages of one put (default: by mode)")
-	return cmd
+	return a.runsAndCleansUp(cmd, func(ctx context.Context) error { return a.measureStore(ctx, &b) })
 }
 
 func caseList() string {
@@ -135,9 +134,6 @@ func (a *app) measureStore(ctx context.Context, b *storeBench) error {
 }
 
 func (a *app) printCase(c loads.Case, r loads.Result) error {
-	if a.json {
-		return a.printJSON(r)
-	}
 	text := fmt.Sprintf("%s: %d × %d bytes", c.Mode, r.Messages, c.Size)
 	if len(r.Limits) > 0 && c.Rate == 0 {
 		text += fmt.Sprintf(", %.0f %% of the rate of %s", 100*r.PerSecond/r.Limits[0].PerSecond, r.Limits[0].Name)
@@ -148,5 +144,5 @@ func (a *app) printCase(c loads.Case, r loads.Result) error {
 	for _, r := range slices.Insert(r.Limits, 0, r) {
 		text += fmt.Sprintf("\n  %-18s%v", r.Name, r)
 	}
-	return a.printf("%s\n", text)
+	return a.report(r, "%s\n", text)
 }

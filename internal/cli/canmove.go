@@ -24,7 +24,7 @@ import (
 func (a *app) canMove() *cobra.Command {
 	var cf clientFlags
 	cmd := &cobra.Command{
-		Use:   "can-move",
+		Use:   "can-move [DIR]",
 		Short: "Tell whether Gantry can replace a Java broker, and how",
 		Long: `Tells what a Java broker uses, what of that Gantry does not serve, and the steps
 of the move. It reads a store directory with its broker.conf, also while the
@@ -35,13 +35,12 @@ Exits with 0 when Gantry can take over as things are, with 1 when something has
 to be changed first or is not served, and with 3 when a broker cannot be asked.`,
 		Example: "  gantry can-move /var/rocketmq/store --config broker.conf\n  gantry can-move --namesrv 10.0.0.1:9876 --credentials tools.yml",
 	}
-	arguments(cmd, "[DIR]")
 	cmd.Flags().StringVarP(&cf.namesrv, "namesrv", "n", "", "ask the brokers of these name servers, `ADDR[;ADDR]`")
 	cmd.Flags().DurationVar(&cf.timeout, "timeout", 10*time.Second, "how long a server may take for one request")
 	cf.addContext(cmd, "ask the brokers of the context `NAME`")
 	cf.addTLS(cmd, "use TLS")
 	cf.addIdentity(cmd)
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		offline := cf.namesrv == "" && cf.context == ""
 		switch {
 		case cf.timeout <= 0:
@@ -55,7 +54,6 @@ to be changed first or is not served, and with 3 when a broker cannot be asked.`
 		}
 		return a.canMoveCluster(ctx, &cf)
 	})
-	return cmd
 }
 
 func (a *app) canMoveCluster(ctx context.Context, cf *clientFlags) error {
@@ -92,10 +90,9 @@ func (a *app) canMoveDirectory(ctx context.Context, dir string) error {
 	if dir, err = filepath.Abs(dir); err != nil { // the steps name a directory beside it
 		return err
 	}
-	m := a.meter()
 	o := store.Options{FS: a.fs, ReadOnly: true, Logger: a.logger(slog.LevelError + 1), IndexLocation: a.now().Location()}
 	o.Now = func() int64 { return a.now().UnixMilli() }
-	o.Progress = func(p store.Progress) { m.show(p.Step, p.Done, p.Total, p.Unit) }
+	o.Progress = a.meter().follow
 	_ = src.Apply(settings.Target{Store: &o}, dir) // tryBrokerSettings meets the same errors, which are findings
 	if err := a.findStore(dir, o); err != nil {
 		return failed(err)
@@ -130,10 +127,7 @@ func (a *app) printMove(reports ...moving.Report) error {
 	if a.json {
 		print = a.printMoveJSON
 	}
-	if err := print(reports, verdict); err != nil || verdict == moving.Yes {
-		return failed(err)
-	}
-	return found()
+	return conclude(print(reports, verdict), verdict != moving.Yes)
 }
 
 // The objects that can-move prints: the findings, steps and way back of each subject, then the summary.
@@ -155,24 +149,18 @@ type (
 )
 
 func (a *app) printMoveJSON(reports []moving.Report, verdict moving.Verdict) error {
-	var lines []any
 	for _, r := range reports {
 		for _, f := range r.Findings {
-			lines = append(lines, moveFindingJSON{f, r.Subject})
+			_ = a.printJSON(moveFindingJSON{f, r.Subject})
 		}
 		for i, step := range r.Steps {
-			lines = append(lines, moveStepJSON{"step", i + 1, step, r.Subject})
+			_ = a.printJSON(moveStepJSON{"step", i + 1, step, r.Subject})
 		}
 		if r.WayBack != "" {
-			lines = append(lines, moveStepJSON{"wayBack", 0, moving.Step{Text: r.WayBack}, r.Subject})
+			_ = a.printJSON(moveStepJSON{"wayBack", 0, moving.Step{Text: r.WayBack}, r.Subject})
 		}
 	}
-	for _, line := range append(lines, moveSummaryJSON{"summary", verdict}) {
-		if err := a.printJSON(line); err != nil {
-			return err
-		}
-	}
-	return nil
+	return a.printJSON(moveSummaryJSON{"summary", verdict})
 }
 
 var moveAnswers = map[moving.Verdict]string{

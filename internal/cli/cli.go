@@ -17,6 +17,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/cli/admincmd"
 	"github.com/gantrymq/gantry/internal/cli/image"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/rpc/release"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vnet"
@@ -49,6 +50,14 @@ func (e *exitError) Unwrap() error { return e.err }
 
 // found ends a command that is done and found something, or nothing.
 func found() error { return &exitError{code: exitFound} }
+
+// conclude ends a command that has failed with err, or else has printed its result.
+func conclude(err error, isFound bool) error {
+	if err == nil && isFound {
+		return found()
+	}
+	return failed(err)
+}
 
 func usagef(format string, args ...any) error {
 	return &exitError{exitUsage, fmt.Errorf(format, args...)}
@@ -220,33 +229,40 @@ func helpCommand() *cobra.Command {
 	}
 }
 
-// arguments wants the named arguments; those in brackets may be left out. Shells
-// complete the first one as a directory.
-func arguments(cmd *cobra.Command, names ...string) {
-	cmd.Use = cmd.Use + " " + strings.Join(names, " ")
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		switch i := len(args); {
-		case i < len(names) && names[i][0] != '[':
-			return fmt.Errorf("%s is missing", strings.Trim(names[i], "[]"))
-		case i > len(names):
-			return fmt.Errorf("unexpected argument %q", args[len(names)])
-		case i > 0 && args[0] == "":
+// wantArguments checks the arguments against their names in a usage.
+func wantArguments(names ...string) cobra.PositionalArgs {
+	return func(_ *cobra.Command, args []string) error {
+		if err := verbs.CountArguments(names, args); err != nil {
+			return err
+		}
+		if len(args) > 0 && args[0] == "" {
 			return fmt.Errorf("%s is empty", names[0]) // an unset variable, not the current directory
 		}
 		return nil
 	}
-	cmd.ValidArgsFunction = func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if len(args) == 0 {
-			return nil, cobra.ShellCompDirectiveFilterDirs
-		}
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
 }
 
-// run wraps a command's function: errors that are not about usage say whether
-// the command could not run, or ran and found damage or nothing.
-func run(f func(ctx context.Context, args []string) error) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, args []string) error {
+// completeDirectory lets shells complete the first argument as a directory.
+func completeDirectory(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	if len(args) == 0 {
+		return nil, cobra.ShellCompDirectiveFilterDirs
+	}
+	return nil, cobra.ShellCompDirectiveNoFileComp
+}
+
+// runs gives a command its function, and returns it. Errors that are not about usage then say
+// whether the command could not run, or ran and found damage or nothing.
+//
+// Unless the command says otherwise, its Use names the arguments, and the first is a directory.
+func runs(cmd *cobra.Command, f func(ctx context.Context, args []string) error) *cobra.Command {
+	names := strings.Fields(cmd.Use)[1:]
+	if cmd.Args == nil {
+		cmd.Args = wantArguments(names...)
+	}
+	if cmd.ValidArgsFunction == nil && len(names) > 0 {
+		cmd.ValidArgsFunction = completeDirectory
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		err := f(cmd.Context(), args)
 		var exit *exitError
 		if errors.As(err, &exit) || !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrCorrupt) {
@@ -254,4 +270,5 @@ func run(f func(ctx context.Context, args []string) error) func(*cobra.Command, 
 		}
 		return &exitError{exitFound, err}
 	}
+	return cmd
 }

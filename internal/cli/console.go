@@ -15,6 +15,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
+	"github.com/gantrymq/gantry/store"
 )
 
 // console is where a command writes. Every result is written whole, so that an
@@ -75,7 +76,8 @@ func (c *console) size() (width, height int) {
 	return 0, 0
 }
 
-// Write writes results. After an error nothing more is written.
+// Write writes results. After an error nothing more is written, and every call returns that
+// error. So of several results only the last needs to be checked.
 func (c *console) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -142,6 +144,14 @@ func (c *console) printJSON(v any) error {
 	return enc.Encode(v)
 }
 
+// report prints one result: v with --json, else the text.
+func (a *app) report(v any, format string, args ...any) error {
+	if a.json {
+		return a.printJSON(v)
+	}
+	return a.printf(format, args...)
+}
+
 // logger logs from level on, everything with -v.
 func (a *app) logger(level slog.Level) *slog.Logger {
 	o := &slog.HandlerOptions{Level: level}
@@ -191,7 +201,7 @@ func (m *meter) show(step string, done, total int64, unit string) {
 	m.last = now
 	amount := func(n int64) string { return humanize.Comma(n) + " " + unit }
 	if unit == "bytes" {
-		amount = func(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
+		amount = func(n int64) string { return bytesText(max(n, 0)) }
 	}
 	rate := float64(done) / now.Sub(m.start).Seconds()
 	line := fmt.Sprintf("%s: %s, %s/s", step, amount(done), amount(int64(rate)))
@@ -211,6 +221,9 @@ func (m *meter) show(step string, done, total int64, unit string) {
 	}
 	fmt.Fprintln(m.c.stderr, line)
 }
+
+// follow is show for the progress of a store.
+func (m *meter) follow(p store.Progress) { m.show(p.Step, p.Done, p.Total, p.Unit) }
 
 // input is the standard input, interruptible. On a terminal it prints
 // what the command waits for.
@@ -248,3 +261,6 @@ func (p *pipeReader) Close() error {
 	p.stop()
 	return p.PipeReader.Close()
 }
+
+// bytesText is a size for people.
+func bytesText(n int64) string { return humanize.IBytes(uint64(n)) }

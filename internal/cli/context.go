@@ -33,23 +33,20 @@ only you can read; ` + contextsFileEnv + ` names another.`,
 }
 
 // contextVerb completes a subcommand whose argument, if it has one, names a context.
-func (a *app) contextVerb(cmd *cobra.Command, argument string, do func(ctx context.Context, name string) error) *cobra.Command {
-	arguments(cmd, strings.Fields(argument)...)
-	cmd.Use = strings.TrimSpace(cmd.Use)
+func (a *app) contextVerb(cmd *cobra.Command, do func(ctx context.Context, name string) error) *cobra.Command {
 	cmd.ValidArgsFunction = func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if len(args) > 0 || argument == "" {
+		if len(args) > 0 || cmd.Use == cmd.Name() {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		return a.contextNames(cmd, args, "")
 	}
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		err := do(ctx, strings.Join(args, ""))
 		if errors.Is(err, contexts.ErrUnknown) {
 			return &exitError{exitFound, err}
 		}
 		return err
 	})
-	return cmd
 }
 
 func (a *app) updateContexts(ctx context.Context, change func(*contexts.Set) error) error {
@@ -62,7 +59,7 @@ func (a *app) updateContexts(ctx context.Context, change func(*contexts.Set) err
 func (a *app) contextAdd() *cobra.Command {
 	var cf clientFlags
 	cmd := &cobra.Command{
-		Use:     "add",
+		Use:     "add NAME",
 		Aliases: []string{"create", "new"},
 		Short:   "Add a context",
 		Long: `Saves the name servers, credentials and TLS of its flags under a name. The first context
@@ -78,7 +75,7 @@ Of certificates and of --credentials only the names of the files are saved.`,
 	cmd.Flags().Lookup("credentials").Usage = "a YAML `file` with accessKey and secretKey"
 	use := cmd.Flags().Bool("use", false, "make it the current context")
 	force := cmd.Flags().Bool("force", false, "replace a context of that name, with all that it has")
-	return a.contextVerb(cmd, "NAME", func(ctx context.Context, name string) error {
+	return a.contextVerb(cmd, func(ctx context.Context, name string) error {
 		if err := contexts.CheckName(name); err != nil {
 			return usagef("%v", err)
 		}
@@ -101,10 +98,10 @@ Of certificates and of --credentials only the names of the files are saved.`,
 			return err
 		}
 		if !current {
-			return a.reportContext(name, c, false, "added the context %s; \"gantry context use %[1]s\" makes it the current one\n", name)
+			return a.report(contextJSON{name, false, c}, "added the context %s; \"gantry context use %[1]s\" makes it the current one\n", name)
 		}
 		a.noteOverride(name)
-		return a.reportContext(name, c, true, "added the context %s; it is the current one\n", name)
+		return a.report(contextJSON{name, true, c}, "added the context %s; it is the current one\n", name)
 	})
 }
 
@@ -149,14 +146,14 @@ func (a *app) contextOf(ctx context.Context, f clientFlags) (c contexts.Context,
 
 func (a *app) contextUse() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "use",
+		Use:     "use [NAME]",
 		Aliases: []string{"select", "switch"},
 		Short:   "Choose the current context",
 		Long:    "Makes a context the one that commands use unless they are told otherwise.",
 		Example: "  gantry context use prod\n  gantry context use --none",
 	}
 	none := cmd.Flags().Bool("none", false, "use no context, but the default name server")
-	return a.contextVerb(cmd, "[NAME]", func(ctx context.Context, name string) error {
+	return a.contextVerb(cmd, func(ctx context.Context, name string) error {
 		if *none != (name == "") {
 			return usagef("give either NAME or --none")
 		}
@@ -172,9 +169,9 @@ func (a *app) contextUse() *cobra.Command {
 		}
 		a.noteOverride(name)
 		if *none {
-			return a.reportContext("", contexts.Context{NameServers: defaultNamesrvListen}, true, "no context is current\n")
+			return a.report(contextJSON{"", true, contexts.Context{NameServers: defaultNamesrvListen}}, "no context is current\n")
 		}
-		return a.reportContext(name, c, true, "the current context is %s, with the name server %s\n", name, msgtext.Printable(c.NameServers))
+		return a.report(contextJSON{name, true, c}, "the current context is %s, with the name server %s\n", name, msgtext.Printable(c.NameServers))
 	})
 }
 
@@ -194,7 +191,7 @@ func (a *app) contextList() *cobra.Command {
 		Short:   "List the contexts",
 		Long:    "Lists the contexts. A star marks the current one.",
 		Example: "  gantry context list",
-	}, "", func(context.Context, string) error {
+	}, func(context.Context, string) error {
 		set, err := a.loadContexts()
 		if err != nil {
 			return err
@@ -240,12 +237,12 @@ func tlsOf(c contexts.Context) string {
 
 func (a *app) contextShow() *cobra.Command {
 	return a.contextVerb(&cobra.Command{
-		Use:     "show",
+		Use:     "show [NAME]",
 		Aliases: []string{"describe", "info", "current"},
 		Short:   "Show a context",
 		Long:    "Shows a context without its password. Without NAME it is the one that commands use.",
 		Example: "  gantry context show prod",
-	}, "[NAME]", func(_ context.Context, name string) error {
+	}, func(_ context.Context, name string) error {
 		set, err := a.loadContexts()
 		if err != nil {
 			return err
@@ -271,18 +268,18 @@ func (a *app) contextShow() *cobra.Command {
 				fmt.Fprintf(&text, "%-16s%s\n", row[0], msgtext.Printable(row[1]))
 			}
 		}
-		return a.reportContext(name, c, name == set.Current, "%s", text.String())
+		return a.report(contextJSON{name, name == set.Current, c}, "%s", text.String())
 	})
 }
 
 func (a *app) contextDelete() *cobra.Command {
 	return a.contextVerb(&cobra.Command{
-		Use:     "delete",
+		Use:     "delete NAME",
 		Aliases: []string{"rm", "remove", "del"},
 		Short:   "Delete a context",
 		Long:    "Deletes a context from the file. Its cluster is not changed.",
 		Example: "  gantry context delete staging",
-	}, "NAME", func(ctx context.Context, name string) error {
+	}, func(ctx context.Context, name string) error {
 		var c contexts.Context
 		wasCurrent := false
 		err := a.updateContexts(ctx, func(set *contexts.Set) (err error) {
@@ -299,7 +296,7 @@ func (a *app) contextDelete() *cobra.Command {
 		if wasCurrent {
 			a.note("no context is current now, so commands use the name server %s", cmp.Or(os.Getenv(namesrvEnv), defaultNamesrvListen))
 		}
-		return a.reportContext(name, c, false, "deleted the context %s\n", name)
+		return a.report(contextJSON{name, false, c}, "deleted the context %s\n", name)
 	})
 }
 
@@ -308,12 +305,4 @@ type contextJSON struct {
 	Name    string `json:"context"`
 	Current bool   `json:"current"`
 	contexts.Context
-}
-
-// reportContext prints a context with --json, and else the text.
-func (a *app) reportContext(name string, c contexts.Context, current bool, format string, args ...any) error {
-	if a.json {
-		return a.printJSON(contextJSON{name, current, c})
-	}
-	return a.printf(format, args...)
 }

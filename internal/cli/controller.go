@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -33,7 +32,6 @@ enableControllerMode=true and its address in controllerAddr. It runs alone, or i
 a group of three that goes on when one fails. --config takes a controller.conf of
 RocketMQ. One line on the standard output says when it is ready, and where.`,
 		Example: "  gantry controller\n  gantry controller --peers 'n0-host0:9878;n1-host1:9878;n2-host2:9878' --id n0 --data /var/lib/gantry",
-		Args:    cobra.NoArgs,
 	}}
 	fl := f.cmd.Flags()
 	fl.StringVar(&f.data, "data", defaultData, "the `directory` whose folder controller holds the raft log, made if need be")
@@ -41,11 +39,8 @@ RocketMQ. One line on the standard output says when it is ready, and where.`,
 	fl.StringVar(&f.controller.peers, "peers", "", "all controllers of the group, `ID-HOST:PORT[;…]` (controllerDLegerPeers)")
 	fl.StringVar(&f.controller.self, "id", "", "the `ID` of this one (controllerDLegerSelfId)")
 	fl.BoolVar(&f.controller.bootstrap, "bootstrap", false, "found a new group with a majority of --peers instead of all; for the first start only (controllerBootstrap)")
-	_ = f.cmd.MarkFlagDirname("data") // the flag exists
 	f.client.addTLS(f.cmd, "connect to other controllers and to brokers by TLS")
-	f.commonFlags()
-	f.cmd.RunE = run(func(ctx context.Context, _ []string) error { return a.runServers(ctx, f, false, false) })
-	return f.cmd
+	return a.serverCommand(f, false, false)
 }
 
 // innerControllerFlags are the flags for a controller beside a name server.

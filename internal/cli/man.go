@@ -15,21 +15,19 @@ import (
 // man writes manual pages, for packages: one for each command.
 func (a *app) man() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "man",
+		Use:   "man DIR",
 		Short: "Write manual pages",
 		Long: `Writes a manual page for each command into DIR, which is made when it is
 missing: gantry.1, gantry-store-verify.1 and so on.`,
 		Example: "  gantry man /usr/local/share/man/man1",
 		Hidden:  true,
 	}
-	arguments(cmd, "DIR")
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		if err := os.MkdirAll(args[0], 0o755); err != nil {
 			return err
 		}
 		return manPages(ctx, cmd.Root(), args[0])
 	})
-	return cmd
 }
 
 func manPages(ctx context.Context, cmd *cobra.Command, dir string) error {

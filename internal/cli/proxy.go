@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"context"
 	"net"
 	"strconv"
 
@@ -27,18 +26,14 @@ name server, Gantry's or those of Java RocketMQ 5. It stores no messages. Gantry
 brokers do the same themselves, so they need no proxy. --config takes an
 rmq-proxy.json of RocketMQ. With --relay-listen it serves remoting clients too.`,
 		Example: "  gantry proxy --namesrv 127.0.0.1:9876",
-		Args:    cobra.NoArgs,
 	}}
 	fl := f.cmd.Flags()
 	fl.StringVarP(&f.namesrv, "namesrv", "n", "", "name servers, `ADDR[;ADDR]`")
 	fl.StringVar(&f.grpcListen, "listen", "127.0.0.1:8081", "the `address` to listen on")
 	fl.StringVar(&f.data, "data", defaultData, "the `directory` for its certificate and users, made if need be")
-	_ = f.cmd.MarkFlagDirname("data") // the flag exists
 	f.relayFlags()
 	f.client.addTLS(f.cmd, "connect to name servers and brokers by TLS")
-	f.commonFlags()
-	f.cmd.RunE = run(func(ctx context.Context, _ []string) error { return a.runServers(ctx, f, false, false) })
-	return f.cmd
+	return a.serverCommand(f, false, false)
 }
 
 // proxySettings sets o.Proxy for "gantry proxy".

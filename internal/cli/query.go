@@ -10,31 +10,29 @@ import (
 )
 
 func (a *app) query() *cobra.Command {
-	var (
-		cf     clientFlags
-		n      int
-		unique bool
-	)
+	var cf clientFlags
 	cmd := &cobra.Command{
-		Use:   "query",
+		Use:   "query TOPIC KEY",
 		Short: "Ask the servers for the messages that have a key, newest first",
 		Long: `Asks all brokers that have the topic and prints the messages whose KEYS hold the
 key, or with --unique those whose UNIQ_KEY it is. What is printed has the key.
 Exits with 1 when there is none.`,
 		Example: "  gantry query Orders order-4711 --from -2h",
 	}
-	arguments(cmd, "TOPIC", "KEY")
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
 	from, to := a.windowFlags(cmd)
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
-		if n < 0 {
-			return usagef("-n %d is negative", n)
+	n := cmd.Flags().IntP("number", "n", 64, "at most `N` messages; 0 means all")
+	cf.add(cmd)
+	unique := cmd.Flags().Bool("unique", false, "compare with UNIQ_KEY only")
+	return runs(cmd, func(ctx context.Context, args []string) error {
+		if *n < 0 {
+			return usagef("-n %d is negative", *n)
 		}
 		lo, hi, err := window(from, to)
 		if err != nil {
 			return err
 		}
-		opts := client.QueryOptions{Max: n, Unique: unique}
+		opts := client.QueryOptions{Max: *n, Unique: *unique}
 		if lo > 0 {
 			opts.From = time.UnixMilli(lo)
 		}
@@ -63,8 +61,4 @@ Exits with 1 when there is none.`,
 		}
 		return nil
 	})
-	cmd.Flags().IntVarP(&n, "number", "n", 64, "at most `N` messages; 0 means all")
-	cf.add(cmd)
-	cmd.Flags().BoolVar(&unique, "unique", false, "compare with UNIQ_KEY only")
-	return cmd
 }

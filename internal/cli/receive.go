@@ -22,16 +22,9 @@ import (
 const positionTimeout = 5 * time.Second
 
 func (a *app) receive() *cobra.Command {
-	var (
-		cf                  clientFlags
-		group, tag, sql     string
-		fromEarliest, byPop bool
-		oneLine             bool
-		n                   int
-		idle, invisible     time.Duration
-	)
+	var cf clientFlags
 	cmd := &cobra.Command{
-		Use:   "receive",
+		Use:   "receive TOPIC",
 		Short: "Consume messages of a topic and print them",
 		Long: `Joins a consumer group, prints the messages of the topic as they come, and
 consumes them: the group goes on behind them the next time. A group that is new
@@ -48,27 +41,37 @@ Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits wi
 still fails when --idle has passed, the exit code is 3.`,
 		Example: "  gantry receive Orders --oneline\n  gantry receive Orders --group audit --tag 'new || paid'\n  gantry receive Orders --from-earliest --idle 3s --json",
 	}
-	arguments(cmd, "TOPIC")
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	f := cmd.Flags()
+	n := f.IntP("number", "n", 0, "stop after `N` messages; 0 means never")
+	cf.add(cmd)
+	group := f.StringP("group", "g", metadata.ReceiveGroup, "consumer group `NAME`; the default one is left out of lag, alerts and traces")
+	tag := f.String("tag", "", "only messages with one of these tags, `\"a || b\"`")
+	sql := f.String("sql", "", "only messages whose properties meet this SQL92 `condition`")
+	fromEarliest := f.Bool("from-earliest", false, "a new group begins with the messages that are there")
+	byPop := f.Bool("pop", false, "take single messages from all queues, and acknowledge each")
+	invisible := f.Duration("invisible", time.Minute, "with --pop: hide a message from other members for this `long`")
+	oneLine := f.Bool("oneline", false, "print each message in one line: time, queue:offset, tag, keys and body")
+	idle := f.Duration("idle", 0, "stop when no message came for this `long` (5s, 1m); 0 means never")
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		switch {
-		case n < 0:
-			return usagef("-n %d is negative", n)
-		case idle < 0:
-			return usagef("--idle %v is negative", idle)
-		case tag != "" && sql != "":
+		case *n < 0:
+			return usagef("-n %d is negative", *n)
+		case *idle < 0:
+			return usagef("--idle %v is negative", *idle)
+		case *tag != "" && *sql != "":
 			return usagef("--tag and --sql exclude each other")
-		case group == "":
+		case *group == "":
 			return usagef("--group is empty")
-		case cmd.Flags().Changed("invisible") && !byPop:
+		case cmd.Flags().Changed("invisible") && !*byPop:
 			return usagef("--invisible needs --pop")
-		case invisible < time.Second || invisible > popwire.MaxInvisible:
-			return usagef("--invisible %v is not between 1s and 72h", invisible)
+		case *invisible < time.Second || *invisible > popwire.MaxInvisible:
+			return usagef("--invisible %v is not between 1s and 72h", *invisible)
 		}
 		began := a.now()
-		expr := client.Expression{Text: tag}
-		if sql != "" {
-			expr = client.SQL(sql)
+		expr := client.Expression{Text: *tag}
+		if *sql != "" {
+			expr = client.SQL(*sql)
 		}
 		c, err := a.connect(&cf)
 		if err != nil {
@@ -77,13 +80,13 @@ still fails when --idle has passed, the exit code is 3.`,
 		defer c.Close()
 		// A consumer waits for a topic that does not exist yet; a person
 		// wants to know that they mistyped it.
-		if err := checkMayReceive(ctx, c, group, args[0]); err != nil {
+		if err := checkMayReceive(ctx, c, *group, args[0]); err != nil {
 			return unanswered(err)
 		}
 		a.noteWaits(ctx, c, args[0])
-		r := &receiver{a: a, oneLine: oneLine && !a.json, max: n, more: make(chan struct{}, 1), done: make(chan struct{}), interrupted: func() bool { return ctx.Err() != nil }}
+		r := &receiver{a: a, oneLine: *oneLine && !a.json, max: *n, more: make(chan struct{}, 1), done: make(chan struct{}), interrupted: func() bool { return ctx.Err() != nil }}
 		opts := client.ConsumerOptions{
-			Group: group, Subscriptions: map[string]client.Expression{args[0]: expr}, Handler: r.handle,
+			Group: *group, Subscriptions: map[string]client.Expression{args[0]: expr}, Handler: r.handle,
 			// By time and not the end: a queue may be found, and even made,
 			// only after the first messages for it were sent.
 			From: remoting.FromTimestamp, FromTime: began, FromStrict: true,
@@ -91,23 +94,23 @@ still fails when --idle has passed, the exit code is 3.`,
 			// where they are.
 			Orderly: true, CloseGrace: time.Millisecond, PullRefused: r.pullRefused,
 		}
-		if fromEarliest {
+		if *fromEarliest {
 			opts.From, opts.FromTime = remoting.FromFirstOffset, time.Time{}
 		}
 		begin := func() {
 			position(ctx, c, opts, args[0])
-			if a.terminal && caughtUp(ctx, c, group, args[0]) && !r.printed() {
+			if a.terminal && caughtUp(ctx, c, *group, args[0]) && !r.printed() {
 				a.note("group %s has consumed everything in %s, or began at its end; waiting for new messages (Ctrl-C stops).\n"+
-					"To read the topic from its beginning, take a new group: --group NAME --from-earliest", group, args[0])
+					"To read the topic from its beginning, take a new group: --group NAME --from-earliest", *group, args[0])
 			}
 		}
-		if byPop {
+		if *byPop {
 			p := popper{r, c, remoting.PopMessageRequest{
-				ConsumerGroup: group, Topic: args[0], QueueID: -1, InvisibleTime: invisible.Milliseconds(), Exp: expr.Text, ExpType: cmp.Or(expr.Type, remoting.ExpressionTag),
+				ConsumerGroup: *group, Topic: args[0], QueueID: -1, InvisibleTime: invisible.Milliseconds(), Exp: expr.Text, ExpType: cmp.Or(expr.Type, remoting.ExpressionTag),
 			}}
 			p.announce(ctx)
 			begin()
-			p.run(ctx, idle)
+			p.run(ctx, *idle)
 			return r.outcome()
 		}
 		cons, err := client.NewConsumer(ctx, c, opts)
@@ -115,27 +118,15 @@ still fails when --idle has passed, the exit code is 3.`,
 			return failed(err)
 		}
 		begin()
-		r.wait(ctx, idle)
+		r.wait(ctx, *idle)
 		if err := cons.Close(); err != nil && r.printed() {
 			a.note("messages that were printed may come again: %v", err)
 		}
-		if r.err == nil && (n == 0 || r.count < n) {
-			r.err = r.stillRefused(ctx, c, client.PullRequest{Group: group, Expression: expr, Max: 1})
+		if r.err == nil && (*n == 0 || r.count < *n) {
+			r.err = r.stillRefused(ctx, c, client.PullRequest{Group: *group, Expression: expr, Max: 1})
 		}
 		return r.outcome()
 	})
-	f := cmd.Flags()
-	f.IntVarP(&n, "number", "n", 0, "stop after `N` messages; 0 means never")
-	cf.add(cmd)
-	f.StringVarP(&group, "group", "g", metadata.ReceiveGroup, "consumer group `NAME`; the default one is left out of lag, alerts and traces")
-	f.StringVar(&tag, "tag", "", "only messages with one of these tags, `\"a || b\"`")
-	f.StringVar(&sql, "sql", "", "only messages whose properties meet this SQL92 `condition`")
-	f.BoolVar(&fromEarliest, "from-earliest", false, "a new group begins with the messages that are there")
-	f.BoolVar(&byPop, "pop", false, "take single messages from all queues, and acknowledge each")
-	f.DurationVar(&invisible, "invisible", time.Minute, "with --pop: hide a message from other members for this `long`")
-	f.BoolVar(&oneLine, "oneline", false, "print each message in one line: time, queue:offset, tag, keys and body")
-	f.DurationVar(&idle, "idle", 0, "stop when no message came for this `long` (5s, 1m); 0 means never")
-	return cmd
 }
 
 // checkMayReceive returns an error if the topic has no route, or if a broker refuses the
@@ -312,15 +303,7 @@ func (r *receiver) print(m message.Ext) error {
 }
 
 // outcome returns the error that the command ends with.
-func (r *receiver) outcome() error {
-	if r.err != nil {
-		return failed(r.err)
-	}
-	if r.count == 0 {
-		return found()
-	}
-	return nil
-}
+func (r *receiver) outcome() error { return conclude(r.err, r.count == 0) }
 
 func (r *receiver) printed() bool {
 	r.mu.Lock()

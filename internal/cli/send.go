@@ -35,14 +35,9 @@ type sendJSON struct {
 const sendGroup = "gantry_send"
 
 func (a *app) send() *cobra.Command {
-	var (
-		cf               clientFlags
-		tag, body, group string
-		keys, properties []string
-		lines            bool
-	)
+	var cf clientFlags
 	cmd := &cobra.Command{
-		Use:   "send",
+		Use:   "send TOPIC",
 		Short: "Send messages to a topic",
 		Long: `Sends a message and prints where it was stored. The body is --body or what comes
 on the standard input; with --lines every line is a message of its own, without
@@ -61,18 +56,25 @@ Exits with 1 when a broker has the message but reports a doubt: that flushing it
 took too long, for instance.`,
 		Example: "  gantry send Orders --tag new --key order-4711 --body hello\n  gantry send Orders --delay 37m --body reminder\n  tail -f app.log | gantry send Logs --lines",
 	}
-	arguments(cmd, "TOPIC")
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
 	withTimer := a.timerFlags(cmd)
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
-		props, err := putProperties(tag, keys, properties)
+	f := cmd.Flags()
+	cf.add(cmd)
+	group := f.String("group", sendGroup, "producer group `NAME`")
+	tag := f.String("tag", "", "`TAG` (property TAGS)")
+	keys := f.StringArrayP("key", "k", nil, "`KEY` (property KEYS); repeatable")
+	properties := f.StringArray("property", nil, "property as `NAME=VALUE`, DELAY=3 for instance; repeatable")
+	body := f.String("body", "", "`TEXT` of the body; default: the standard input")
+	lines := f.Bool("lines", false, "each line of the standard input is a message")
+	return runs(cmd, func(ctx context.Context, args []string) error {
+		props, err := putProperties(*tag, *keys, *properties)
 		if err == nil {
 			props, err = withTimer(props)
 		}
 		if err != nil {
 			return err
 		}
-		if lines && cmd.Flags().Changed("body") {
+		if *lines && cmd.Flags().Changed("body") {
 			return usagef("--lines reads the standard input; --body is one message")
 		}
 		c, err := a.connect(&cf)
@@ -80,7 +82,7 @@ took too long, for instance.`,
 			return err
 		}
 		defer c.Close()
-		p, err := client.NewProducer(c, client.ProducerOptions{Group: group})
+		p, err := client.NewProducer(c, client.ProducerOptions{Group: *group})
 		if err != nil {
 			return usagef("--group: %v", err)
 		}
@@ -97,35 +99,23 @@ took too long, for instance.`,
 			doubtful = doubtful || res.Status != client.SendOK
 			return a.printSent(args[0], res)
 		}
-		if lines {
+		if *lines {
 			err = a.sendLines(ctx, one)
 		} else {
-			data := []byte(body)
+			data := []byte(*body)
 			if !cmd.Flags().Changed("body") {
 				if data, err = a.readBody(ctx, 0); err != nil {
 					return failed(err)
 				}
 			}
 			// An input that is empty by accident must not delete the key of a compaction topic.
-			if len(data) == 0 && (len(keys) == 0 || !cmd.Flags().Changed("body")) {
+			if len(data) == 0 && (len(*keys) == 0 || !cmd.Flags().Changed("body")) {
 				return usagef("the body is empty, which most brokers refuse")
 			}
 			err = one(ctx, data)
 		}
-		if err == nil && doubtful {
-			return found()
-		}
-		return unanswered(withSendAdvice(args[0], err))
+		return conclude(unanswered(withSendAdvice(args[0], err)), doubtful)
 	})
-	f := cmd.Flags()
-	cf.add(cmd)
-	f.StringVar(&group, "group", sendGroup, "producer group `NAME`")
-	f.StringVar(&tag, "tag", "", "`TAG` (property TAGS)")
-	f.StringArrayVarP(&keys, "key", "k", nil, "`KEY` (property KEYS); repeatable")
-	f.StringArrayVar(&properties, "property", nil, "property as `NAME=VALUE`, DELAY=3 for instance; repeatable")
-	f.StringVar(&body, "body", "", "`TEXT` of the body; default: the standard input")
-	f.BoolVar(&lines, "lines", false, "each line of the standard input is a message")
-	return cmd
 }
 
 // withSendAdvice adds what to do to the error of a topic that takes no messages.
@@ -210,12 +200,10 @@ func splitLines() bufio.SplitFunc {
 }
 
 func (a *app) printSent(topic string, res client.SendResult) error {
-	if a.json {
-		return a.printJSON(sendJSON{topic, res.Queue.BrokerName, res.Queue.QueueID, res.QueueOffset, res.MsgID, res.OffsetMsgID, res.Status.String(), res.RecallHandle})
-	}
 	recall := ""
 	if res.RecallHandle != "" {
 		recall = "  recall handle " + msgtext.Printable(res.RecallHandle)
 	}
-	return a.printf("%s %s queue %d offset %d  %s  id %s%s\n", msgtext.Printable(topic), res.Queue.BrokerName, res.Queue.QueueID, res.QueueOffset, res.Status, res.OffsetMsgID, recall)
+	sent := sendJSON{topic, res.Queue.BrokerName, res.Queue.QueueID, res.QueueOffset, res.MsgID, res.OffsetMsgID, res.Status.String(), res.RecallHandle}
+	return a.report(sent, "%s %s queue %d offset %d  %s  id %s%s\n", msgtext.Printable(topic), res.Queue.BrokerName, res.Queue.QueueID, res.QueueOffset, res.Status, res.OffsetMsgID, recall)
 }

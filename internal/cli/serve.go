@@ -61,7 +61,6 @@ func (f *serverFlags) brokerFlags() {
 	fl.StringVar(&f.advertise, "advertise", "", "the `host` or host:port that clients are told to connect to (default: that of --listen)")
 	f.relayFlags()
 	f.client.addTLS(f.cmd, "connect to other servers by TLS")
-	_ = f.cmd.MarkFlagDirname("data") // the flag exists
 }
 
 // commonFlags are those of all server commands.
@@ -79,6 +78,14 @@ func (f *serverFlags) commonFlags() {
 	_ = fl.MarkHidden("pprof") // the flag exists
 }
 
+// serverCommand completes a command that runs servers.
+func (a *app) serverCommand(f *serverFlags, names, withBroker bool) *cobra.Command {
+	f.commonFlags()
+	_ = f.cmd.MarkFlagDirname("data") // the flag exists
+	f.cmd.Args = cobra.NoArgs
+	return runs(f.cmd, func(ctx context.Context, _ []string) error { return a.runServers(ctx, f, names, withBroker) })
+}
+
 func (a *app) serve() *cobra.Command {
 	f := &serverFlags{cmd: &cobra.Command{
 		Use:   "serve",
@@ -94,14 +101,11 @@ to others: --listen 0.0.0.0:10911 --namesrv-listen 0.0.0.0:9876 --advertise HOST
 The broker registers without a PROXY preamble, so the name server beside it takes
 such connections too.`,
 		Example: "  gantry serve\n  gantry serve --data /var/lib/gantry --config broker.conf --http 127.0.0.1:5557",
-		Args:    cobra.NoArgs,
 	}}
 	f.brokerFlags()
 	f.cmd.Flags().StringVar(&f.namesrvListen, "namesrv-listen", defaultNamesrvListen, "the name server's `address`")
 	f.innerControllerFlags("run a controller too, and the broker under it with two copies of each message")
-	f.commonFlags()
-	f.cmd.RunE = run(func(ctx context.Context, _ []string) error { return a.runServers(ctx, f, true, true) })
-	return f.cmd
+	return a.serverCommand(f, true, true)
 }
 
 func (a *app) namesrv() *cobra.Command {
@@ -112,17 +116,13 @@ func (a *app) namesrv() *cobra.Command {
 line on the standard output says when it is ready, and where. SIGTERM or Ctrl-C
 stops it cleanly.`,
 		Example: "  gantry namesrv --listen 0.0.0.0:9876",
-		Args:    cobra.NoArgs,
 	}}
 	fl := f.cmd.Flags()
 	f.client.addTLS(f.cmd, "let the controller connect to other servers by TLS")
 	fl.StringVar(&f.data, "data", defaultData, "the `directory` of the KV configuration, made if need be")
 	fl.StringVar(&f.namesrvListen, "listen", defaultNamesrvListen, "the `address` to listen on")
 	f.innerControllerFlags("run a controller too")
-	_ = f.cmd.MarkFlagDirname("data") // the flag exists
-	f.commonFlags()
-	f.cmd.RunE = run(func(ctx context.Context, _ []string) error { return a.runServers(ctx, f, true, false) })
-	return f.cmd
+	return a.serverCommand(f, true, false)
 }
 
 func (a *app) broker() *cobra.Command {
@@ -136,13 +136,10 @@ ready, and where. SIGTERM or Ctrl-C stops it cleanly.
 
 Brokers of one cluster need names of their own: --set brokerName=broker-b.`,
 		Example: "  gantry broker --namesrv '10.0.0.1:9876;10.0.0.2:9876' --listen 0.0.0.0:10911 --advertise 10.0.0.5 --set brokerName=broker-b",
-		Args:    cobra.NoArgs,
 	}}
 	f.brokerFlags()
 	f.cmd.Flags().StringVarP(&f.namesrv, "namesrv", "n", "", "name servers, `ADDR[;ADDR]`")
-	f.commonFlags()
-	f.cmd.RunE = run(func(ctx context.Context, _ []string) error { return a.runServers(ctx, f, false, true) })
-	return f.cmd
+	return a.serverCommand(f, false, true)
 }
 
 // runServers runs the servers of a command until ctx ends or a listener fails.
@@ -264,9 +261,6 @@ func (a *app) printReady(p *server.Process, o *serverOptions) error {
 			parts = append(parts, "console "+r.Console)
 		}
 	}
-	if a.json {
-		return a.printJSON(r)
-	}
 	hint := ""
 	if slices.Contains(open, false) {
 		hint = "; for this machine only"
@@ -275,5 +269,5 @@ func (a *app) printReady(p *server.Process, o *serverOptions) error {
 		}
 		hint += ", others need " + strings.Join(append([]string{o.addressFlags()}, flags...), " and ")
 	}
-	return a.printf("gantry is ready: %s; %s%s\n", strings.Join(parts, ", "), r.protection.text(), hint)
+	return a.report(r, "gantry is ready: %s; %s%s\n", strings.Join(parts, ", "), r.protection.text(), hint)
 }

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"github.com/dustin/go-humanize"
-
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/memlimit"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -19,8 +17,7 @@ func memorySettings(o *serverOptions, src *settings.Source) error {
 // applyMemoryLimit gives the runtime its share of the limit, until undo is called.
 func (o *serverOptions) applyMemoryLimit() (undo func()) {
 	if l := o.limit; l.Source != memlimit.Machine {
-		size := func(n int64) string { return humanize.IBytes(uint64(n)) }
-		o.Logger.Info("memory is limited", "limit", size(l.Bytes), "by", l.Source, "budget", size(l.ForBudget()))
+		o.Logger.Info("memory is limited", "limit", bytesText(l.Bytes), "by", l.Source, "budget", bytesText(l.ForBudget()))
 	}
 	unlimit, lower := o.limit.Apply(), o.limit.RaiseHeapFloor()
 	return func() {

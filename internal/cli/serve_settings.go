@@ -25,7 +25,6 @@ import (
 	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
-	"github.com/gantrymq/gantry/store"
 )
 
 // serverOptions say what a server command runs.
@@ -187,8 +186,7 @@ func (f *serverFlags) namesrvSettings(o *namesrv.Options, src *settings.Source, 
 func (a *app) brokerSettings(o *broker.Options, src *settings.Source) error {
 	err := src.Apply(settings.Target{Store: &o.Store, Broker: &o.Config}, o.Dir)
 	o.Store.IndexLocation = a.now().Location()
-	m := a.meter()
-	o.Store.Progress = func(p store.Progress) { m.show(p.Step, p.Done, p.Total, p.Unit) }
+	o.Store.Progress = a.meter().follow
 	return errors.Join(err, o.Store.Validate())
 }
 

@@ -54,11 +54,10 @@ func (a *app) applySettings(src *settings.Source, o *store.Options, dir string, 
 	if o.ReadOnly {
 		level = slog.LevelError + 1 // the command itself tells what it meets
 	}
-	m := a.meter()
 	o.FS, o.Logger = a.fs, a.logger(level)
 	o.Now = func() int64 { return a.now().UnixMilli() }
 	o.IndexLocation = a.now().Location()
-	o.Progress = func(p store.Progress) { m.show(p.Step, p.Done, p.Total, p.Unit) }
+	o.Progress = a.meter().follow
 	if err := o.Validate(); err != nil {
 		return usagef("%v", err)
 	}
@@ -69,13 +68,19 @@ func (a *app) applySettings(src *settings.Source, o *store.Options, dir string, 
 }
 
 // liveFlag adds --live.
-func liveFlag(cmd *cobra.Command, live *bool) {
-	cmd.Flags().BoolVar(live, "live", false, "read beside the broker that holds the store: what is there now")
+func liveFlag(cmd *cobra.Command) *bool {
+	return cmd.Flags().Bool("live", false, "read beside the broker that holds the store: what is there now")
 }
 
 // rawFlag adds --raw.
-func rawFlag(cmd *cobra.Command, raw *bool) {
-	cmd.Flags().BoolVar(raw, "raw", false, "leave compressed bodies as they are stored")
+func rawFlag(cmd *cobra.Command) *bool {
+	return cmd.Flags().Bool("raw", false, "leave compressed bodies as they are stored")
+}
+
+// newStoreFlag adds the --out of a command that makes a store.
+func newStoreFlag(cmd *cobra.Command, out *string) {
+	cmd.Flags().StringVar(out, "out", "", "the new store, a `directory` that does not exist or is empty")
+	_ = cmd.MarkFlagDirname("out") // the flag exists
 }
 
 // refuseHeld fails when a process holds the store in dir.
@@ -157,9 +162,7 @@ func (a *app) windowFlags(cmd *cobra.Command) (from, to *timeFlag) {
 
 // window returns the bounds that the flags set: 0 is none.
 func window(from, to *timeFlag) (lo, hi int64, err error) {
-	if from.text != "" {
-		lo = from.ms
-	}
+	lo = from.ms
 	if to.text != "" {
 		hi = max(to.ms, 1) // before 1970 there is nothing, and 0 would be no bound
 		if lo > hi {
@@ -169,13 +172,17 @@ func window(from, to *timeFlag) (lo, hi int64, err error) {
 	return lo, hi, nil
 }
 
-// printMessage writes a message for people or machines.
-func (a *app) printMessage(m message.Ext, raw bool) error {
+// appendMessage appends a message for people or machines. It may be called concurrently.
+func (a *app) appendMessage(dst []byte, m message.Ext, raw bool, loc *time.Location) []byte {
 	if a.json {
-		_, err := a.Write(append(msgtext.AppendJSON(nil, &m, raw), '\n'))
-		return err
+		return append(msgtext.AppendJSON(dst, &m, raw), '\n')
 	}
-	return a.printf("%s", msgtext.Text(m, raw, a.now().Location()))
+	return append(dst, msgtext.Text(m, raw, loc)...)
+}
+
+func (a *app) printMessage(m message.Ext, raw bool) error {
+	_, err := a.Write(a.appendMessage(nil, m, raw, a.now().Location()))
+	return err
 }
 
 // clock writes a time for people, to the second.

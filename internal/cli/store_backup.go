@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,10 +76,10 @@ func (a *app) withBackup(location string, use func(*backup.Backup) error) error 
 	if err != nil {
 		return usagef("TARGET: %v", err)
 	}
-	limit, m := memlimit.Find(0), a.meter()
+	limit := memlimit.Find(0)
 	defer limit.Apply()()
 	b := backup.New(target, limit.Bytes)
-	b.Progress = func(p store.Progress) { m.show(p.Step, p.Done, p.Total, p.Unit) }
+	b.Progress = a.meter().follow
 	return use(b)
 }
 
@@ -89,18 +88,14 @@ func (a *app) moment(ms int64) string {
 	return time.UnixMilli(ms).In(a.now().Location()).Format("2006-01-02T15:04:05.000Z07:00")
 }
 
-func bytesText(n int64) string { return humanize.IBytes(uint64(n)) }
-
-// printLine writes a line that may hold names from a back-up.
-func (a *app) printLine(format string, args ...any) error {
-	return a.printf("%s\n", msgtext.Printable(fmt.Sprintf(format, args...)))
+// reportLine is report for a line that may hold names from a back-up.
+func (a *app) reportLine(v any, format string, args ...any) error {
+	return a.report(v, "%s\n", msgtext.Printable(fmt.Sprintf(format, args...)))
 }
 
 func (a *app) storeBackup() *cobra.Command {
-	var out string
-	var unconfirmed bool
 	cmd := &cobra.Command{
-		Use:   "backup",
+		Use:   "backup DIR",
 		Short: "Copy a store to a directory or a bucket, also while its broker runs",
 		Long: `Adds a restore point to the back-up at TARGET: the commit log, archived messages,
 topics, groups, offsets and users as of one moment. It uploads only what is new
@@ -114,9 +109,11 @@ Exits with 1 when the restore point was added, but has damaged records or lacks
 archived messages, or messages have expired since the last one.`,
 		Example: "  gantry store backup ./data --out /mnt/backups/broker-a\n  gantry store backup ./data --config broker.conf --out s3://backups/broker-a",
 	}
-	arguments(cmd, "DIR")
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
-		if out == "" {
+	out := cmd.Flags().String("out", "", "the back-up's `TARGET`: a directory or s3://BUCKET/PREFIX")
+	unconfirmed := cmd.Flags().Bool("unconfirmed", false, "also copy what a replica group has not confirmed")
+	_ = cmd.MarkFlagDirname("out") // the flag exists
+	return runs(cmd, func(ctx context.Context, args []string) error {
+		if *out == "" {
 			return usagef("--out is missing: name a directory or s3://BUCKET/PREFIX")
 		}
 		o := store.Options{ReadOnly: true, Live: true, NoDelay: true}
@@ -124,13 +121,13 @@ archived messages, or messages have expired since the last one.`,
 		if err != nil {
 			return err
 		}
-		if dir, ok := place.Directory(out); ok {
+		if dir, ok := place.Directory(*out); ok {
 			if err := outdir.CheckOutside(filepath.Clean(dir), slices.Concat(args, o.CommitLogDirs)...); err != nil {
 				return usagef("--out: %v", err)
 			}
 		}
-		return a.withBackup(out, func(b *backup.Backup) error {
-			b.Archive, b.Unconfirmed = archive, unconfirmed
+		return a.withBackup(*out, func(b *backup.Backup) error {
+			b.Archive, b.Unconfirmed = archive, *unconfirmed
 			t, err := b.Take(ctx, args[0], o)
 			if err != nil {
 				return failed(err)
@@ -138,19 +135,12 @@ archived messages, or messages have expired since the last one.`,
 			return a.printTaken(b, t)
 		})
 	})
-	cmd.Flags().StringVar(&out, "out", "", "the back-up's `TARGET`: a directory or s3://BUCKET/PREFIX")
-	cmd.Flags().BoolVar(&unconfirmed, "unconfirmed", false, "also copy what a replica group has not confirmed")
-	_ = cmd.MarkFlagDirname("out") // the flag exists
-	return cmd
 }
 
-func (a *app) printTaken(b *backup.Backup, t backup.Taken) (err error) {
+func (a *app) printTaken(b *backup.Backup, t backup.Taken) error {
 	c := jsonCopy(t.Point)
-	if a.json {
-		err = a.printJSON(backupJSON{"summary", c, t.Point.LogEnd - t.LogFrom, t.Objects, t.Bytes, t.Notes, t.Damage, t.Lacks})
-	} else {
-		err = a.printLine("Restore point %d of %s is in %s: %s of the log are new, and %s were written.", c.Copy, a.moment(c.Timestamp), b, bytesText(t.Point.LogEnd-t.LogFrom), bytesText(t.Bytes))
-	}
+	err := a.reportLine(backupJSON{"summary", c, t.Point.LogEnd - t.LogFrom, t.Objects, t.Bytes, t.Notes, t.Damage, t.Lacks},
+		"Restore point %d of %s is in %s: %s of the log are new, and %s were written.", c.Copy, a.moment(c.Timestamp), b, bytesText(t.Point.LogEnd-t.LogFrom), bytesText(t.Bytes))
 	for _, note := range slices.Concat(t.Notes, t.Lacks, t.Damage) {
 		a.note("%s", note)
 	}
@@ -161,35 +151,23 @@ func (a *app) printTaken(b *backup.Backup, t backup.Taken) (err error) {
 		a.note("the log from %d to %d expired before it was copied, so no moment since restore point %d of %s can be restored; back up more often",
 			t.Before.LogEnd, c.MinPhysicalOffset, t.Before.Number, a.moment(t.Before.Moment()))
 	}
-	if c.Break != "" || len(t.Damage) > 0 || len(t.Lacks) > 0 {
-		return cmp.Or(err, found())
-	}
-	return err
+	return conclude(err, c.Break != "" || len(t.Damage) > 0 || len(t.Lacks) > 0)
 }
 
 type restoreJSON struct {
-	Type              string   `json:"type"`
-	Out               string   `json:"out"`
-	Timestamp         int64    `json:"restoredToTimestamp"`
-	Copy              int64    `json:"copy"` // of the tables
-	CopyTimestamp     int64    `json:"copyTimestamp"`
-	MinPhysicalOffset int64    `json:"minPhysicalOffset"`
-	MaxPhysicalOffset int64    `json:"maxPhysicalOffset"`
-	Messages          int64    `json:"messages"`
-	Queues            int64    `json:"queues"`
-	Damage            []string `json:"damage,omitempty"`
-	ArchivedMessages  int64    `json:"archivedMessages,omitempty"`
-	Lacks             []string `json:"lacks,omitempty"`
-	SharedTopics      []string `json:"sharedTopics,omitempty"`
-	Unconfigured      []string `json:"unconfiguredTopics,omitempty"`
-	Holes             []string `json:"holes,omitempty"`
+	Type          string `json:"type"`
+	Out           string `json:"out"`
+	Timestamp     int64  `json:"restoredToTimestamp"`
+	Copy          int64  `json:"copy"` // of the tables
+	CopyTimestamp int64  `json:"copyTimestamp"`
+	backup.Restored
 }
 
 func (a *app) storeRestore() *cobra.Command {
 	var o backup.RestoreOptions
 	to := &timeFlag{a: a}
 	cmd := &cobra.Command{
-		Use:   "restore",
+		Use:   "restore TARGET",
 		Short: "Make a store from a back-up, as of any moment that it covers",
 		Long: `Makes a new store from the newest restore point at TARGET, and verifies it. With
 --to it has every message that was stored by then and none that was stored later,
@@ -205,8 +183,11 @@ Exits with 1 when the back-up does not cover the moment, and when the store was
 made but has holes or damaged records, or lacks archived messages.`,
 		Example: "  gantry store restore /mnt/backups/broker-a --out ./data\n  gantry store restore s3://backups/broker-a --out ./data --to \"2026-11-29 10:00:00\"",
 	}
-	arguments(cmd, "TARGET")
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	newStoreFlag(cmd, &o.Out)
+	cmd.Flags().Var(to, "to", "the moment, a `time` (ms, RFC 3339, -2h …)")
+	cmd.Flags().BoolVar(&o.ShareArchive, "share-archive", false, "let all but compaction topics read the original's archive, as it is now")
+	cmd.Flags().Int64Var(&o.Number, "copy", 0, "the `number` of the restore point to use")
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		switch {
 		case o.Out == "":
 			return usagef("--out is missing: name a directory that does not exist or is empty")
@@ -246,29 +227,23 @@ made but has holes or damaged records, or lacks archived messages.`,
 			return a.printRestored(o, r)
 		})
 	})
-	cmd.Flags().StringVar(&o.Out, "out", "", "the new store, a `directory` that does not exist or is empty")
-	cmd.Flags().Var(to, "to", "the moment, a `time` (ms, RFC 3339, -2h …)")
-	cmd.Flags().BoolVar(&o.ShareArchive, "share-archive", false, "let all but compaction topics read the original's archive, as it is now")
-	cmd.Flags().Int64Var(&o.Number, "copy", 0, "the `number` of the restore point to use")
-	_ = cmd.MarkFlagDirname("out") // the flag exists
-	return cmd
 }
 
-func (a *app) printRestored(o backup.RestoreOptions, r backup.Restored) (err error) {
+func (a *app) printRestored(o backup.RestoreOptions, r backup.Restored) error {
+	var outcome, tables string
 	switch {
-	case a.json:
-		err = a.printJSON(restoreJSON{"summary", o.Out, r.Time, r.Tables.Number, r.Tables.Moment(), r.LogStart, r.LogEnd, r.Messages, r.Queues, r.Damage, r.Archived, r.Lacks, r.Shared, r.Unconfigured, r.Holes})
 	case len(r.Holes) > 0:
-		err = a.printLine("%s is restored as of %s with holes, because the back-up is damaged. Its log has %s.", o.Out, a.moment(r.Time), plural(r.Messages, "message"))
+		outcome = fmt.Sprintf(" with holes, because the back-up is damaged. Its log has %s", plural(r.Messages, "message"))
 	case len(r.Damage) > 0:
-		err = a.printLine("%s is restored as of %s, but the store that was copied had damage.", o.Out, a.moment(r.Time))
+		outcome = ", but the store that was copied had damage"
 	case len(r.Lacks) > 0:
-		err = a.printLine("%s is restored as of %s, but restore point %d lacks archived messages.", o.Out, a.moment(r.Time), r.Tables.Number)
+		outcome = fmt.Sprintf(", but restore point %d lacks archived messages", r.Tables.Number)
 	default:
-		err = cmp.Or(
-			a.printLine("%s is restored as of %s, and verified: %s in %s, %s.", o.Out, a.moment(r.Time), plural(r.Messages, "message"), plural(r.Queues, "queue"), bytesText(r.LogEnd-r.LogStart)),
-			a.printLine("Its topics, groups, offsets and users are those of restore point %d of %s.", r.Tables.Number, a.moment(r.Tables.Moment())))
+		outcome = fmt.Sprintf(", and verified: %s in %s, %s", plural(r.Messages, "message"), plural(r.Queues, "queue"), bytesText(r.LogEnd-r.LogStart))
+		tables = fmt.Sprintf("Its topics, groups, offsets and users are those of restore point %d of %s.\n", r.Tables.Number, a.moment(r.Tables.Moment()))
 	}
+	err := a.report(restoreJSON{"summary", o.Out, r.Time, r.Tables.Number, r.Tables.Moment(), r},
+		"%s is restored as of %s%s.\n%s", msgtext.Printable(o.Out), a.moment(r.Time), outcome, tables)
 	if slices.ContainsFunc(o.Store.CommitLogDirs, func(dir string) bool { return filepath.Clean(dir) != filepath.Join(o.Out, "commitlog") }) {
 		a.note("the commit log is in %s; move it to storePathCommitLog, or remove that setting", filepath.Join(o.Out, "commitlog"))
 	}
@@ -290,8 +265,5 @@ func (a *app) printRestored(o backup.RestoreOptions, r backup.Restored) (err err
 	if len(r.Damage) > 0 {
 		a.note("run gantry store repair on it before you start a broker")
 	}
-	if len(r.Damage) > 0 || len(r.Lacks) > 0 || len(r.Holes) > 0 {
-		return cmp.Or(err, found())
-	}
-	return err
+	return conclude(err, len(r.Damage) > 0 || len(r.Lacks) > 0 || len(r.Holes) > 0)
 }

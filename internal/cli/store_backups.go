@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,11 +24,9 @@ backupLocation. They may run while restore points are being added.`,
 
 // onBackup makes cmd a command whose argument is a back-up.
 func (a *app) onBackup(cmd *cobra.Command, use func(context.Context, *backup.Backup) error) *cobra.Command {
-	arguments(cmd, "TARGET")
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		return a.withBackup(args[0], func(b *backup.Backup) error { return use(ctx, b) })
 	})
-	return cmd
 }
 
 type seriesJSON struct {
@@ -40,7 +37,7 @@ type seriesJSON struct {
 func (a *app) backupsList() *cobra.Command {
 	var all bool
 	cmd := a.onBackup(&cobra.Command{
-		Use:   "list",
+		Use:   "list TARGET",
 		Short: "Show the moments that can be restored",
 		Long: `Prints a line for each unbroken series of restore points, oldest first. Any moment
 of a series can be restored. Between two series messages were not copied.`,
@@ -51,15 +48,11 @@ of a series can be restored. Between two series messages were not copied.`,
 		}
 		list, err := b.List(ctx)
 		for i, s := range list {
-			if a.json {
-				err = cmp.Or(err, a.printJSON(seriesJSON{jsonCopy(s.First), jsonCopy(s.Last)}))
-				continue
-			}
 			if i > 0 {
-				err = cmp.Or(err, a.printBreak(s.First))
+				a.printBreak(s.First)
 			}
-			err = cmp.Or(err, a.printLine("%s to %s  restore points %d to %d, the last with %s of log", a.moment(s.First.Moment()), a.moment(s.Last.Moment()),
-				s.First.Number, s.Last.Number, bytesText(s.Last.LogEnd-s.Last.LogStart)))
+			_ = a.reportLine(seriesJSON{jsonCopy(s.First), jsonCopy(s.Last)}, "%s to %s  restore points %d to %d, the last with %s of log",
+				a.moment(s.First.Moment()), a.moment(s.Last.Moment()), s.First.Number, s.Last.Number, bytesText(s.Last.LogEnd-s.Last.LogStart))
 		}
 		return err
 	})
@@ -67,8 +60,11 @@ of a series can be restored. Between two series messages were not copied.`,
 	return cmd
 }
 
-func (a *app) printBreak(after *backup.Point) error {
-	return a.printLine("  break: %s", after.Break.Cause())
+// printBreak prints the line between two series. JSON has the break in the restore point after it.
+func (a *app) printBreak(after *backup.Point) {
+	if !a.json {
+		_ = a.printf("  break: %s\n", after.Break.Cause())
+	}
 }
 
 func (a *app) listPoints(ctx context.Context, b *backup.Backup) error {
@@ -83,13 +79,11 @@ func (a *app) listPoints(ctx context.Context, b *backup.Backup) error {
 			a.note("%v", err)
 			result, err = found(), nil
 		case err != nil:
-		case a.json:
-			err = a.printJSON(jsonCopy(c))
 		default:
 			if !first && c.Since == c.Number {
-				err = a.printBreak(c)
+				a.printBreak(c)
 			}
-			err = cmp.Or(err, a.printLine("%s  restore point %d, log from %d to %d", a.moment(c.Moment()), c.Number, c.LogStart, c.LogEnd))
+			err = a.reportLine(jsonCopy(c), "%s  restore point %d, log from %d to %d", a.moment(c.Moment()), c.Number, c.LogStart, c.LogEnd)
 		}
 		if err != nil {
 			return err
@@ -107,7 +101,7 @@ type backupCheckJSON struct {
 
 func (a *app) backupsCheck() *cobra.Command {
 	return a.onBackup(&cobra.Command{
-		Use:   "check",
+		Use:   "check TARGET",
 		Short: "Read a whole back-up and verify its checksums and records",
 		Long: `Reads every object that a restore point needs, and checks it and the records in it.
 A finding names the first restore point that has the damage; later ones may share it.
@@ -119,20 +113,14 @@ Exits with 1 when there is a finding.`,
 			return err
 		}
 		for _, f := range c.Findings {
-			if a.json {
-				err = cmp.Or(err, a.printJSON(f))
-			} else {
-				err = cmp.Or(err, a.printLine("restore point %d: %s", f.Point, f.Detail))
-			}
+			_ = a.reportLine(f, "restore point %d: %s", f.Point, f.Detail)
 		}
 		verdict := "OK"
 		if len(c.Findings) > 0 {
-			verdict, err = plural(int64(len(c.Findings)), "finding"), cmp.Or(err, found())
+			verdict = plural(len(c.Findings), "finding")
 		}
-		if a.json {
-			return cmp.Or(a.printJSON(backupCheckJSON{"summary", len(c.Findings), c.Points, c.Bytes}), err)
-		}
-		return cmp.Or(a.printLine("%s: %s with %s were read.", verdict, plural(c.Points, "restore point"), bytesText(c.Bytes)), err)
+		err = a.reportLine(backupCheckJSON{"summary", len(c.Findings), c.Points, c.Bytes}, "%s: %s with %s were read.", verdict, plural(c.Points, "restore point"), bytesText(c.Bytes))
+		return conclude(err, len(c.Findings) > 0)
 	})
 }
 
@@ -153,7 +141,7 @@ func (a *app) backupsPrune() *cobra.Command {
 	var dryRun bool
 	before := &timeFlag{a: a}
 	cmd := a.onBackup(&cobra.Command{
-		Use:   "prune",
+		Use:   "prune TARGET",
 		Short: "Delete old restore points, and what only they need",
 		Long: `Deletes the restore points that are not needed for any moment from --before on, or
 all but the newest --keep. The newest one always stays. What interrupted commands
@@ -193,14 +181,12 @@ gone back to an older log. This command lifts that hold.`,
 		if !frees {
 			freed, size = 0, "but no space is freed: the bucket has versioning, and keeps their "+size+" until a lifecycle rule expires them"
 		}
-		if a.json {
-			return a.printJSON(pruneJSON{"summary", dryRun, p.Points, p.Objects, p.Bytes, freed, !frees, jsonCopy(p.Oldest)})
-		}
 		verb := "Deleted"
 		if dryRun {
 			verb = "Would delete"
 		}
-		return a.printLine("%s %s: %s, %s. The oldest that stays is restore point %d of %s.", verb, plural(p.Points, "restore point"), plural(p.Objects, "object"), size, p.Oldest.Number, a.moment(p.Oldest.Moment()))
+		return a.reportLine(pruneJSON{"summary", dryRun, p.Points, p.Objects, p.Bytes, freed, !frees, jsonCopy(p.Oldest)},
+			"%s %s: %s, %s. The oldest that stays is restore point %d of %s.", verb, plural(p.Points, "restore point"), plural(p.Objects, "object"), size, p.Oldest.Number, a.moment(p.Oldest.Moment()))
 	})
 	cmd.Flags().Var(before, "before", "moments before this `time` need not be restorable (ms, RFC 3339, -168h …)")
 	cmd.Flags().Int64Var(&keep, "keep", 0, "keep this `number` of restore points")

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/base/memlimit"
@@ -53,15 +54,13 @@ over. Each such obstacle has a name; --accept NAME converts all the same.`,
 		},
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs),
 	}
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	newStoreFlag(cmd, &o.Out)
+	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "read and check the whole source, and write nothing")
+	cmd.Flags().StringSliceVar(&o.Accept, "accept", nil, "convert despite the obstacles with these `names`")
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		o.Sources = args
 		return a.convert(ctx, o)
 	})
-	cmd.Flags().StringVar(&o.Out, "out", "", "the new store, a `directory` that does not exist or is empty")
-	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "read and check the whole source, and write nothing")
-	cmd.Flags().StringSliceVar(&o.Accept, "accept", nil, "convert despite the obstacles with these `names`")
-	_ = cmd.MarkFlagDirname("out") // the flag exists
-	return cmd
 }
 
 func (a *app) convert(ctx context.Context, o convert.Options) error {
@@ -101,10 +100,7 @@ func (a *app) convert(ctx context.Context, o convert.Options) error {
 	} else if err != nil {
 		return err
 	}
-	if a.json {
-		return cmp.Or(a.printJSON(convertJSON{"summary", o.Out, o.DryRun, err == nil && !o.DryRun, report}), err)
-	}
-	return cmp.Or(a.printf("%s", convertText(o, report, err == nil)), err)
+	return cmp.Or(a.report(convertJSON{"summary", o.Out, o.DryRun, err == nil && !o.DryRun, report}, "%s", convertText(o, report, err == nil)), err)
 }
 
 // convertText is the report for people. ok is false if obstacles have stopped the conversion.
@@ -119,7 +115,7 @@ func convertText(o convert.Options, r *convert.Report, ok bool) string {
 			line("  %s", l)
 		}
 	}
-	amount := fmt.Sprintf("%s in %s, %s", plural(r.Messages, "message"), plural(r.Queues, "queue"), humanize.IBytes(uint64(r.Bytes)))
+	amount := fmt.Sprintf("%s in %s, %s", plural(r.Messages, "message"), plural(r.Queues, "queue"), bytesText(r.Bytes))
 	switch {
 	case !ok:
 		line("%s was not converted.", r.Source)

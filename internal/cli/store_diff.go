@@ -5,33 +5,16 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/tools/inspect"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 )
 
-// differenceJSON is a difference, diffJSON the last line.
-type differenceJSON struct {
-	Part    string `json:"part"`
-	File    string `json:"file"`
-	Offset  int64  `json:"offset"`
-	OnlyA   int64  `json:"onlyFirst"`
-	OnlyB   int64  `json:"onlySecond"`
-	Differ  int64  `json:"differ"`
-	Details string `json:"detail"`
-}
-
+// diffJSON is the last line, after the differences.
 type diffJSON struct {
-	Type         string `json:"type"`
-	Differences  int64  `json:"differences"`
-	LogBytes     int64  `json:"logBytes"`
-	Queues       int64  `json:"queues"`
-	Units        int64  `json:"units"`
-	IndexEntries int64  `json:"indexEntries"`
-	OnlyA        int64  `json:"messagesOnlyFirst"`
-	OnlyB        int64  `json:"messagesOnlySecond"`
+	Type string `json:"type"`
+	inspect.DiffResult
 }
 
 // sumJSON is a line of --sums.
@@ -42,9 +25,8 @@ type sumJSON struct {
 }
 
 func (a *app) storeDiff() *cobra.Command {
-	var sums, live bool
 	cmd := &cobra.Command{
-		Use:   "diff",
+		Use:   "diff DIR [DIR2]",
 		Short: "Compare two stores: a master and its slave, before and after",
 		Long: `Compares the logs byte by byte where both have messages, the consume queues unit
 by unit and the indexes entry by entry, and says for each file or queue where
@@ -57,23 +39,24 @@ every store: for stores on two machines, compare what it prints there. Exits wit
 1 when the stores differ.`,
 		Example: "  gantry store diff /var/rocketmq/master /var/rocketmq/slave\n  gantry store diff ./data --sums > here.txt",
 	}
-	arguments(cmd, "DIR", "[DIR2]")
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	live := liveFlag(cmd)
+	sums := cmd.Flags().Bool("sums", false, "print checksums of one store's log")
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		switch {
-		case sums && len(args) > 1:
+		case *sums && len(args) > 1:
 			return usagef("--sums is for one directory")
-		case !sums && len(args) < 2:
+		case !*sums && len(args) < 2:
 			return usagef("DIR2 is missing")
 		}
 		var stores []*inspect.Store
 		for _, dir := range args {
-			s, err := a.openToInspect(dir, live)
+			s, err := a.openToInspect(dir, *live)
 			if err != nil {
 				return err
 			}
 			stores = append(stores, s)
 		}
-		if sums {
+		if *sums {
 			return failed(stores[0].Sums(ctx, a.printSum))
 		}
 		var list []inspect.Difference
@@ -85,37 +68,23 @@ every store: for stores on two machines, compare what it prints there. Exits wit
 		if err == nil {
 			err = a.printDiff(res, list)
 		}
-		if err != nil {
-			return failed(err)
-		}
-		if res.Differences > 0 {
-			return found()
-		}
-		return nil
+		return conclude(err, res.Differences > 0)
 	})
-	liveFlag(cmd, &live)
-	cmd.Flags().BoolVar(&sums, "sums", false, "print checksums of one store's log")
-	return cmd
 }
 
 func (a *app) printSum(r inspect.RangeSum) error {
 	crc := fmt.Sprintf("%08x", r.CRC)
-	if a.json {
-		return a.printJSON(sumJSON{r.From, r.To, crc})
-	}
-	return a.printf("%s  %20d  %20d\n", crc, r.From, r.To)
+	return a.report(sumJSON{r.From, r.To, crc}, "%s  %20d  %20d\n", crc, r.From, r.To)
 }
 
 func (a *app) printDiff(res inspect.DiffResult, list []inspect.Difference) error {
 	if a.json {
 		for _, d := range list {
-			if err := a.printJSON(differenceJSON{d.Part, d.File, d.Offset, d.OnlyA, d.OnlyB, d.Differ, d.Detail}); err != nil {
-				return err
-			}
+			_ = a.printJSON(d)
 		}
-		return a.printJSON(diffJSON{"summary", res.Differences, res.LogBytes, res.Queues, res.Units, res.IndexEntries, res.OnlyA, res.OnlyB})
+		return a.printJSON(diffJSON{"summary", res})
 	}
-	compared := fmt.Sprintf("%s of log, %s with %s, %s in both", humanize.IBytes(uint64(res.LogBytes)),
+	compared := fmt.Sprintf("%s of log, %s with %s, %s in both", bytesText(res.LogBytes),
 		plural(res.Queues, "queue"), plural(res.Units, "unit"), plural(res.IndexEntries, "index entry"))
 	if res.Differences == 0 {
 		return a.printf("%s: %s\n", a.paint(green, "equal"), compared)

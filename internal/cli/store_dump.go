@@ -16,14 +16,9 @@ import (
 )
 
 func (a *app) storeDump() *cobra.Command {
-	var (
-		as   string
-		from int64
-		n    int64
-	)
 	kinds := inspect.DumpKinds()
 	cmd := &cobra.Command{
-		Use:   "dump",
+		Use:   "dump FILE",
 		Short: "Decode one file of a store piece by piece",
 		Long: `Prints what is in a file, in the order in which it stands there: each with its
 offset, and a mark where something is damaged. The kind of the file is made out
@@ -39,27 +34,30 @@ damaged.`,
 			"  gantry store dump ./data/consumequeue/Orders/0/00000000000000000000 --json\n" +
 			"  gantry store dump ./data/checkpoint",
 	}
-	arguments(cmd, "FILE")
-	cmd.ValidArgsFunction = nil // files
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	cmd.ValidArgsFunction = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault) // files
+	as := cmd.Flags().String("as", "", "the `KIND` of the file")
+	from := cmd.Flags().Int64("from-offset", 0, "begin at this `OFFSET` in the file")
+	n := cmd.Flags().Int64P("number", "n", 0, "print `N` items; 0 means all")
+	_ = cmd.RegisterFlagCompletionFunc("as", cobra.FixedCompletions(kinds, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		switch {
-		case n < 0:
-			return usagef("-n %d is negative", n)
-		case from < 0:
-			return usagef("--from-offset %d is negative", from)
+		case *n < 0:
+			return usagef("-n %d is negative", *n)
+		case *from < 0:
+			return usagef("--from-offset %d is negative", *from)
 		}
-		if as != "" && !slices.Contains(kinds, as) {
-			return usagef("--as %s: no such kind of file; there are %s", as, strings.Join(kinds, ", "))
+		if *as != "" && !slices.Contains(kinds, *as) {
+			return usagef("--as %s: no such kind of file; there are %s", *as, strings.Join(kinds, ", "))
 		}
 		o := store.Options{ReadOnly: true}
 		if err := a.options(&o, args[0]); err != nil {
 			return err
 		}
 		loc := a.now().Location()
-		left := n
+		left := *n
 		var line []byte
 		res, err := inspect.Dump(ctx, inspect.DumpOptions{
-			FS: a.fs, Path: args[0], As: as, From: from, IndexSlots: o.IndexSlots, IndexEntries: o.IndexEntries,
+			FS: a.fs, Path: args[0], As: *as, From: *from, IndexSlots: o.IndexSlots, IndexEntries: o.IndexEntries,
 			Begin: func(kind string) {
 				if !a.json {
 					a.printf("%s: %s\n", kind, msgtext.Printable(args[0]))
@@ -89,11 +87,6 @@ damaged.`,
 		}
 		return nil
 	})
-	cmd.Flags().StringVar(&as, "as", "", "the `KIND` of the file")
-	cmd.Flags().Int64Var(&from, "from-offset", 0, "begin at this `OFFSET` in the file")
-	cmd.Flags().Int64VarP(&n, "number", "n", 0, "print `N` items; 0 means all")
-	_ = cmd.RegisterFlagCompletionFunc("as", cobra.FixedCompletions(kinds, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
-	return cmd
 }
 
 // itemText is a line for people.

@@ -1,11 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"slices"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -25,13 +26,12 @@ type exportJSON struct {
 
 // exportFlags say how and where an export is written.
 type exportFlags struct {
-	raw         bool
+	raw         *bool
 	format, out string
 }
 
 func newExportFlags(cmd *cobra.Command) *exportFlags {
-	f := new(exportFlags)
-	rawFlag(cmd, &f.raw)
+	f := &exportFlags{raw: rawFlag(cmd)}
 	cmd.Flags().StringVar(&f.format, "format", msgtext.FormatJSON, "`FORMAT`: ndjson or csv")
 	cmd.Flags().StringVar(&f.out, "out", "", "`FILE` to write; default: the standard output")
 	return f
@@ -51,12 +51,8 @@ func (f *exportFlags) check() error {
 func (f *exportFlags) isCSV() bool { return f.format == msgtext.FormatCSV }
 
 func (a *app) storeExport() *cobra.Command {
-	var (
-		resume string
-		from   int64
-	)
 	cmd := &cobra.Command{
-		Use:   "export",
+		Use:   "export DIR",
 		Short: "Write messages with every field, for import",
 		Long: `Writes all messages, or those that fit the flags, in the order in which they
 were stored: as lines of JSON like the other commands print with --json, or as
@@ -72,33 +68,34 @@ the exit code is then 1.`,
 			"  gantry store export ./data --topic Orders --from -2h --format csv > orders.csv\n" +
 			"  gantry store export ./old --raw | gantry store import ./new --keep-times",
 	}
-	arguments(cmd, "DIR")
 	f, output := a.filterFlags(cmd), newExportFlags(cmd)
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	resume := cmd.Flags().String("resume", "", "go on with `FILE` behind its last whole line")
+	from := cmd.Flags().Int64("from-physical", 0, "begin at this `OFFSET` in the commit log")
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		if err := output.check(); err != nil {
 			return err
 		}
-		if from < 0 {
-			return usagef("--from-physical %d is negative", from)
+		if *from < 0 {
+			return usagef("--from-physical %d is negative", *from)
 		}
-		if resume != "" && (output.out != "" || cmd.Flags().Changed("from-physical")) {
+		if *resume != "" && (output.out != "" || cmd.Flags().Changed("from-physical")) {
 			return usagef("--resume excludes --out and --from-physical: it goes on where the file ends")
 		}
 		filter, err := f.filter()
 		if err != nil {
 			return err
 		}
-		s, err := a.openToInspect(args[0], f.live)
+		s, err := a.openToInspect(args[0], *f.live)
 		if err != nil {
 			return err
 		}
-		e := exporter{a: a, raw: output.raw, csv: output.isCSV(), w: a.console, next: from, whole: from == 0, removed: s.Removed(), archived: a.archiveIDs(args[0])}
+		e := exporter{a: a, out: cmp.Or(output.out, *resume), raw: *output.raw, csv: output.isCSV(), w: a.console, next: *from, whole: *from == 0, removed: s.Removed(), archived: a.archiveIDs(args[0])}
 		switch {
 		case output.out != "":
 			e.file, err = createOut(output.out)
-		case resume != "":
+		case *resume != "":
 			var old msgtext.Exported
-			e.file, old, err = resumeOut(resume, e.csv)
+			e.file, old, err = resumeOut(*resume, e.csv)
 			e.next, e.whole = old.Next, old.Size == 0
 		}
 		if err != nil {
@@ -109,9 +106,6 @@ the exit code is then 1.`,
 		}
 		return e.run(ctx, s, filter, f.scan)
 	})
-	cmd.Flags().StringVar(&resume, "resume", "", "go on with `FILE` behind its last whole line")
-	cmd.Flags().Int64Var(&from, "from-physical", 0, "begin at this `OFFSET` in the commit log")
-	return cmd
 }
 
 // exporter is one run of export.
@@ -119,6 +113,7 @@ type exporter struct {
 	a        *app
 	raw, csv bool
 	w        io.Writer
+	out      string   // the name of file
 	file     *outFile // nil: the standard output
 	whole    bool     // it begins with the first line
 	next     int64    // where it goes on
@@ -155,7 +150,7 @@ func (e *exporter) run(ctx context.Context, s *inspect.Store, filter inspect.Fil
 			err = e.file.finish()
 		} else {
 			e.file.abandon()
-			a.note("%s is not whole; --resume %s goes on with it", e.file.name+partSuffix, e.file.name)
+			a.note("%s is not whole; --resume %s goes on with it", e.out+partSuffix, e.out)
 		}
 	}
 	if err != nil {
@@ -164,22 +159,19 @@ func (e *exporter) run(ctx context.Context, s *inspect.Store, filter inspect.Fil
 	a.scanNotes(res)
 	e.noteDeleted()
 	sum := exportJSON{res.Messages, e.bytes, res.Damaged, e.next}
-	switch {
-	case e.file == nil:
-		a.note("%s, %s; a later export goes on with --from-physical %d", plural(sum.Messages, "message"), humanize.IBytes(uint64(sum.Bytes)), sum.NextPhysicalOffset)
-	case a.json:
-		err = a.printJSON(sum)
-	default:
-		err = a.printWritten(sum.Messages, sum.Bytes, e.file.name)
-	}
-	if err == nil && res.Damaged > 0 {
-		err = found()
-	}
-	return err
+	next := fmt.Sprintf("; a later export goes on with --from-physical %d", e.next)
+	return conclude(a.reportExport(sum, sum.Messages, sum.Bytes, e.out, next), res.Damaged > 0)
 }
 
-func (a *app) printWritten(messages, bytes int64, file string) error {
-	return a.printf("%s, %s written to %s\n", plural(messages, "message"), humanize.IBytes(uint64(bytes)), msgtext.Printable(file))
+// reportExport prints the sum of an export into a file. An export to the standard output gets a
+// note instead, which ends with more.
+func (a *app) reportExport(sum any, messages, bytes int64, file, more string) error {
+	amount := plural(messages, "message") + ", " + bytesText(bytes)
+	if file == "" {
+		a.note("%s%s", amount, more)
+		return nil
+	}
+	return a.report(sum, "%s written to %s\n", amount, msgtext.Printable(file))
 }
 
 // noteDeleted names the topics whose exported messages a broker no longer serves from its log. An undo

@@ -18,14 +18,14 @@ type filterFlags struct {
 	body            string
 	from, to        *timeFlag
 	prepared, scan  bool
-	live            bool
+	live            *bool
 }
 
 func (a *app) filterFlags(cmd *cobra.Command) *filterFlags {
 	f := a.selectionFlags(cmd)
 	cmd.Flags().BoolVar(&f.prepared, "prepared", false, "with --topic: also records of transactions that were not committed")
 	cmd.Flags().BoolVar(&f.scan, "scan", false, "read the log itself, also where queues or index lead to the messages")
-	liveFlag(cmd, &f.live)
+	f.live = liveFlag(cmd)
 	return f
 }
 
@@ -114,18 +114,4 @@ func (a *app) scanNotes(res inspect.ScanResult) {
 	if res.TailReason != "" {
 		a.note("the log ends at position %d, in front of what is no whole record: %s", res.End, res.TailReason)
 	}
-}
-
-// cut shortens what was found to n messages.
-func cut(f inspect.Found, n int64) inspect.Found {
-	if int64(len(f.Ends)) <= n {
-		return f
-	}
-	f.Ends, f.Nexts = f.Ends[:n], f.Nexts[:n]
-	if n == 0 {
-		f.Data = nil
-		return f
-	}
-	f.Data, f.Next = f.Data[:f.Ends[n-1]], f.Nexts[n-1]
-	return f
 }

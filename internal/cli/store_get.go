@@ -11,14 +11,8 @@ import (
 )
 
 func (a *app) storeGet() *cobra.Command {
-	var (
-		live, raw bool
-		n         int
-		id        string
-		physical  int64
-	)
 	cmd := &cobra.Command{
-		Use:   "get",
+		Use:   "get DIR {TOPIC QUEUE [OFFSET] | --id MSGID | --physical OFFSET}",
 		Short: "Print messages by queue offset, message id or position",
 		Long: `Prints messages of one queue, -n of them from OFFSET (the first one when it is
 left out) on, or with --id or --physical the one message that has an offset
@@ -26,10 +20,14 @@ message id, or that starts at a position of the commit log. (A UNIQ_KEY, the id
 that a client shows, is a key: see query --unique.) Exits with 1 when nothing is
 there, and when a message on the way is damaged.`,
 		Example: "  gantry store get ./data Orders 0 120 -n 5\n  gantry store get ./data --id 7F00000100002A9F000000000000005E",
+		Args:    wantArguments("DIR", "[TOPIC", "QUEUE]", "[OFFSET]"),
 	}
-	arguments(cmd, "DIR", "[TOPIC", "QUEUE]", "[OFFSET]")
-	cmd.Use = "get DIR {TOPIC QUEUE [OFFSET] | --id MSGID | --physical OFFSET}"
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	live := liveFlag(cmd)
+	raw := rawFlag(cmd)
+	n := cmd.Flags().IntP("number", "n", 1, "print `N` messages; 0 means all")
+	id := cmd.Flags().String("id", "", "the message with this `MSGID` (32 or 56 hex digits)")
+	physical := cmd.Flags().Int64("physical", 0, "the message at this `OFFSET` in the commit log")
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		byID, byPosition := cmd.Flags().Changed("id"), cmd.Flags().Changed("physical")
 		switch {
 		case byID && byPosition:
@@ -38,29 +36,29 @@ there, and when a message on the way is damaged.`,
 			return usagef("--id and --physical name one message, without TOPIC, QUEUE, OFFSET and -n")
 		case !byID && !byPosition && len(args) < 3:
 			return usagef("give TOPIC and QUEUE, or --id, or --physical")
-		case n < 0:
-			return usagef("-n %d is negative", n)
-		case physical < 0:
-			return usagef("--physical %d is negative", physical)
+		case *n < 0:
+			return usagef("-n %d is negative", *n)
+		case *physical < 0:
+			return usagef("--physical %d is negative", *physical)
 		}
 		if byID {
-			_, at, err := message.ParseOffsetID(id)
+			_, at, err := message.ParseOffsetID(*id)
 			if err != nil {
-				return usagef("--id %s: %v", id, err)
+				return usagef("--id %s: %v", *id, err)
 			}
-			physical = int64(at)
+			*physical = int64(at)
 		}
 		if byID || byPosition {
-			s, err := a.openToRead(ctx, args[0], live)
+			s, err := a.openToRead(ctx, args[0], *live)
 			if err != nil {
 				return err
 			}
 			defer s.Close()
-			m, err := s.MessageAt(message.PhysicalOffset(physical))
+			m, err := s.MessageAt(message.PhysicalOffset(*physical))
 			if err != nil {
 				return err
 			}
-			return a.printMessage(m, raw)
+			return a.printMessage(m, *raw)
 		}
 
 		queueID, err := queueArg(args[2])
@@ -73,7 +71,7 @@ there, and when a message on the way is damaged.`,
 				return usagef("OFFSET %q is no number from 0 on", args[3])
 			}
 		}
-		s, err := a.openToRead(ctx, args[0], live)
+		s, err := a.openToRead(ctx, args[0], *live)
 		if err != nil {
 			return err
 		}
@@ -96,17 +94,11 @@ there, and when a message on the way is damaged.`,
 			return found()
 		}
 		end := next
-		if n > 0 {
-			end = from + min(next-from, message.QueueOffset(n))
+		if *n > 0 {
+			end = from + min(next-from, message.QueueOffset(*n))
 		}
-		return a.printQueue(ctx, s, args[1], queueID, from, end, raw)
+		return a.printQueue(ctx, s, args[1], queueID, from, end, *raw)
 	})
-	liveFlag(cmd, &live)
-	rawFlag(cmd, &raw)
-	cmd.Flags().IntVarP(&n, "number", "n", 1, "print `N` messages; 0 means all")
-	cmd.Flags().StringVar(&id, "id", "", "the message with this `MSGID` (32 or 56 hex digits)")
-	cmd.Flags().Int64Var(&physical, "physical", 0, "the message at this `OFFSET` in the commit log")
-	return cmd
 }
 
 // printQueue prints the messages of a queue at the offsets from … end-1.
@@ -145,8 +137,5 @@ func (a *app) printQueue(ctx context.Context, s *store.Store, topic string, queu
 	if printed == 0 && damaged == 0 {
 		a.note("queue %s/%d has lost what was at offset %d", topic, queueID, from)
 	}
-	if printed == 0 || damaged > 0 {
-		return found()
-	}
-	return nil
+	return conclude(nil, printed == 0 || damaged > 0)
 }

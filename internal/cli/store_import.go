@@ -32,15 +32,9 @@ type importJSON struct {
 }
 
 func (a *app) storeImport() *cobra.Command {
-	var (
-		in, format string
-		keepTimes  bool
-		anyTopic   bool
-		first      int
-		cf         clientFlags
-	)
+	var cf clientFlags
 	cmd := &cobra.Command{
-		Use:   "import",
+		Use:   "import {DIR | --namesrv ADDR}",
 		Short: "Append exported messages",
 		Long: `Appends one message for each line of JSON, in the form that export writes and
 the other commands print with --json, for each object of a JSON array, or for
@@ -72,35 +66,38 @@ the command ends. One that was interrupted says how to go on.`,
 			"  gantry store import ./data --in messages.ndjson --from-line 120001\n" +
 			"  gantry store export ./dead --topic Orders --from -2h | gantry store import --namesrv 10.0.0.1:9876",
 	}
-	arguments(cmd, "DIR")
-	cmd.Use = "import {DIR | --namesrv ADDR}"
-	dirArgs := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if !cmd.Flags().Changed("namesrv") && cf.context == "" {
-			return dirArgs(cmd, args)
+			return wantArguments("DIR")(cmd, args)
 		}
 		if len(args) > 0 {
 			return usagef("messages go into DIR or, by --namesrv or --context, to servers")
 		}
 		return nil
 	}
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
-		if format != "" && format != msgtext.FormatJSON && format != msgtext.FormatCSV {
-			return usagef("--format %s is neither %s nor %s", format, msgtext.FormatJSON, msgtext.FormatCSV)
+	cf.add(cmd)
+	in := cmd.Flags().String("in", "", "`FILE` to read; default: the standard input")
+	format := cmd.Flags().String("format", "", "`FORMAT`: ndjson or csv; default: by the name and the beginning of the input")
+	keepTimes := cmd.Flags().Bool("keep-times", false, "keep the store times")
+	anyTopic := cmd.Flags().Bool("any-topic", false, "also store topics and queues that no broker serves, for a program that embeds the store")
+	first := cmd.Flags().Int("from-line", 1, "begin at this `LINE`; in a JSON array, at this object")
+	return runs(cmd, func(ctx context.Context, args []string) error {
+		if *format != "" && *format != msgtext.FormatJSON && *format != msgtext.FormatCSV {
+			return usagef("--format %s is neither %s nor %s", *format, msgtext.FormatJSON, msgtext.FormatCSV)
 		}
-		if first < 1 {
-			return usagef("--from-line %d is no line", first)
+		if *first < 1 {
+			return usagef("--from-line %d is no line", *first)
 		}
-		if keepTimes && len(args) == 0 {
+		if *keepTimes && len(args) == 0 {
 			return usagef("--keep-times is for DIR: servers give messages the current time")
 		}
-		if anyTopic && len(args) == 0 {
+		if *anyTopic && len(args) == 0 {
 			return usagef("--any-topic is for DIR: servers refuse such topics")
 		}
-		i := importer{a: a, keepTimes: keepTimes, anyTopic: anyTopic, meter: a.meter(), next: first, halves: make(map[message.PhysicalOffset]message.PhysicalOffset)}
+		i := importer{a: a, keepTimes: *keepTimes, anyTopic: *anyTopic, meter: a.meter(), next: *first, halves: make(map[message.PhysicalOffset]message.PhysicalOffset)}
 		open := func() io.ReadCloser { return a.input(ctx, "messages") }
-		if in != "" && in != "-" {
-			f, err := os.Open(in)
+		if *in != "" && *in != "-" {
+			f, err := os.Open(*in)
 			if err != nil {
 				return err
 			}
@@ -121,23 +118,23 @@ the command ends. One that was interrupted says how to go on.`,
 		} else if err := a.options(&o, args[0]); err != nil {
 			return err
 		}
-		if format == "" && isCSVName(in) {
-			format = msgtext.FormatCSV
+		if *format == "" && isCSVName(*in) {
+			*format = msgtext.FormatCSV
 		}
 		src := open()
 		defer src.Close()
 		// The header is read first: a file that is refused creates no store.
-		recs, err := msgtext.NewRecords(src, format, lineLimit(o.MaxMessageSize))
+		recs, err := msgtext.NewRecords(src, *format, lineLimit(o.MaxMessageSize))
 		if err != nil {
-			return fmt.Errorf("%s: %w", cmp.Or(in, "standard input"), err)
+			return fmt.Errorf("%s: %w", cmp.Or(*in, "standard input"), err)
 		}
 		for _, note := range recs.Notes {
 			a.note("%s", note)
 		}
-		i.unit, recs.Wanted = recs.Unit, first
+		i.unit, recs.Wanted = recs.Unit, *first
 		done := func() error { return nil }
 		if len(args) > 0 {
-			if keepTimes {
+			if *keepTimes {
 				o.Now = i.now
 			}
 			s, err := a.openToWrite(ctx, args[0], &o)
@@ -147,7 +144,7 @@ the command ends. One that was interrupted says how to go on.`,
 			done = s.Close
 			i.put = func(ctx context.Context, m *message.Ext) error { return i.store(ctx, s, m) }
 		}
-		err = records{recs}.each(ctx, src, first, func(r *record) error { return i.record(ctx, r) })
+		err = records{recs}.each(ctx, src, *first, func(r *record) error { return i.record(ctx, r) })
 		if errors.Is(err, msgtext.ErrEndless) { // to go on means to skip it
 			i.sum.Refused, i.next = i.sum.Refused+1, recs.Number()+1
 		}
@@ -157,31 +154,15 @@ the command ends. One that was interrupted says how to go on.`,
 			a.note("%s stored, %d refused before this; --from-line %d goes on", plural(i.sum.Stored, "message"), i.sum.Refused, i.next)
 			return unanswered(err)
 		}
-		if a.json {
-			err = a.printJSON(i.sum)
-		} else {
-			err = a.printf("%s stored, %d refused%s\n", plural(i.sum.Stored, "message"), i.sum.Refused, i.postponed())
-		}
-		if err == nil && i.sum.Refused > 0 {
-			err = found()
-		}
-		return err
+		err = a.report(i.sum, "%s stored, %d refused%s\n", plural(i.sum.Stored, "message"), i.sum.Refused, i.postponed())
+		return conclude(err, i.sum.Refused > 0)
 	})
-	cf.add(cmd)
-	cmd.Flags().StringVar(&in, "in", "", "`FILE` to read; default: the standard input")
-	cmd.Flags().StringVar(&format, "format", "", "`FORMAT`: ndjson or csv; default: by the name and the beginning of the input")
-	cmd.Flags().BoolVar(&keepTimes, "keep-times", false, "keep the store times")
-	cmd.Flags().BoolVar(&anyTopic, "any-topic", false, "also store topics and queues that no broker serves, for a program that embeds the store")
-	cmd.Flags().IntVar(&first, "from-line", 1, "begin at this `LINE`; in a JSON array, at this object")
-	return cmd
 }
 
 // lineLimit bounds one line, in bytes: a body and properties that need six
 // bytes in JSON for each of theirs, and the other fields.
 func lineLimit(maxBody int) int {
-	if maxBody == 0 {
-		maxBody = message.DefaultMaxMessageSize
-	}
+	maxBody = cmp.Or(maxBody, message.DefaultMaxMessageSize)
 	return int(min(6*(int64(maxBody)+message.MaxPropertiesSize)+64<<10, math.MaxInt32))
 }
 

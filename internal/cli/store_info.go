@@ -83,12 +83,8 @@ type indexJSON struct {
 
 // topicJSON is a line about a topic.
 type topicJSON struct {
-	Type     string `json:"type"`
-	Topic    string `json:"topic"`
-	Queues   int    `json:"queues"`
-	Messages int64  `json:"messages"`
-	Bytes    int64  `json:"bytes"` // of their records
-	Estimate bool   `json:"estimate,omitempty"`
+	Type string `json:"type"`
+	inspect.TopicSize
 }
 
 type queueJSON struct {
@@ -102,9 +98,8 @@ type queueJSON struct {
 }
 
 func (a *app) storeInfo() *cobra.Command {
-	var live, all bool
 	cmd := &cobra.Command{
-		Use:   "info",
+		Use:   "info DIR",
 		Short: "Show what is in a store",
 		Long: `Shows how much is in a store, from when to when, and whether it was stopped
 cleanly; then its files, which topics are large, and the offsets of the queues.
@@ -114,9 +109,10 @@ refer to, estimated where there are millions of them. Exits with 1 when the last
 stop was not clean.`,
 		Example: "  gantry store info ./data\n  gantry store info --live /var/rocketmq/store --json",
 	}
-	arguments(cmd, "DIR")
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
-		s, err := a.openToRead(ctx, args[0], live)
+	live := liveFlag(cmd)
+	all := cmd.Flags().Bool("all", false, "show all topics and queues, however many")
+	return runs(cmd, func(ctx context.Context, args []string) error {
+		s, err := a.openToRead(ctx, args[0], *live)
 		if err != nil {
 			return err
 		}
@@ -148,16 +144,10 @@ stop was not clean.`,
 		if a.json {
 			err = a.infoJSON(info, holder, waiting, topics)
 		} else {
-			err = a.infoText(info, holder, waiting, topics, all)
+			err = a.infoText(info, holder, waiting, topics, *all)
 		}
-		if err == nil && !info.Recovery.CleanStop && holder == "" {
-			err = found()
-		}
-		return err
+		return conclude(err, !info.Recovery.CleanStop && holder == "")
 	})
-	liveFlag(cmd, &live)
-	cmd.Flags().BoolVar(&all, "all", false, "show all topics and queues, however many")
-	return cmd
 }
 
 func lastWriter(info store.Info) string {
@@ -203,21 +193,14 @@ func (a *app) infoJSON(info store.Info, holder string, waiting waitingState, siz
 			filepath.Base(f.Path), f.Slots, f.Capacity, f.Entries, f.BeginTimestamp, f.EndTimestamp, int64(f.BeginOffset), int64(f.EndOffset),
 		})
 	}
-	if err := a.printJSON(out); err != nil {
-		return err
-	}
+	_ = a.printJSON(out)
 	for _, t := range sizes {
-		if err := a.printJSON(topicJSON{"topic", t.Topic, t.Queues, t.Messages, t.Bytes, t.Estimate}); err != nil {
-			return err
-		}
+		_ = a.printJSON(topicJSON{"topic", t})
 	}
 	for _, q := range info.Queues {
-		err := a.printJSON(queueJSON{"queue", q.Topic, q.QueueID, int64(q.MinOffset), int64(q.MaxOffset), int64(q.MaxOffset - q.MinOffset), q.Batch})
-		if err != nil {
-			return err
-		}
+		_ = a.printJSON(queueJSON{"queue", q.Topic, q.QueueID, int64(q.MinOffset), int64(q.MaxOffset), int64(q.MaxOffset - q.MinOffset), q.Batch})
 	}
-	return nil
+	return a.writeError()
 }
 
 func (a *app) infoText(info store.Info, holder string, waiting waitingState, sizes []inspect.TopicSize, all bool) error {
@@ -235,7 +218,7 @@ func (a *app) infoText(info store.Info, holder string, waiting waitingState, siz
 		state = a.paint(red, "not stopped cleanly")
 	}
 	fmt.Fprintf(&out, "%s: %s in %s of %s, %s, %s; %s\n", msgtext.Printable(info.Dir), plural(messages, "message"), plural(len(info.Queues), "queue"),
-		plural(topics, "topic"), humanize.IBytes(uint64(info.EndOffset-info.MinOffset)), span, state)
+		plural(topics, "topic"), bytesText(int64(info.EndOffset-info.MinOffset)), span, state)
 
 	w := tabwriter.NewWriter(&out, 0, 8, 2, ' ', 0)
 	row := func(name, format string, args ...any) {
@@ -265,8 +248,8 @@ func (a *app) infoText(info store.Info, holder string, waiting waitingState, siz
 		}
 		row("not served", "%s", it)
 	}
-	row("size", "%s on the disk, %s by the lengths of the files", humanize.IBytes(uint64(info.AllocatedBytes)), humanize.IBytes(uint64(info.Bytes)))
-	row("commit log", "positions %d to %d in %s of %s", info.MinOffset, info.EndOffset, plural(len(info.CommitLogFiles), "file"), humanize.IBytes(uint64(info.CommitLogFileSize)))
+	row("size", "%s on the disk, %s by the lengths of the files", bytesText(info.AllocatedBytes), bytesText(info.Bytes))
+	row("commit log", "positions %d to %d in %s of %s", info.MinOffset, info.EndOffset, plural(len(info.CommitLogFiles), "file"), bytesText(info.CommitLogFileSize))
 	row("consume queues", "files of %d bytes, %d units", info.ConsumeQueueFileSize, info.ConsumeQueueFileSize/20)
 	row("checkpoint", "log %s, queues %s, index %s", a.clock(info.Checkpoint.PhysicMsgTimestamp), a.clock(info.Checkpoint.LogicsMsgTimestamp), a.clock(info.Checkpoint.IndexMsgTimestamp))
 	for i, f := range info.IndexFiles {
@@ -296,7 +279,7 @@ func (a *app) infoText(info store.Info, holder string, waiting waitingState, siz
 		if scrubbed(c) {
 			until = "completed " + a.clock(c.Completed)
 		}
-		row("scrub", "begun %s, %s: %s of %s verified, %s", a.clock(c.Started), until, plural(c.Records, "record"), humanize.IBytes(uint64(c.Bytes)), plural(c.Findings, "finding"))
+		row("scrub", "begun %s, %s: %s of %s verified, %s", a.clock(c.Started), until, plural(c.Records, "record"), bytesText(c.Bytes), plural(c.Findings, "finding"))
 		if c.Findings > 0 {
 			row("scrub found", "%s", c.LastFinding)
 		}
@@ -333,7 +316,7 @@ func (a *app) topicTable(out *bytes.Buffer, sizes []inspect.TopicSize, all bool)
 		if t.Estimate {
 			about = "~"
 		}
-		fmt.Fprintf(w, "%s%s\t%.1f%%\t%s%s\t%d\t  %s\n", about, humanize.IBytes(uint64(max(t.Bytes, 0))), 100*float64(t.Bytes)/float64(max(total, 1)),
+		fmt.Fprintf(w, "%s%s\t%.1f%%\t%s%s\t%d\t  %s\n", about, bytesText(max(t.Bytes, 0)), 100*float64(t.Bytes)/float64(max(total, 1)),
 			about, humanize.Comma(t.Messages), t.Queues, a.fit(msgtext.Printable(t.Topic), 44))
 	}
 	w.Flush()

@@ -21,9 +21,8 @@ type offsetJSON struct {
 }
 
 func (a *app) storeOffset() *cobra.Command {
-	var live, upper bool
 	cmd := &cobra.Command{
-		Use:   offsetName,
+		Use:   offsetName + " DIR TOPIC QUEUE TIME",
 		Short: "Print the queue offset of a point in time",
 		Long: `Prints the offset of the first message stored at or after TIME, with --upper of
 the last one stored at or before it. When no message lies on that side, the
@@ -32,8 +31,9 @@ TIME is ms since 1970, RFC 3339, "2026-11-29 10:00:00", or -2h for two hours
 ago. Exits with 1 when the queue is unknown.`,
 		Example: "  gantry store offset ./data Orders 0 \"2026-11-29 10:00:00\"\n  gantry store offset ./data Orders 0 -2h --upper",
 	}
-	arguments(cmd, "DIR", "TOPIC", "QUEUE", "TIME")
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
+	live := liveFlag(cmd)
+	upper := cmd.Flags().Bool("upper", false, "the last message at or before TIME")
+	return runs(cmd, func(ctx context.Context, args []string) error {
 		queueID, err := queueArg(args[2])
 		if err != nil {
 			return err
@@ -42,27 +42,23 @@ ago. Exits with 1 when the queue is unknown.`,
 		if err != nil {
 			return usagef("TIME %v", err)
 		}
-		s, err := a.openToRead(ctx, args[0], live)
+		s, err := a.openToRead(ctx, args[0], *live)
 		if err != nil {
 			return err
 		}
 		defer s.Close()
 		bound := store.Lower
-		if upper {
+		if *upper {
 			bound = store.Upper
 		}
 		off, ok, err := s.OffsetByTime(args[1], queueID, ms, bound)
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case a.json:
-			return a.printJSON(offsetJSON{args[1], queueID, ms, int64(off), ok})
-		case !ok:
-			return a.printf("%d (no message on that side of %s)\n", off, msgtext.Clock(ms, a.now().Location()))
 		}
-		return a.printf("%d\n", off)
+		result := offsetJSON{args[1], queueID, ms, int64(off), ok}
+		if !ok {
+			return a.report(result, "%d (no message on that side of %s)\n", off, msgtext.Clock(ms, a.now().Location()))
+		}
+		return a.report(result, "%d\n", off)
 	})
-	liveFlag(cmd, &live)
-	cmd.Flags().BoolVar(&upper, "upper", false, "the last message at or before TIME")
-	return cmd
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,13 +29,8 @@ type putJSON struct {
 }
 
 func (a *app) storePut() *cobra.Command {
-	var (
-		queue            int32
-		tag, body        string
-		keys, properties []string
-	)
 	cmd := &cobra.Command{
-		Use:   "put",
+		Use:   "put DIR TOPIC",
 		Short: "Append one message, creating the store if need be",
 		Long: `Appends one message and prints where it was stored. The body is --body or what
 comes on the standard input. The message is on stable storage when the command
@@ -42,21 +38,26 @@ ends. A message with a DELAY or TIMER_… property waits for a broker to deliver
 it.`,
 		Example: "  gantry store put ./data Orders --tag new --key order-4711 --body hello\n  gantry store put ./data Orders < body.bin",
 	}
-	arguments(cmd, "DIR", "TOPIC")
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
-		props, err := putProperties(tag, keys, properties)
+	f := cmd.Flags()
+	queue := f.Int32("queue", 0, "queue `ID`")
+	tag := f.String("tag", "", "`TAG` (property TAGS)")
+	keys := f.StringArray("key", nil, "`KEY` (property KEYS); repeatable")
+	properties := f.StringArray("property", nil, "property as `NAME=VALUE`; repeatable")
+	body := f.String("body", "", "`TEXT` of the body; default: the standard input")
+	return runs(cmd, func(ctx context.Context, args []string) error {
+		props, err := putProperties(*tag, *keys, *properties)
 		if err != nil {
 			return err
 		}
-		if queue < 0 {
-			return usagef("--queue %d is negative", queue)
+		if *queue < 0 {
+			return usagef("--queue %d is negative", *queue)
 		}
 		o := store.Options{Timers: true}
 		if err := a.options(&o, args[0]); err != nil {
 			return err
 		}
 		m := message.Message{
-			Topic: args[1], QueueID: queue, BornTimestamp: a.now().UnixMilli(), Body: []byte(body),
+			Topic: args[1], QueueID: *queue, BornTimestamp: a.now().UnixMilli(), Body: []byte(*body),
 			BornHost: netip.MustParseAddrPort("127.0.0.1:0"), Properties: props,
 		}
 		if !cmd.Flags().Changed("body") {
@@ -72,21 +73,10 @@ it.`,
 		if err := errors.Join(err, s.Close()); err != nil {
 			return failed(err)
 		}
-		if a.json {
-			return a.printJSON(putJSON{
-				res.Topic, res.QueueID, int64(res.QueueOffset), int64(res.PhysicalOffset), res.Size, res.StoreTimestamp, res.MsgID(), store.PutOK.String(),
-			})
-		}
-		return a.printf("%s queue %d offset %d  stored %s  position %d  size %d  id %s\n", msgtext.Printable(res.Topic), res.QueueID, res.QueueOffset,
+		stored := putJSON{res.Topic, res.QueueID, int64(res.QueueOffset), int64(res.PhysicalOffset), res.Size, res.StoreTimestamp, res.MsgID(), store.PutOK.String()}
+		return a.report(stored, "%s queue %d offset %d  stored %s  position %d  size %d  id %s\n", msgtext.Printable(res.Topic), res.QueueID, res.QueueOffset,
 			msgtext.Clock(res.StoreTimestamp, a.now().Location()), res.PhysicalOffset, res.Size, res.MsgID())
 	})
-	f := cmd.Flags()
-	f.Int32Var(&queue, "queue", 0, "queue `ID`")
-	f.StringVar(&tag, "tag", "", "`TAG` (property TAGS)")
-	f.StringArrayVar(&keys, "key", nil, "`KEY` (property KEYS); repeatable")
-	f.StringArrayVar(&properties, "property", nil, "property as `NAME=VALUE`; repeatable")
-	f.StringVar(&body, "body", "", "`TEXT` of the body; default: the standard input")
-	return cmd
 }
 
 // putProperties joins what the flags say.
@@ -126,9 +116,7 @@ func putProperties(tag string, keys, pairs []string) (p message.Properties, err 
 // readBody reads the standard input, but not much more than a message can
 // hold: the store then refuses it with its reason.
 func (a *app) readBody(ctx context.Context, limit int) ([]byte, error) {
-	if limit == 0 {
-		limit = message.DefaultMaxMessageSize
-	}
+	limit = cmp.Or(limit, message.DefaultMaxMessageSize)
 	in := a.input(ctx, "the body")
 	defer in.Close()
 	body, err := io.ReadAll(io.LimitReader(in, int64(limit)+1))

@@ -18,13 +18,8 @@ import (
 // The objects that recover --dry-run prints: one for each queue, index file and
 // file that would change, then the summary.
 type queueChangeJSON struct {
-	Type      string `json:"type"`
-	Topic     string `json:"topic"`
-	QueueID   int32  `json:"queueId"`
-	Added     int64  `json:"addedUnits"`
-	Removed   int64  `json:"removedUnits"`
-	Changed   int64  `json:"changedUnits"`
-	MaxOffset int64  `json:"maxOffset"`
+	Type string `json:"type"`
+	repair.QueueChange
 }
 
 type indexChangeJSON struct {
@@ -62,9 +57,8 @@ type recoverJSON struct {
 }
 
 func (a *app) storeRecover() *cobra.Command {
-	var dryRun, quarantine, live bool
 	cmd := &cobra.Command{
-		Use:   "recover",
+		Use:   "recover DIR",
 		Short: "Show what opening a store would do to it",
 		Long: `Opening a store recovers it: a torn end of the log is cut, queues and index are
 brought into agreement with the log. With --dry-run all of that is done in
@@ -77,34 +71,26 @@ Where queues or index are made anew from a large log, they are in a temporary
 file (TMPDIR) meanwhile.`,
 		Example: "  gantry store recover --dry-run ./data\n  gantry store recover --dry-run --quarantine --json /var/rocketmq/store",
 	}
-	arguments(cmd, "DIR")
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
-		if !dryRun {
+	dryRun := cmd.Flags().Bool("dry-run", false, "only show it, in fact change nothing")
+	live := liveFlag(cmd)
+	quarantine := cmd.Flags().Bool("quarantine", false, "as if opened with the records behind damage to be set aside")
+	return runs(cmd, func(ctx context.Context, args []string) error {
+		if !*dryRun {
 			return usagef("--dry-run is missing: opening a store is what recovers it, this command only shows how")
 		}
-		o, err := a.readOptions(args[0], live)
+		o, err := a.readOptions(args[0], *live)
 		if err != nil {
 			return err
 		}
-		if quarantine {
+		if *quarantine {
 			o.Damage = store.QuarantineDamage
 		}
 		p, err := repair.Predict(ctx, args[0], o)
 		if err == nil {
 			err = a.printPrediction(p)
 		}
-		if err != nil {
-			return failed(err)
-		}
-		if p.Changes() {
-			return found()
-		}
-		return nil
+		return conclude(err, p.Changes())
 	})
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show it, in fact change nothing")
-	liveFlag(cmd, &live)
-	cmd.Flags().BoolVar(&quarantine, "quarantine", false, "as if opened with the records behind damage to be set aside")
-	return cmd
 }
 
 // toolOptions returns the options for repair and rebuild. It fails for a store
@@ -124,24 +110,16 @@ func (a *app) printPrediction(p repair.Prediction) error {
 	r := p.Recovery
 	if a.json {
 		for _, q := range p.Queues {
-			if err := a.printJSON(queueChangeJSON{"queue", q.Topic, q.QueueID, q.Added, q.Removed, q.Changed, q.MaxOffset}); err != nil {
-				return err
-			}
+			_ = a.printJSON(queueChangeJSON{"queue", q})
 		}
 		for _, x := range p.Index {
-			if err := a.printJSON(indexChangeJSON{"indexFile", x.File, x.Before, x.After}); err != nil {
-				return err
-			}
+			_ = a.printJSON(indexChangeJSON{"indexFile", x.File, x.Before, x.After})
 		}
 		for _, f := range p.Removed {
-			if err := a.printJSON(fileChangeJSON{"file", f, "removed"}); err != nil {
-				return err
-			}
+			_ = a.printJSON(fileChangeJSON{"file", f, "removed"})
 		}
 		for _, f := range p.Created {
-			if err := a.printJSON(fileChangeJSON{"file", f, "created"}); err != nil {
-				return err
-			}
+			_ = a.printJSON(fileChangeJSON{"file", f, "created"})
 		}
 		sum := recoverJSON{
 			Type: "summary", Changes: p.Changes(), CleanStop: r.CleanStop, ForeignWriter: r.ForeignWriter,

@@ -15,31 +15,16 @@ import (
 
 // repairJSON is the last object that repair prints, behind the events.
 type repairJSON struct {
-	Type              string `json:"type"`
-	Out               string `json:"out"`
-	Kept              bool   `json:"kept"` // nothing was lost
-	Messages          int64  `json:"messages"`
-	Units             int64  `json:"units"`
-	LostMessages      int64  `json:"lostMessages"`
-	Placeholders      int64  `json:"placeholders"`
-	Damaged           int    `json:"damagedRanges"`
-	DamagedBytes      int64  `json:"damagedBytes"`
-	TailBytes         int64  `json:"tailBytes"`
-	BehindEnd         int64  `json:"messagesBehindEnd"`
-	Corrected         int64  `json:"correctedRecords"`
-	Misplaced         int64  `json:"misplacedRecords"`
-	LostProperties    int64  `json:"recordsWithLostProperties,omitempty"`
-	ChecksumsAdded    int64  `json:"checksumsAdded"`
-	Unreadable        int    `json:"unreadablePlaces"`
-	LeftOut           int    `json:"filesLeftOut"`
-	MinPhysicalOffset int64  `json:"minPhysicalOffset"`
-	MaxPhysicalOffset int64  `json:"maxPhysicalOffset"`
+	Type string `json:"type"`
+	Out  string `json:"out"`
+	Kept bool   `json:"kept"` // nothing was lost
+	repair.Summary
 }
 
 func (a *app) storeRepair() *cobra.Command {
-	var out, lost string
+	var ro repair.Options
 	cmd := &cobra.Command{
-		Use:   "repair",
+		Use:   "repair DIR",
 		Short: "Make a healthy copy of a damaged store",
 		Long: `Copies a store that may be damaged in any way into a new directory, and keeps
 every intact record at its position in the log, so that message ids and queue
@@ -55,78 +40,58 @@ Gantry skips, or the place of an empty message with the property
 Exits with 1 when something could not be kept.`,
 		Example: "  gantry store repair ./data --out ./repaired\n  gantry store repair /var/rocketmq/store --out /var/rocketmq/new --lost placeholder",
 	}
-	arguments(cmd, "DIR")
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
-		ro := repair.Options{Dir: args[0], Out: out}
-		switch lost {
+	newStoreFlag(cmd, &ro.Out)
+	lost := cmd.Flags().String("lost", "gap", "what the queue offset of a lost message becomes: gap or placeholder")
+	return runs(cmd, func(ctx context.Context, args []string) error {
+		ro.Dir = args[0]
+		switch *lost {
 		case "gap":
 		case "placeholder":
 			ro.Lost = repair.LostPlaceholder
 		default:
-			return usagef("--lost %s: must be gap or placeholder", lost)
+			return usagef("--lost %s: must be gap or placeholder", *lost)
 		}
-		if out == "" {
+		if ro.Out == "" {
 			return usagef("--out is missing: a repair makes a copy and leaves the store as it is")
 		}
 		var err error
 		if ro.Store, err = a.toolOptions(args[0]); err != nil {
 			return err
 		}
-		p := a.eventPrinter()
+		p := &eventPrinter{a: a}
 		ro.Event = p.event
 		sum, err := repair.Repair(ctx, ro)
 		if err != nil {
 			return err
 		}
-		if err := a.printRepair(out, sum, p); err != nil {
-			return failed(err)
-		}
-		if !sum.Kept() {
-			return found()
-		}
-		return nil
+		return conclude(a.printRepair(ro.Out, sum, p), !sum.Kept())
 	})
-	cmd.Flags().StringVar(&out, "out", "", "the new store, a `directory` that does not exist or is empty")
-	cmd.Flags().StringVar(&lost, "lost", "gap", "what the queue offset of a lost message becomes: gap or placeholder")
-	_ = cmd.MarkFlagDirname("out") // the flag exists
-	return cmd
 }
 
 func (a *app) printRepair(out string, s repair.Summary, p *eventPrinter) error {
-	if a.json {
-		return a.printJSON(repairJSON{
-			"summary", out, s.Kept(), s.Messages, s.Units, s.LostMessages, s.Placeholders, s.Damaged, s.DamagedBytes, s.TailBytes, s.BehindEnd,
-			s.Corrected, s.Misplaced, s.LostProperties, s.ChecksumsAdded, s.Unreadable, s.LeftOut, int64(s.MinOffset), int64(s.EndOffset),
-		})
-	}
 	var bad []string
 	for _, x := range []struct {
-		n    int64
-		what string
+		n          int64
+		what, more string
 	}{
-		{int64(s.Damaged), "damaged place"}, {s.LostMessages, "lost message"}, {s.Misplaced, "record without a place"},
-		{s.BehindEnd, "queue unit"}, {int64(s.Unreadable), "unreadable place"},
+		{int64(s.Damaged), "damaged place", ""},
+		{s.LostMessages, "lost message", ""},
+		{s.Misplaced, "record without a place", ""},
+		{s.BehindEnd, "queue unit", " behind the end of the log"},
+		{int64(s.Unreadable), "unreadable place", ""},
+		{s.LostProperties, "message", " with lost properties (verify the old store for what is known of them)"},
+		{s.TailBytes, "byte", " cut behind the end of the log"},
 	} {
-		switch {
-		case x.n == 0:
-		case x.what == "queue unit":
-			bad = append(bad, plural(x.n, x.what)+" behind the end of the log")
-		default:
-			bad = append(bad, plural(x.n, x.what))
+		if x.n != 0 {
+			bad = append(bad, plural(x.n, x.what)+x.more)
 		}
-	}
-	if s.LostProperties > 0 {
-		bad = append(bad, plural(s.LostProperties, "message")+" with lost properties (verify the old store for what is known of them)")
-	}
-	if s.TailBytes > 0 {
-		bad = append(bad, fmt.Sprintf("%s cut behind the end of the log", plural(s.TailBytes, "byte")))
 	}
 	text := "Nothing was lost"
 	if len(bad) > 0 {
 		text = strings.ToUpper(bad[0][:1]) + strings.Join(bad, ", ")[1:]
 	}
 	text = fmt.Sprintf("%s; %s in %s.\n", text, plural(s.Messages, "message"), out)
-	return a.printf("%s%s", text, p.text(fmt.Sprintf(", all of them in %s/quarantine/report.ndjson", out)))
+	return a.report(repairJSON{"summary", out, s.Kept(), s}, "%s%s", text, p.text(fmt.Sprintf(", all of them in %s/quarantine/report.ndjson", out)))
 }
 
 // eventPrinter prints the events of a repair or rebuild. JSON is printed at
@@ -140,8 +105,6 @@ type eventPrinter struct {
 
 // maxEventLines bounds the events that are printed as text.
 const maxEventLines = 30
-
-func (a *app) eventPrinter() *eventPrinter { return &eventPrinter{a: a} }
 
 func (p *eventPrinter) event(e repair.Event) {
 	if p.a.json {

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -55,9 +54,8 @@ type summaryJSON struct {
 }
 
 func (a *app) storeVerify() *cobra.Command {
-	var quick, deep, live bool
 	cmd := &cobra.Command{
-		Use:   "verify",
+		Use:   "verify DIR",
 		Short: "Check a store directory against the format's invariants",
 		Long: `Reads every record, queue unit and index entry and compares them with each
 other. The first line is the verdict; then comes each finding, with file and
@@ -67,12 +65,14 @@ does not lead to, and looks into batches. It works on directories that cannot be
 opened, and changes nothing. Exits with 1 when a finding has severity error.`,
 		Example: "  gantry store verify ./data\n  gantry store verify --quick --json /var/rocketmq/store",
 	}
-	arguments(cmd, "DIR")
-	cmd.RunE = run(func(ctx context.Context, args []string) error {
-		if quick && deep {
+	live := liveFlag(cmd)
+	quick := cmd.Flags().Bool("quick", false, "names, lengths, headers and ends only")
+	deep := cmd.Flags().Bool("deep", false, "also look for every key of every message")
+	return runs(cmd, func(ctx context.Context, args []string) error {
+		if *quick && *deep {
 			return usagef("--quick and --deep exclude each other")
 		}
-		o, err := a.readOptions(args[0], live)
+		o, err := a.readOptions(args[0], *live)
 		if err != nil {
 			return err
 		}
@@ -81,9 +81,9 @@ opened, and changes nothing. Exits with 1 when a finding has severity error.`,
 		}
 		co := checkOptions(o, filepath.Clean(args[0]))
 		switch {
-		case quick:
+		case *quick:
 			co.Level = check.Quick
-		case deep:
+		case *deep:
 			co.Level = check.Deep
 		}
 		ctx, cancel := context.WithCancelCause(ctx)
@@ -105,7 +105,7 @@ opened, and changes nothing. Exits with 1 when a finding has severity error.`,
 			err = ctx.Err()
 		}
 		if err == nil {
-			err = a.printVerdict(sum, list, quick)
+			err = a.printVerdict(sum, list, *quick)
 		} else if cause := context.Cause(ctx); cause != nil {
 			err = cause
 			if !a.json && len(list) > 0 {
@@ -113,18 +113,8 @@ opened, and changes nothing. Exits with 1 when a finding has severity error.`,
 				err = errors.Join(err, a.printFindings(list))
 			}
 		}
-		if err != nil {
-			return failed(err)
-		}
-		if sum.Errors > 0 {
-			return found()
-		}
-		return nil
+		return conclude(err, sum.Errors > 0)
 	})
-	liveFlag(cmd, &live)
-	cmd.Flags().BoolVar(&quick, "quick", false, "names, lengths, headers and ends only")
-	cmd.Flags().BoolVar(&deep, "deep", false, "also look for every key of every message")
-	return cmd
 }
 
 // unservedFindings returns a warning for each reason that a broker would give
@@ -230,11 +220,9 @@ func (a *app) printVerdict(s check.Summary, list []check.Finding, quick bool) er
 		messages = "at a quick look, which does not count messages" // of the last file only
 	}
 	read := fmt.Sprintf("%s, %s, %s, %s, %s read", messages, plural(s.Units, "queue unit"),
-		plural(s.IndexEntries, "index entry"), plural(s.Files, "file"), humanize.IBytes(uint64(s.Bytes)))
+		plural(s.IndexEntries, "index entry"), plural(s.Files, "file"), bytesText(s.Bytes))
 	if s.Errors+s.Warnings == 0 {
-		if err := a.printf("%s: %s\n", a.paint(green, "OK"), read); err != nil {
-			return err
-		}
+		_ = a.printf("%s: %s\n", a.paint(green, "OK"), read)
 		return a.printFindings(list)
 	}
 	worst := yellow
@@ -248,9 +236,7 @@ func (a *app) printVerdict(s check.Summary, list []check.Finding, quick bool) er
 	if m := mends(list); m != "" {
 		verdict += "; " + m + " can mend it"
 	}
-	if err := a.printf("%s\n%s\n", a.paint(worst, verdict), read); err != nil {
-		return err
-	}
+	_ = a.printf("%s\n%s\n", a.paint(worst, verdict), read)
 	return a.printFindings(list)
 }
 

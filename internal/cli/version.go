@@ -17,17 +17,13 @@ type versionJSON struct {
 }
 
 func (a *app) version() *cobra.Command {
-	return &cobra.Command{
+	return runs(&cobra.Command{
 		Use:     "version",
 		Short:   "Print the version",
 		Long:    "Prints the version of gantry; with --json also that of Go, and the platform.",
 		Example: "  gantry version --json",
 		Args:    cobra.NoArgs,
-		RunE: run(func(context.Context, []string) error {
-			if a.json {
-				return a.printJSON(versionJSON{release.Own(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH})
-			}
-			return a.printf("gantry %s\n", release.Own())
-		}),
-	}
+	}, func(context.Context, []string) error {
+		return a.report(versionJSON{release.Own(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}, "gantry %s\n", release.Own())
+	})
 }

@@ -38,26 +38,28 @@ type RestoreOptions struct {
 
 // Restored describes a restored store.
 type Restored struct {
-	Tables           *Point // the restore point from which they are
-	Time             int64  // of the moment, in ms
-	LogStart, LogEnd int64
-	Messages, Queues int64
+	Tables   *Point `json:"-"` // the restore point from which they are
+	Time     int64  `json:"-"` // of the moment, in ms
+	LogStart int64  `json:"minPhysicalOffset"`
+	LogEnd   int64  `json:"maxPhysicalOffset"`
+	Messages int64  `json:"messages"`
+	Queues   int64  `json:"queues"`
 	// Damage lists what the verification has found. The store that was copied had it too.
-	Damage []string
+	Damage []string `json:"damage,omitempty"`
 	// Archived counts the messages that were written to the archive. Some are in the log too.
-	Archived int64
+	Archived int64 `json:"archivedMessages,omitempty"`
 	// ArchiveDir is where they are, or "" if no topic has got an archive.
-	ArchiveDir string
+	ArchiveDir string `json:"-"`
 	// Lacks names the archived messages that the back-up does not have.
-	Lacks []string
-	// Holes names what is lost because objects of the back-up are missing or damaged. The store has the rest.
-	Holes []string
-	// CanContinue says that the restore has failed, and has left its work for the next call.
-	CanContinue bool
+	Lacks []string `json:"lacks,omitempty"`
 	// Shared are the topics that read the original's archive, as it is then.
-	Shared []string
+	Shared []string `json:"sharedTopics,omitempty"`
 	// Unconfigured are the topics that were created and deleted between two restore points, so that none has their settings.
-	Unconfigured []string
+	Unconfigured []string `json:"unconfiguredTopics,omitempty"`
+	// Holes names what is lost because objects of the back-up are missing or damaged. The store has the rest.
+	Holes []string `json:"holes,omitempty"`
+	// CanContinue says that the restore has failed, and has left its work for the next call.
+	CanContinue bool `json:"-"`
 }
 
 // Restore makes a store, and verifies it. After an error or a crash there is no directory Out, unless

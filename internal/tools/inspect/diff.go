@@ -17,15 +17,17 @@ import (
 
 // Difference is something that two stores, A and B, do not have in common.
 type Difference struct {
-	Part string // PartLog, PartQueue or PartIndex
-	File string // relative to both stores, or the queue's folder
+	Part string `json:"part"` // PartLog, PartQueue or PartIndex
+	File string `json:"file"` // relative to both stores, or the queue's folder
 	// Offset is where it begins: a position in the log, an offset in the
 	// queue, for the index the position of the message.
-	Offset int64
+	Offset int64 `json:"offset"`
 	// OnlyA and OnlyB are how many messages, units or entries only one of them
 	// has, Differ how many both have but not alike; of the log, pages of 4 KiB.
-	OnlyA, OnlyB, Differ int64
-	Detail               string
+	OnlyA  int64  `json:"onlyFirst"`
+	OnlyB  int64  `json:"onlySecond"`
+	Differ int64  `json:"differ"`
+	Detail string `json:"detail"`
 }
 
 // The parts of a store that are compared.
@@ -43,14 +45,15 @@ type DiffOptions struct {
 
 // DiffResult is what was compared.
 type DiffResult struct {
-	LogBytes     int64 // in both
-	Queues       int64
-	Units        int64
-	IndexEntries int64
-	Differences  int64
+	Differences  int64 `json:"differences"`
+	LogBytes     int64 `json:"logBytes"` // in both
+	Queues       int64 `json:"queues"`
+	Units        int64 `json:"units"`
+	IndexEntries int64 `json:"indexEntries"`
 	// OnlyA and OnlyB are the messages that only one log has, because it
 	// begins earlier or ends later, or that differ.
-	OnlyA, OnlyB int64
+	OnlyA int64 `json:"messagesOnlyFirst"`
+	OnlyB int64 `json:"messagesOnlySecond"`
 }
 
 // differ is a comparison.

@@ -10,11 +10,11 @@ import (
 
 // TopicSize is how much of a log belongs to a topic, by its consume queues.
 type TopicSize struct {
-	Topic    string
-	Queues   int
-	Messages int64 // units that point into the log
-	Bytes    int64 // of their records
-	Estimate bool  // only a sample of the units was looked at
+	Topic    string `json:"topic"`
+	Queues   int    `json:"queues"`
+	Messages int64  `json:"messages"`           // units that point into the log
+	Bytes    int64  `json:"bytes"`              // of their records
+	Estimate bool   `json:"estimate,omitempty"` // only a sample of the units was looked at
 }
 
 // maxSized is how many units are read to learn the sizes of topics; where there

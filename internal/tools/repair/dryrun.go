@@ -44,12 +44,12 @@ type Prediction struct {
 
 // QueueChange is what would happen to one consume queue.
 type QueueChange struct {
-	Topic     string
-	QueueID   int32
-	Added     int64 // units for messages that had none
-	Removed   int64 // units that would be removed
-	Changed   int64 // units that would be replaced
-	MaxOffset int64 // afterwards; 0 for a queue that is gone
+	Topic     string `json:"topic"`
+	QueueID   int32  `json:"queueId"`
+	Added     int64  `json:"addedUnits"`   // units for messages that had none
+	Removed   int64  `json:"removedUnits"` // units that would be removed
+	Changed   int64  `json:"changedUnits"` // units that would be replaced
+	MaxOffset int64  `json:"maxOffset"`    // afterwards; 0 for a queue that is gone
 }
 
 // IndexChange is what would happen to one index file.

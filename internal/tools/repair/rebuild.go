@@ -41,14 +41,14 @@ type RebuildOptions struct {
 
 // RebuildSummary is how a rebuild turned out.
 type RebuildSummary struct {
-	Messages     int64 // in the log
-	Units        int64 // made
-	Queues       int64 // with units, of those that were made
-	IndexFiles   int
-	IndexEntries int64
-	Misplaced    int64 // records that got no unit
-	MinOffset    message.PhysicalOffset
-	EndOffset    message.PhysicalOffset
+	Messages     int64                  `json:"messages"` // in the log
+	Queues       int64                  `json:"queues"`   // with units, of those that were made
+	Units        int64                  `json:"units"`    // made
+	IndexFiles   int                    `json:"indexFiles"`
+	IndexEntries int64                  `json:"indexEntries"`
+	Misplaced    int64                  `json:"misplacedRecords"` // records that got no unit
+	MinOffset    message.PhysicalOffset `json:"minPhysicalOffset"`
+	EndOffset    message.PhysicalOffset `json:"maxPhysicalOffset"`
 }
 
 // Names of a rebuild in place, below the store.

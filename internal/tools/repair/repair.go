@@ -46,22 +46,22 @@ type Options struct {
 
 // Summary is how a repair turned out.
 type Summary struct {
-	Messages       int64 // in the new log
-	Units          int64 // of its queues, those for lost messages not counted
-	LostMessages   int64 // queue offsets without a message
-	Placeholders   int64 // of them, those with an empty message
-	Damaged        int   // ranges of the log
-	DamagedBytes   int64
-	TailBytes      int64 // behind the end of the log
-	BehindEnd      int64 // messages that queues have behind the end of the log
-	Corrected      int64
-	Misplaced      int64
-	LostProperties int64 // records that are kept with zeros in place of properties
-	ChecksumsAdded int64 // records without a body CRC got one
-	Unreadable     int   // places
-	LeftOut        int   // files
-	MinOffset      message.PhysicalOffset
-	EndOffset      message.PhysicalOffset
+	Messages       int64                  `json:"messages"`      // in the new log
+	Units          int64                  `json:"units"`         // of its queues, those for lost messages not counted
+	LostMessages   int64                  `json:"lostMessages"`  // queue offsets without a message
+	Placeholders   int64                  `json:"placeholders"`  // of them, those with an empty message
+	Damaged        int                    `json:"damagedRanges"` // ranges of the log
+	DamagedBytes   int64                  `json:"damagedBytes"`
+	TailBytes      int64                  `json:"tailBytes"`         // behind the end of the log
+	BehindEnd      int64                  `json:"messagesBehindEnd"` // messages that queues have behind the end of the log
+	Corrected      int64                  `json:"correctedRecords"`
+	Misplaced      int64                  `json:"misplacedRecords"`
+	LostProperties int64                  `json:"recordsWithLostProperties,omitempty"` // records that are kept with zeros in place of properties
+	ChecksumsAdded int64                  `json:"checksumsAdded"`                      // records without a body CRC got one
+	Unreadable     int                    `json:"unreadablePlaces"`                    // places
+	LeftOut        int                    `json:"filesLeftOut"`                        // files
+	MinOffset      message.PhysicalOffset `json:"minPhysicalOffset"`
+	EndOffset      message.PhysicalOffset `json:"maxPhysicalOffset"`
 }
 
 // Kept reports whether nothing was lost.
