@@ -59,7 +59,7 @@ func (c *archiveUploader) follow(ctx context.Context, b *Backup, head *Point) er
 	case head != nil && c.job != nil && head.Uploading == c.job.name: // the response was lost
 	default:
 		cat, err := b.catalogOf(ctx, head)
-		if err != nil && !errors.Is(err, base.ErrCorrupt) { // without a catalog, every queue is uploaded again
+		if err != nil && !isDamage(err) { // without a catalog, every queue is uploaded again
 			return err
 		}
 		c.abandon()

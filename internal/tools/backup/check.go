@@ -70,7 +70,7 @@ func (k *pointCheck) found(detail string) {
 
 // judge notes damage, and returns any other error.
 func (k *pointCheck) judge(err error) error {
-	if errors.Is(err, base.ErrCorrupt) {
+	if isDamage(err) {
 		k.found(err.Error())
 		return nil
 	}
@@ -88,7 +88,7 @@ func (k *pointCheck) run(ctx context.Context) error {
 	}
 	before, err := k.Point(ctx, k.number-1)
 	switch {
-	case err != nil && !errors.Is(err, objects.ErrNotFound) && !errors.Is(err, base.ErrCorrupt):
+	case err != nil && !isLost(err):
 		return err
 	case err != nil:
 		before = nil

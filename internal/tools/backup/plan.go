@@ -36,17 +36,15 @@ func planOf(c *Point) *plan {
 func (p *plan) logEnd() int64 { return p.spans[len(p.spans)-1].to }
 
 func (b *Backup) plan(ctx context.Context, o RestoreOptions) (*plan, error) {
-	var c *Point
-	var err error
 	switch {
 	case o.Time != 0:
 		return b.planTime(ctx, o.Time, o.Store.Now())
-	case o.Number != 0:
-		if c, err = b.Point(ctx, o.Number); errors.Is(err, objects.ErrNotFound) {
-			return nil, fmt.Errorf("%w: %s has no restore point %d", ErrNotCovered, b, o.Number)
-		}
-	default:
+	case o.Number == 0:
 		return b.planNewest(ctx)
+	}
+	c, err := b.Point(ctx, o.Number)
+	if errors.Is(err, objects.ErrNotFound) {
+		err = fmt.Errorf("%w: %s has no restore point %d", ErrNotCovered, b, o.Number)
 	}
 	if err != nil {
 		return nil, err

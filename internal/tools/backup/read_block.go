@@ -2,12 +2,10 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"io"
 	"slices"
 	"sync"
 
-	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
@@ -70,7 +68,7 @@ func (u *pointUpload) read(ctx context.Context, buf *blockBuffers, from, to, bou
 	}
 	if u.head != nil && damage[0].From < u.shared && from < u.shared {
 		_, err := u.logOf(ctx, u.head).ReadAt(buf.content[:min(to, u.shared)-from], from)
-		if err != nil && !errors.Is(err, base.ErrCorrupt) {
+		if err != nil && !isDamage(err) {
 			return 0, err
 		}
 	}

@@ -271,12 +271,7 @@ type pointUpload struct {
 }
 
 func (u *pointUpload) create(ctx context.Context, name string, data []byte) error {
-	if err := u.objects.Create(ctx, name, data); err != nil {
-		return err
-	}
-	u.objectCount.Add(1)
-	u.byteCount.Add(int64(len(data)))
-	return nil
+	return counted{u.objects, &u.objectCount, &u.byteCount}.Create(ctx, name, data)
 }
 
 // blocks sets the draft's runs: head's as far as its log is shared, and then the writer's own.
@@ -437,7 +432,7 @@ func (u *pointUpload) checkNumber(ctx context.Context) error {
 	// The restore point is the newest and has no predecessor, so somebody has emptied the location, or has
 	// pruned up to this restore point just now. Only in the latter case are its objects there.
 	for _, t := range u.Tables {
-		if _, err := u.readPart(ctx, t.Frame, t.Length); errors.Is(err, base.ErrCorrupt) {
+		if _, err := u.readPart(ctx, t.Frame, t.Length); isDamage(err) {
 			return cmp.Or(u.objects.Delete(ctx, manifestName(u.Number)), fmt.Errorf("the back-up has been deleted, and begins anew: %w", err))
 		} else if err != nil {
 			return err

@@ -64,21 +64,7 @@ type conversion struct {
 	log    *logWriter
 }
 
-// Survey reports what can be said about the first source without reading its log. It takes no lock.
-func Survey(ctx context.Context, o Options) (*Report, error) {
-	report := &Report{accept: o.Accept}
-	sources, err := openSources(o.withDefaults(), report)
-	if err != nil {
-		return report, err
-	}
-	c, err := survey(ctx, sources[0], o.Out)
-	if err == nil {
-		c.rocks.close()
-	}
-	return report, err
-}
-
-// survey begins the report. The caller closes the databases.
+// survey begins the report.
 func survey(ctx context.Context, src *source, out string) (_ *conversion, err error) {
 	c := &conversion{source: src}
 	c.report.Source, c.report.Bytes = src.dir, src.plain.used(src.fs)+src.entries.used(src.fs)
@@ -130,7 +116,6 @@ func run(ctx context.Context, o Options, report *Report) error {
 	if err != nil {
 		return err
 	}
-	defer c.rocks.close()
 	if len(report.Parts) == 0 {
 		return fmt.Errorf("%s: %w", src.dir, ErrOrdinary)
 	}

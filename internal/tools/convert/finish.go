@@ -19,9 +19,14 @@ func (c *conversion) newStoreOptions() store.Options {
 	return outdir.StoreOptions(c.store, c.fileSize(), c.log.lastTime)
 }
 
-// amend appends the records that stand for state in the databases.
+// amend appends the records that stand for open transactions and popped messages in the databases.
 func (c *conversion) amend(ctx context.Context, dir string) error {
-	return outdir.WithStore(ctx, dir, c.newStoreOptions(), func(s *store.Store) error { return c.rocks.amend(ctx, dir, s) })
+	return outdir.WithStore(ctx, dir, c.newStoreOptions(), func(s *store.Store) error {
+		if err := c.rocks.transactions.appendHalves(ctx, s); err != nil {
+			return err
+		}
+		return c.rocks.appendCheckpoints(ctx, s)
+	})
 }
 
 func (c *conversion) buildTimerWheel(ctx context.Context, dir string) error {

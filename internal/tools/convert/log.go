@@ -91,8 +91,9 @@ func (p *logPass) run(ctx context.Context) error {
 	}
 	p.store.Progress(store.Progress{Step: p.step, Done: p.total, Total: p.total, Unit: "bytes"})
 	expired := p.queues.finish(p.end)
-	if err := p.rocks.endOfLog(); err != nil || p.deriver == nil {
-		return err
+	p.rocks.endOfLog()
+	if p.deriver == nil {
+		return nil
 	}
 	for _, q := range expired {
 		u := derive.Unit{Physical: q.old.last, Size: message.MinRecordSize, Base: q.old.next - 1, Count: 1, StoreTime: 1}
@@ -206,9 +207,7 @@ func (p *logPass) take(v *message.View, index int64, sealed bool) error {
 		p.reported = done
 		p.store.Progress(store.Progress{Step: p.step, Done: min(done, p.total), Total: p.total, Unit: "bytes"})
 	}
-	if err := p.rocks.record(v, old); err != nil {
-		return err
-	}
+	p.rocks.record(v, old)
 	if err := p.log.append(v); err != nil || p.deriver == nil {
 		return err
 	}

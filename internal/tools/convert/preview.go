@@ -7,8 +7,9 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/overlayfs"
 )
 
-// Preview is Survey, and also returns a view of the source in which config/ has the
-// tables that a conversion would write. What is written to the view does not reach the source.
+// Preview reports what can be said about the first source without reading its log, and takes no lock.
+// It also returns a view of the source in which config/ has the tables that a conversion would write.
+// What is written to the view does not reach the source.
 func Preview(ctx context.Context, o Options) (*Report, vfs.FS, error) {
 	o = o.withDefaults()
 	report, view := &Report{accept: o.Accept}, overlayfs.New(o.Store.FS)
@@ -20,7 +21,6 @@ func Preview(ctx context.Context, o Options) (*Report, vfs.FS, error) {
 	if err != nil {
 		return report, view, err
 	}
-	defer c.rocks.close()
 	if report.QueuedTopics, err = c.rocks.queuedTopics(ctx); err != nil {
 		return report, view, err
 	}

@@ -18,7 +18,7 @@ type Report struct {
 	Parts   []Part   `json:"parts"`             // none: the source needs no conversion
 
 	Messages int64   `json:"messages"` // records in the new log
-	Bytes    int64   `json:"bytes"`    // of those records; Survey estimates them
+	Bytes    int64   `json:"bytes"`    // of those records; Preview estimates them
 	Queues   int64   `json:"queues"`
 	Carried  []Count `json:"carried,omitempty"`
 	// AfterCommitted counts DLedger's entries after the last index that is known to be committed.

@@ -102,15 +102,15 @@ func (r *rocks) openDatabases(ctx context.Context) error {
 		}
 		known = append(known, kind.path)
 	}
-	entries, err := list(r.fs, filepath.Join(r.dir, rocksConfigDir))
-	for _, e := range entries {
+	l := lister{fs: r.fs}
+	for _, e := range l.list(filepath.Join(r.dir, rocksConfigDir)) {
 		if name := path.Join(rocksConfigDir, e.Name); e.IsDir() && !slices.Contains(known, name) {
 			if err := r.openDatabase(ctx, rocksKind{path: name}); err != nil {
 				return err
 			}
 		}
 	}
-	return err
+	return l.err
 }
 
 // openDatabase adds a database if it has live keys. Brokers also create some that they do not use.
@@ -174,22 +174,20 @@ func (r *rocks) scan(ctx context.Context, database, family string, fn func(key, 
 }
 
 // record takes the next record of the log. v has its new position, and old is that in the source.
-func (r *rocks) record(v *message.View, old message.PhysicalOffset) error {
+func (r *rocks) record(v *message.View, old message.PhysicalOffset) {
 	r.hasLightQueues = r.hasLightQueues || r.config.offsets != nil && v.HasLightQueues()
 	r.pops.noteCluster(v)
 	r.transactions.record(v, old)
-	return nil
 }
 
 // endOfLog reports what only the whole log can tell.
-func (r *rocks) endOfLog() error {
+func (r *rocks) endOfLog() {
 	r.reportTransactions()
 	r.nameReviveTopic()
 	if r.transactions.inLog {
 		r.config.ensureTopic(RocksHalfTopic, 1)
 		r.config.ensureTopic(rocksOpTopic, 1)
 	}
-	return nil
 }
 
 // writeConfig writes topics, groups, offsets and users into the new store in dir.
@@ -200,17 +198,6 @@ func (r *rocks) writeConfig(_ context.Context, dir string) error {
 	}
 	return r.users.Save(r.fs, dir)
 }
-
-// amend appends the records that stand for open transactions and popped messages.
-func (r *rocks) amend(ctx context.Context, _ string, s *store.Store) error {
-	if err := r.transactions.appendHalves(ctx, s); err != nil {
-		return err
-	}
-	return r.appendCheckpoints(ctx, s)
-}
-
-// close frees the tables. The databases hold no file between scans.
-func (r *rocks) close() { r.config = rocksConfig{} }
 
 // says reports whether the source's broker.conf is known to give a setting this value.
 func (r *rocks) says(name, value string) bool {

@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -208,25 +209,16 @@ func (l *logFiles) used(fsys vfs.FS) int64 {
 	return 0
 }
 
-// list returns the entries of a directory, which may be missing.
-func list(fsys vfs.FS, dir string) ([]vfs.Entry, error) {
-	entries, err := fsys.List(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return entries, err
-}
-
-// lister is list for callers that take no error. It keeps the first one.
+// A lister lists directories, which may be missing, and keeps its first error.
 type lister struct {
 	fs  vfs.FS
 	err error
 }
 
 func (l *lister) list(dir string) []vfs.Entry {
-	entries, err := list(l.fs, dir)
-	if l.err == nil {
-		l.err = err
+	entries, err := l.fs.List(dir)
+	if !errors.Is(err, fs.ErrNotExist) {
+		l.err = cmp.Or(l.err, err)
 	}
 	return entries
 }

@@ -78,14 +78,8 @@ func (m *matcher) hasKey(v *message.View) bool {
 		return true
 	}
 	keys, _ := v.GetProp(message.PropKeys)
-	for len(keys) > 0 {
-		key := keys
-		if i := bytes.IndexByte(keys, ' '); i >= 0 {
-			key, keys = keys[:i], keys[i+1:]
-		} else {
-			keys = nil
-		}
-		if len(key) > 0 && string(key) == m.Key {
+	for key := range bytes.SplitSeq(keys, []byte(" ")) {
+		if string(key) == m.Key {
 			return true
 		}
 	}

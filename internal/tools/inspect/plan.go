@@ -85,7 +85,7 @@ func (s *Store) planQueues(ctx context.Context, o *ScanOptions, to, best int64) 
 		return nil, false
 	}
 	limit := int(min(best/pointerCost, maxPointers))
-	var list []pointer
+	list := []pointer{} // not nil, which would mean the whole log
 	found := false
 	var tags *message.TagsCode
 	if o.Filter.Tag != "" && o.Filter.Topic != message.ScheduleTopic {
@@ -111,9 +111,6 @@ func (s *Store) planQueues(ctx context.Context, o *ScanOptions, to, best int64) 
 		return nil, false
 	}
 	base.SortFunc(list, func(a, b pointer) int { return cmp.Compare(a.phy, b.phy) })
-	if list == nil {
-		list = []pointer{}
-	}
 	// What no queue reaches is read: the dispatcher may be behind, or may have
 	// stopped at a record that it cannot read.
 	end := o.From

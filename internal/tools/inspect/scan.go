@@ -76,12 +76,11 @@ func (s *Store) Scan(ctx context.Context, o ScanOptions) (ScanResult, error) {
 		}
 		to = end
 	}
-	var res ScanResult
 	steps, by, err := s.plan(ctx, &o, to)
 	if err != nil {
 		return ScanResult{}, err
 	}
-	res.By = by
+	res := ScanResult{By: by}
 	sc := &scan{s: s, o: &o, res: &res}
 	err = sc.run(ctx, steps)
 	switch {

@@ -17,12 +17,14 @@ func AppendJSON(dst []byte, m *message.Ext, raw bool) []byte {
 		dst = append(dst, name...)
 		dst = strconv.AppendInt(dst, v, 10)
 	}
+	binary := func(name string, b []byte) {
+		dst = append(dst, name...)
+		dst = append(base64.StdEncoding.AppendEncode(dst, b), '"')
+	}
 	dst = append(dst, `{"topic":`...)
 	dst = AppendString(dst, m.Topic)
 	if !utf8.ValidString(m.Topic) {
-		dst = append(dst, `,"topicBase64":"`...)
-		dst = base64.StdEncoding.AppendEncode(dst, []byte(m.Topic))
-		dst = append(dst, '"')
+		binary(`,"topicBase64":"`, []byte(m.Topic))
 	}
 	number(`,"queueId":`, int64(m.QueueID))
 	number(`,"queueOffset":`, int64(m.QueueOffset))
@@ -46,18 +48,14 @@ func AppendJSON(dst []byte, m *message.Ext, raw bool) []byte {
 	dst = append(dst, `","properties":`...)
 	dst = appendProperties(dst, m.Properties)
 	if !givesBack(m.Properties) {
-		dst = append(dst, `,"propertiesBase64":"`...)
-		dst = base64.StdEncoding.AppendEncode(dst, []byte(m.Properties))
-		dst = append(dst, '"')
+		binary(`,"propertiesBase64":"`, []byte(m.Properties))
 	}
 	b := viewBody(m.Body, m.SysFlag, raw)
 	if utf8.Valid(b.body) {
 		dst = append(dst, `,"body":`...)
 		dst = AppendString(dst, string(b.body))
 	} else {
-		dst = append(dst, `,"bodyBase64":"`...)
-		dst = base64.StdEncoding.AppendEncode(dst, b.body)
-		dst = append(dst, '"')
+		binary(`,"bodyBase64":"`, b.body)
 	}
 	if b.compression != "" {
 		dst = append(dst, `,"bodyCompression":"`...)
@@ -77,13 +75,18 @@ type shownBody struct {
 	raw         bool   // body is the stored one although it is compressed
 }
 
-func viewBody(body []byte, f message.SysFlag, raw bool) (b shownBody) {
-	b.body = body
-	if c := f.CompressionType(); c != message.CompressionNone {
-		b.compression = c.String()
-		b.body, b.raw = plainBody(body, f, raw)
+// viewBody opens a compressed body, unless raw asks for the stored one or it cannot be opened.
+func viewBody(body []byte, f message.SysFlag, raw bool) shownBody {
+	c := f.CompressionType()
+	if c == message.CompressionNone {
+		return shownBody{body: body}
 	}
-	return b
+	if !raw {
+		if plain, err := Inflate(body, c, MaxPlainBody); err == nil {
+			return shownBody{plain, c.String(), false}
+		}
+	}
+	return shownBody{body, c.String(), true}
 }
 
 func appendHex32(dst []byte, v uint32) []byte {

@@ -20,17 +20,6 @@ import (
 // of a stored one. What is larger is left compressed.
 const MaxPlainBody = 64 << 20
 
-// plainBody returns the body of a message opened, or the stored one and true
-// when raw asks for it or when it cannot be opened.
-func plainBody(body []byte, f message.SysFlag, raw bool) (plain []byte, stored bool) {
-	if !raw {
-		if plain, err := Inflate(body, f.CompressionType(), MaxPlainBody); err == nil {
-			return plain, false
-		}
-	}
-	return body, true
-}
-
 // Inflate opens a body that is compressed with c, of at most limit bytes.
 func Inflate(body []byte, c message.Compression, limit int64) (plain []byte, err error) {
 	if c == message.CompressionNone {

@@ -37,16 +37,13 @@ func Text(m message.Ext, raw bool, loc *time.Location) string {
 	for _, name := range base.SortedKeys(props) {
 		fmt.Fprintf(&b, "  %s: %s\n", Printable(name), Printable(props[name]))
 	}
-	body, size := m.Body, base.Plural(len(m.Body), "byte")
-	if c := m.SysFlag.CompressionType(); c != message.CompressionNone {
-		var stored bool
-		if body, stored = plainBody(m.Body, m.SysFlag, raw); stored {
-			size += fmt.Sprintf(" compressed with %v", c)
-		} else {
-			size = fmt.Sprintf("%s, stored as %s compressed with %v", base.Plural(len(body), "byte"), size, c)
-		}
+	shown, size := viewBody(m.Body, m.SysFlag, raw), base.Plural(len(m.Body), "byte")
+	if shown.raw {
+		size += " compressed with " + shown.compression
+	} else if shown.compression != "" {
+		size = fmt.Sprintf("%s, stored as %s compressed with %s", base.Plural(len(shown.body), "byte"), size, shown.compression)
 	}
-	fmt.Fprintf(&b, "  body (%s): %s\n", size, bodyText(body))
+	fmt.Fprintf(&b, "  body (%s): %s\n", size, bodyText(shown.body))
 	return b.String()
 }
 

@@ -11,7 +11,6 @@ import (
 	"io"
 	"runtime"
 	"sort"
-	"sync"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/derive"
@@ -62,20 +61,14 @@ func (r *repairer) copyLog(ctx context.Context) error {
 	progress := r.step("copying the log", used)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	var group sync.WaitGroup
-	running := make(chan struct{}, min(runtime.GOMAXPROCS(0), 8))
-	for _, f := range r.files {
-		if running <- struct{}{}; ctx.Err() != nil {
-			break
+	_ = base.Parallel(ctx, min(runtime.GOMAXPROCS(0), 8), len(r.files), func(_, i int) error {
+		f := r.files[i]
+		err := r.out.write(f.rel, r.fileSize, func(dst vfs.File) error { return r.copyLogFile(ctx, f, dst, progress) })
+		if err != nil {
+			cancel(err) // the other files stop too
 		}
-		group.Go(func() {
-			if err := r.out.write(f.rel, r.fileSize, func(dst vfs.File) error { return r.copyLogFile(ctx, f, dst, progress) }); err != nil {
-				cancel(err)
-			}
-			<-running
-		})
-	}
-	group.Wait()
+		return err
+	})
 	progress(used) // an estimate may not be reached
 	return context.Cause(ctx)
 }
