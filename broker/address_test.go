@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -75,7 +76,7 @@ func TestAddressThatMustNotChange(t *testing.T) {
 // RocketMQ's operator sets namesrvAddr when the name servers are scaled or rescheduled.
 func TestNameServersChange(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
-		other := startNames(t, g.host, "127.0.0.1:0").Addr().String()
+		other := servertest.NameServer(t, g.host, "127.0.0.1:0").Addr().String()
 		m := g.start(nil, "")
 		m.set("namesrvAddr", g.names+";"+other)
 		if a, b := g.routedAt(g.names), g.routedAt(other); a != m.b.Addr() || b != a {
@@ -98,7 +99,7 @@ func TestOwnNameServerStays(t *testing.T) {
 		o := g.options(nil, "namesrvAddr=")
 		o.OwnNameServer = g.names
 		m := g.startWith(o)
-		other := startNames(t, g.host, "127.0.0.1:0").Addr().String()
+		other := servertest.NameServer(t, g.host, "127.0.0.1:0").Addr().String()
 		m.set("namesrvAddr", other+";"+strings.Replace(g.names, "127.0.0.1", "localhost", 1))
 		if got := m.b.Settings().Value("namesrvAddr"); got != g.names+";"+other || g.routedAt(other) != m.b.Addr() {
 			t.Errorf("namesrvAddr=%s", got)

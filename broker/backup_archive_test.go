@@ -13,6 +13,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/storage/objects"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/tools/backup"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -29,12 +30,7 @@ func withShortLog(t *testing.T, disk vfs.FS, dir string, settings ...string) fun
 	return func(o *Options) {
 		o.Dir, o.Logger = dir, nil
 		o.FS, o.Store.CommitLogFileSize, o.Store.Reserved, o.Store.CleanInterval = disk, 4096, time.Second, -1
-		for _, setting := range append(settings, "compactionScheduleInternal=1000") {
-			name, value, _ := strings.Cut(setting, "=")
-			if err := o.Set(name, value); err != nil {
-				t.Fatal(err)
-			}
-		}
+		servertest.Set(t, o, append(settings, "compactionScheduleInternal=1000")...)
 	}
 }
 

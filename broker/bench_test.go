@@ -15,7 +15,6 @@ import (
 	"time"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
-	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -323,14 +322,10 @@ func TestIdleMemory(t *testing.T) {
 // startTCP starts a broker that listens on loopback.
 func startTCP(t testing.TB, change func(*Options)) *Broker {
 	t.Helper()
-	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Store: SmallStore()}
-	opts.Config.ListenPort = 0
-	change(&opts)
-	b, err := Start(t.Context(), opts)
+	b, err := startWithPorts(t, nil, change)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { stopBroker(t, b) })
 	return b
 }
 

@@ -7,21 +7,15 @@ import (
 	"time"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
-	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
-	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // startController returns a new controller's address and the settings of a broker under it.
 func (g *replicaGroup) startController() (addr, settings string) {
-	c, err := controller.Start(g.t.Context(), controller.Options{Dir: "/c", Listen: "127.0.0.1:0", FS: memfs.New(), Network: g.host})
-	if err != nil {
-		g.t.Fatal(err)
-	}
-	g.t.Cleanup(func() { _ = c.Close() })
-	addr = c.Addr().String()
+	addr = servertest.Controller(g.t, g.host)
 	return addr, asControlled + " minInSyncReplicas=2 controllerHeartBeatTimeoutMills=600000 haMaxTimeSlaveNotCatchup=600000 controllerAddr=" + addr
 }
 

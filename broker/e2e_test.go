@@ -14,12 +14,11 @@ import (
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/server"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/message"
-	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -33,35 +32,23 @@ const (
 
 // servers are a name server and a broker.
 type servers struct {
-	host vnet.Network
-	*server.Process
+	host   vnet.Network
+	broker *broker.Broker
 }
 
 // start starts servers with quick retries and checks.
 func start(t *testing.T, change ...func(*broker.Options)) servers {
 	t.Helper()
 	host := memnet.New().Host()
-	o := broker.Options{Dir: "/store", Config: broker.NewConfig(), FS: memfs.New(), Store: remotingtest.SmallStore()}
+	o := broker.Options{Dir: "/store", Config: broker.NewConfig(), FS: memfs.New(), Network: host, Store: remotingtest.SmallStore()}
+	o.Config.NameServers = []string{nameServer}
 	o.Store.DelayLevels = strings.TrimSuffix(strings.Repeat("1s ", 18), " ")
 	o.Config.TransactionTimeout, o.Config.TransactionCheckInterval = 100*time.Millisecond, 100*time.Millisecond
 	for _, f := range change {
 		f(&o)
 	}
-	s := servers{host, server.New(server.Options{NameServer: &namesrv.Options{Listen: nameServer}, Broker: &o, Network: host})}
-	t.Cleanup(func() { s.stop(t) })
-	if err := s.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
-func (s servers) stop(t *testing.T) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	if err := s.Shutdown(ctx); err != nil {
-		t.Error(err)
-	}
+	servertest.NameServer(t, host, nameServer)
+	return servers{host, servertest.Start(t, broker.Start, o)}
 }
 
 func newClient(t *testing.T, s servers) *client.Client {
@@ -473,7 +460,7 @@ func TestBrokerRestarts(t *testing.T) {
 		box.want(t, want...)
 		cs.Close()
 		c.Close()
-		first.stop(t)
+		servertest.Stop(t, first.broker)
 		second := start(t, onDisk)
 		c = newClient(t, second)
 		send(t, newProducer(t, c), "T", "c")

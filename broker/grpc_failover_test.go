@@ -11,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 )
 
 // replicas 12
@@ -58,7 +59,7 @@ func TestGRPCClientFollowsTheMaster(t *testing.T) {
 // In a rolling restart such a message waited for its invisible time, and its ordered queue with it.
 func TestStoppingServerDeliversWhatItHasPopped(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
-		g.names = startNames(t, g.host, "10.0.0.1:9876").Addr().String()
+		g.names = servertest.NameServer(t, g.host, "10.0.0.1:9876").Addr().String()
 		far, o := g.net.Host("10.0.0.2"), g.options(nil, "bindAddress=10.0.0.2 brokerIP1=10.0.0.2")
 		o.Network = far
 		master, endpoint := g.startWith(o), g.start(nil, "brokerName=broker-b")

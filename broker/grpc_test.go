@@ -17,16 +17,14 @@ import (
 	headers "google.golang.org/grpc/metadata"
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
-	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
-	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // startWithPorts starts a broker on free ports of host that stops with the test.
-func startWithPorts(t *testing.T, host vnet.Network, change func(*Options)) (*Broker, error) {
-	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Network: host, Store: SmallStore()}
+func startWithPorts(t testing.TB, host vnet.Network, change func(*Options)) (*Broker, error) {
+	opts := smallOptions(host)
 	opts.Config.ListenPort = 0
 	change(&opts)
 	b, err := Start(t.Context(), opts)

@@ -27,10 +27,15 @@ type rig struct {
 	*Peer
 }
 
+// smallOptions are those of a broker with small files in memory. A nil network is the operating system's.
+func smallOptions(network vnet.Network) Options {
+	return Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Network: network, Store: SmallStore()}
+}
+
 // startRig starts a broker that stops with the test. Zero options are small.
 func startRig(t testing.TB, change ...func(*Options)) *rig {
 	t.Helper()
-	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Network: memnet.New().Host(), Store: SmallStore()}
+	opts := smallOptions(memnet.New().Host())
 	opts.Config.ListenPort = 10911
 	opts.Logger = PanicLog(t)
 	for _, f := range change {

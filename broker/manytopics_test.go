@@ -9,6 +9,7 @@ import (
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -41,7 +42,7 @@ func TestManyTopics(t *testing.T) {
 			t.Fatal(err)
 		}
 		host := memnet.New().Host()
-		names := startNames(t, host, "127.0.0.1:0").Addr().String()
+		names := servertest.NameServer(t, host, "127.0.0.1:0").Addr().String()
 		r := startRegistered(t, withNames(host, names), func(o *Options) { o.FS = mem })
 		client := newClient(t, host)
 		last := fmt.Sprintf("%s-%06d", long, count-1)

@@ -9,6 +9,7 @@ import (
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vnet"
@@ -45,7 +46,7 @@ func TestNewTopicCostsItsOwnBytes(t *testing.T) {
 				sent.Add(int64(len(data)))
 			}
 		}
-		names := startNames(t, other, "10.0.0.2:9876").Addr().String()
+		names := servertest.NameServer(t, other, "10.0.0.2:9876").Addr().String()
 		r := startRegistered(t, withNames(host, names), func(o *Options) {
 			o.registerPatience = Limit
 			o.FS, o.Config.FlushOffsetInterval, o.Config.RegisterPeriod = fsys, time.Hour, time.Minute
@@ -96,7 +97,7 @@ func TestNameServerWithoutSingleTopics(t *testing.T) {
 func BenchmarkNewTopics(b *testing.B) {
 	for _, by := range []string{"send", "heartbeat"} {
 		b.Run("by="+by, func(b *testing.B) {
-			r := startRegistered(b, withNames(vnet.OS(), startNames(b, vnet.OS(), "127.0.0.1:0").Addr().String()), func(o *Options) {
+			r := startRegistered(b, withNames(vnet.OS(), servertest.NameServer(b, vnet.OS(), "127.0.0.1:0").Addr().String()), func(o *Options) {
 				o.FS, o.Dir, o.Store = nil, b.TempDir(), store.Options{}
 			})
 			var p *Peer

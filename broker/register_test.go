@@ -1,36 +1,16 @@
 package broker
 
 import (
-	"context"
 	"sync"
 	"testing"
 	"testing/synctest"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
-	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
 )
-
-func startNames(t testing.TB, host vnet.Network, listen string) *namesrv.Server {
-	t.Helper()
-	s, err := namesrv.Start(t.Context(), namesrv.Options{Listen: listen, Network: host})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stopNames(t, s) })
-	return s
-}
-
-func stopNames(t testing.TB, s *namesrv.Server) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), Limit)
-	defer cancel()
-	if err := s.Shutdown(ctx); err != nil {
-		t.Errorf("stop the name server: %v", err)
-	}
-}
 
 // route asks a name server; nil: it does not know the topic.
 func route(t testing.TB, client *remoting.Client, addr, topic string) *remoting.TopicRouteData {
@@ -62,7 +42,7 @@ func startRegistered(t testing.TB, change ...func(*Options)) *rig {
 func TestRegister(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := memnet.New().Host()
-		a, b := startNames(t, host, "127.0.0.1:0"), startNames(t, host, "127.0.0.1:0")
+		a, b := servertest.NameServer(t, host, "127.0.0.1:0"), servertest.NameServer(t, host, "127.0.0.1:0")
 		names := []string{a.Addr().String(), b.Addr().String()}
 		client := newClient(t, host)
 		r := startRegistered(t, withNames(host, names[0], names[1], names[0]))
@@ -130,7 +110,7 @@ func TestRegister(t *testing.T) {
 func TestSecondMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := memnet.New().Host()
-		names := startNames(t, host, "127.0.0.1:0")
+		names := servertest.NameServer(t, host, "127.0.0.1:0")
 		client := newClient(t, host)
 		r := startRegistered(t, withNames(host, names.Addr().String()))
 		r.CreateTopic("T", 1)
@@ -157,7 +137,7 @@ func TestRegisterZone(t *testing.T) {
 		host := memnet.New().Host()
 		client := newClient(t, host)
 		for option, want := range map[string]string{"": "east", "west": "west"} {
-			addr := startNames(t, host, "127.0.0.1:0").Addr().String()
+			addr := servertest.NameServer(t, host, "127.0.0.1:0").Addr().String()
 			startRegistered(t, withNames(host, addr), func(o *Options) { o.Zone = option })
 			if got := route(t, client, addr, "TBW102").BrokerDatas[0].ZoneName; got != want {
 				t.Errorf("Zone %q: registered in %q, want %q", option, got, want)

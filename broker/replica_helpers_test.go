@@ -19,6 +19,7 @@ import (
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/message"
@@ -48,7 +49,7 @@ func withGroup(t *testing.T, test func(*testing.T, *replicaGroup)) {
 		g := &replicaGroup{t: t, net: memnet.New()}
 		g.net.Latency = func(_, _ *memnet.Host) time.Duration { return latency }
 		g.host = g.net.Host("10.0.0.1")
-		g.names = startNames(t, g.host, "127.0.0.1:0").Addr().String()
+		g.names = servertest.NameServer(t, g.host, "127.0.0.1:0").Addr().String()
 		test(t, g)
 	})
 }
@@ -92,12 +93,7 @@ func (g *replicaGroup) options(disk *memfs.FS, settings string) Options {
 	o.Store.CommitLogFileSize, o.Store.MaxMessageSize = replicaFileSize, replicaFileSize*3/4
 	o.Config.ListenPort, o.Config.NameServers, o.Config.SlaveTimeout = 0, []string{g.names}, Limit
 	o.Config.Controllers = o.Config.NameServers // never leads, so that a test can play the controller
-	for setting := range strings.FieldsSeq(settings) {
-		name, value, _ := strings.Cut(setting, "=")
-		if err := o.Set(name, value); err != nil {
-			g.t.Fatal(err)
-		}
-	}
+	servertest.Set(g.t, &o, strings.Fields(settings)...)
 	return o
 }
 

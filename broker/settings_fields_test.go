@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
@@ -26,9 +27,7 @@ func must(t *testing.T, err error) {
 func TestServersHaveTheDefaultsOfTheRows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := memnet.New().Host()
-		names, err := namesrv.Start(t.Context(), namesrv.Options{Network: host, Listen: "127.0.0.1:0"})
-		must(t, err)
-		defer names.Shutdown(t.Context())
+		names := servertest.NameServer(t, host, "127.0.0.1:0")
 		client := remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{Network: host}})
 		defer client.Close()
 		resp, err := client.Invoke(t.Context(), names.Addr().String(), remoting.NewRequest(remoting.ReqGetNamesrvConfig, nil))

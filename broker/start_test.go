@@ -106,7 +106,7 @@ func TestStartCancelled(t *testing.T) {
 		defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Network: memnet.New().Host(), Store: SmallStore()}
+		opts := smallOptions(memnet.New().Host())
 		opts.Config.ListenPort = 0
 		b, err := Start(ctx, opts)
 		if err == nil { // an empty store is opened before the context is checked
@@ -176,7 +176,7 @@ func TestSecondBroker(t *testing.T) {
 // TestListen: the two ports, and what clients are told. It is the one test in the operating
 // system's network, which a broker gets by default.
 func TestListen(t *testing.T) {
-	opts := Options{Dir: "/store", Config: NewConfig(), FS: memfs.New(), Store: SmallStore()}
+	opts := smallOptions(nil)
 	opts.Config.ListenPort, opts.Config.Advertise = 0, "localhost"
 	b, err := Start(t.Context(), opts)
 	if err != nil {

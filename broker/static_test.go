@@ -12,6 +12,7 @@ import (
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
@@ -34,7 +35,7 @@ func newStaticCluster(t *testing.T) *staticCluster {
 	c := &staticCluster{t: t, host: memnet.New().Host()}
 	c.now.Store(timerEpoch)
 	c.allowed.Store(1000)
-	names := []string{startNames(t, c.host, "127.0.0.1:0").Addr().String()}
+	names := []string{servertest.NameServer(t, c.host, "127.0.0.1:0").Addr().String()}
 	start := func(name string) *rig {
 		o := Options{Dir: "/store", Config: NewConfig(), FS: memfs.NewCrashable(1), Network: c.host, Store: SmallStore(), Now: c.now.Load}
 		o.Config.BrokerName, o.Config.NameServers = name, names

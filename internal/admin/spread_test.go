@@ -18,10 +18,9 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
-	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -362,10 +361,7 @@ func TestSpreadOpensNoTopicBeforeTheSlaveHasTheOffsets(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := startGrowing(t)
-		ctl, err := controller.Start(t.Context(), controller.Options{Dir: "/c", Listen: "127.0.0.1:0", FS: memfs.New(), Network: c.Network})
-		c.Must(err)
-		t.Cleanup(func() { ctl.Close() })
-		settings := []string{"enableControllerMode=true", "controllerAddr=" + ctl.Addr().String(), "allAckInSyncStateSet=true"}
+		settings := []string{"enableControllerMode=true", "controllerAddr=" + servertest.Controller(t, c.Network), "allAckInSyncStateSet=true"}
 		master, slave := c.StartBroker("pair", settings...), c.StartBroker("pair", settings...)
 		time.Sleep(20 * time.Second)
 		var atOpening string

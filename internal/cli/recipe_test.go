@@ -23,6 +23,7 @@ import (
 	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/testkit/manual"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
@@ -57,13 +58,9 @@ func saveSecrets(t *testing.T) {
 
 // handledCodes returns the codes in the tables of handlers, by kind of server.
 func (b *bench) handledCodes() map[string][]int32 {
-	names, err := namesrv.Start(b.t.Context(), namesrv.Options{
+	names := servertest.Start(b.t, namesrv.Start, namesrv.Options{
 		Network: b.network, Listen: "127.0.0.1:0", Access: access.Config{Authentication: true, InitUser: `{"username":"u","password":"p"}`},
 	})
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	defer names.Shutdown(b.t.Context())
 	env := remotingapi.Env{Settings: func() *settings.Values { return new(settings.Values) }, Addr: func() string { return "" }}
 	return map[string][]int32{
 		"broker":      remotingapi.New(env).Mux().Codes(),

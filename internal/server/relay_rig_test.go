@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/api/proxy"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/message"
@@ -86,10 +87,7 @@ func (s *site) start(ip string, o Options) *Process {
 func (s *site) brokerOptions(ip, name string, settings ...string) Options {
 	b := &broker.Options{Dir: "/data", FS: memfs.New(), Config: broker.NewConfig()}
 	b.Store.CommitLogFileSize, b.Store.ConsumeQueueFileSize, b.Store.IndexSlots, b.Store.IndexEntries = 1<<16, 2000, 100, 400
-	for _, line := range append([]string{"brokerName=" + name, "bindAddress=" + ip, "brokerIP1=" + ip, "namesrvAddr=" + namesAddr, "grpcServerPort=-1"}, settings...) {
-		name, value, _ := strings.Cut(line, "=")
-		s.must(b.Set(name, value))
-	}
+	servertest.Set(s.t, b, append([]string{"brokerName=" + name, "bindAddress=" + ip, "brokerIP1=" + ip, "namesrvAddr=" + namesAddr, "grpcServerPort=-1"}, settings...)...)
 	return Options{Broker: b}
 }
 

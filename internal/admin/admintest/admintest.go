@@ -28,11 +28,11 @@ type Cluster struct {
 	Client  *client.Client
 	Network vnet.Network // of the one machine that has all servers and clients
 
-	t       testing.TB
-	namesrv string
-	mu      sync.Mutex
-	conns   map[string][]net.Conn // of all clients, by address
-	cut     map[string]bool
+	t     testing.TB
+	pair  Pair
+	mu    sync.Mutex
+	conns map[string][]net.Conn // of all clients, by address
+	cut   map[string]bool
 }
 
 // Start starts a cluster whose brokers have these settings, each "name=value".
@@ -45,8 +45,8 @@ func Start(t testing.TB, settings ...string) *Cluster {
 func StartOn(t testing.TB, network vnet.Network, settings ...string) *Cluster {
 	t.Helper()
 	c := &Cluster{Network: network, t: t, conns: make(map[string][]net.Conn), cut: make(map[string]bool)}
-	c.namesrv = startNameServer(t, network)
-	c.A, c.B = c.StartBroker("broker-a", settings...), c.StartBroker("broker-b", settings...)
+	c.pair = StartPairOn(t, network, settings...)
+	c.A, c.B = c.pair.Broker, c.StartBroker("broker-b", settings...)
 	c.Client = c.Connect()
 	c.Admin = admin.New(c.Client)
 	c.AddTopic("T", 2, 2)
@@ -56,7 +56,7 @@ func StartOn(t testing.TB, network vnet.Network, settings ...string) *Cluster {
 
 // StartBroker adds a broker to the cluster.
 func (c *Cluster) StartBroker(name string, settings ...string) *broker.Broker {
-	return startBroker(c.t, c.Network, c.namesrv, name, settings)
+	return c.pair.StartBroker(c.t, name, settings...)
 }
 
 // Must ends the test if there is an error.
@@ -67,7 +67,7 @@ func (c *Cluster) Must(err error) {
 
 // Connect returns a new client, which is closed with the test.
 func (c *Cluster) Connect() *client.Client {
-	cl, err := client.New(client.Options{NameServers: []string{c.namesrv}, Network: c.Network, Dial: c.dial, Timeout: time.Minute})
+	cl, err := client.New(client.Options{NameServers: []string{c.pair.NameServer}, Network: c.Network, Dial: c.dial, Timeout: time.Minute})
 	c.Must(err)
 	c.t.Cleanup(func() { cl.Close() })
 	return cl

@@ -1,17 +1,15 @@
 package admintest
 
 import (
-	"context"
 	"io"
 	"log/slog"
-	"strings"
 	"testing"
 
 	"github.com/gantrymq/gantry/broker"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
-	"github.com/gantrymq/gantry/namesrv"
 )
 
 // NewNetwork returns a machine in memory that has only its loopback addresses. A benchmark gets
@@ -23,8 +21,8 @@ func NewNetwork(t testing.TB) vnet.Network {
 	return memnet.New().Host()
 }
 
-// A Pair is a name server with one broker and no topics. It is for the tests of
-// package admin and the console. They do not use gantrytest, because that package imports both.
+// A Pair is a name server with one broker and no topics. Unlike that of gantrytest,
+// it does not link the whole server.
 type Pair struct {
 	NameServer, Addr string
 	Broker           *broker.Broker
@@ -33,46 +31,36 @@ type Pair struct {
 
 // StartPair starts a pair whose broker has these settings, each "name=value".
 func StartPair(t testing.TB, settings ...string) Pair {
-	network := NewNetwork(t)
-	names := startNameServer(t, network)
-	b := startBroker(t, network, names, "broker-a", settings)
-	return Pair{names, b.Addr(), b, network}
+	return StartPairOn(t, NewNetwork(t), settings...)
+}
+
+// StartPairOn is StartPair on a machine that the test has already.
+func StartPairOn(t testing.TB, network vnet.Network, settings ...string) Pair {
+	p := Pair{NameServer: servertest.NameServer(t, network, "127.0.0.1:0").Addr().String(), Network: network}
+	p.Broker = p.StartBroker(t, "broker-a", settings...)
+	p.Addr = p.Broker.Addr()
+	return p
 }
 
 // StartBroker adds a broker to the pair's cluster.
 func (p Pair) StartBroker(t testing.TB, name string, settings ...string) *broker.Broker {
-	return startBroker(t, p.Network, p.NameServer, name, settings)
+	return servertest.Start(t, broker.Start, BrokerOptions(t, p.Network, p.NameServer, name, settings...))
 }
 
 // StartLoggingBroker is StartBroker for a broker that writes its warnings to log.
 func (p Pair) StartLoggingBroker(t testing.TB, name string, log io.Writer) *broker.Broker {
-	return startBroker(t, p.Network, p.NameServer, name, nil, func(o *broker.Options) {
-		o.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	})
+	o := BrokerOptions(t, p.Network, p.NameServer, name)
+	o.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	return servertest.Start(t, broker.Start, o)
 }
 
-func startNameServer(t testing.TB, network vnet.Network) (addr string) {
-	names, err := namesrv.Start(t.Context(), namesrv.Options{Listen: "127.0.0.1:0", Network: network})
-	must(t, err)
-	t.Cleanup(func() { must(t, names.Shutdown(context.Background())) })
-	return names.Addr().String()
-}
-
-func startBroker(t testing.TB, network vnet.Network, nameServer, name string, settings []string, changes ...func(*broker.Options)) *broker.Broker {
+// BrokerOptions are those of a broker on a free port, with small files in memory and these settings, each "name=value".
+func BrokerOptions(t testing.TB, network vnet.Network, nameServer, name string, settings ...string) broker.Options {
 	o := broker.Options{Dir: "/" + name, FS: memfs.New(), Network: network, Config: broker.NewConfig()}
 	o.Config.BrokerName, o.Config.ListenPort, o.Config.NameServers = name, 0, []string{nameServer}
 	o.Store.CommitLogFileSize, o.Store.ConsumeQueueFileSize, o.Store.IndexSlots, o.Store.IndexEntries = 1<<20, 2000, 100, 4000
-	for _, setting := range settings {
-		name, value, _ := strings.Cut(setting, "=")
-		must(t, o.Set(name, value))
-	}
-	for _, change := range changes {
-		change(&o)
-	}
-	b, err := broker.Start(t.Context(), o)
-	must(t, err)
-	t.Cleanup(func() { must(t, b.Shutdown(context.Background())) })
-	return b
+	servertest.Set(t, &o, settings...)
+	return o
 }
 
 func must(t testing.TB, err error) {

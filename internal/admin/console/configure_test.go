@@ -1,7 +1,6 @@
 package console
 
 import (
-	"context"
 	"errors"
 	"maps"
 	"net/http"
@@ -18,8 +17,10 @@ import (
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -137,14 +138,12 @@ func TestDormantReserveTimeIsNotSent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{})
-		o := broker.Options{Dir: t.TempDir(), Network: r.pair.Network, Config: broker.NewConfig()}
-		o.Config.BrokerName, o.Config.ListenPort, o.Config.NameServers = "former-java", 0, []string{r.pair.NameServer}
-		o.Store.CommitLogFileSize, o.Store.ConsumeQueueFileSize, o.Store.IndexSlots, o.Store.IndexEntries = 1<<20, 2000, 100, 4000
+		o := admintest.BrokerOptions(t, r.pair.Network, r.pair.NameServer, "former-java")
+		o.Dir, o.FS = t.TempDir(), nil
 		must(0, os.Mkdir(filepath.Join(o.Dir, "config"), 0o700))
 		must(0, os.WriteFile(filepath.Join(o.Dir, "config", "topics.json"), []byte(`{"topicConfigTable":{"Old":{"topicName":"Old",
 		"readQueueNums":2,"writeQueueNums":2,"perm":6,"topicFilterType":"SINGLE_TAG","attributes":{"reserve.time":"6","queue.type":"SimpleCQ"}}}}`), 0o600))
-		old := must(broker.Start(t.Context(), o))
-		t.Cleanup(func() { must(0, old.Shutdown(context.Background())) })
+		old := servertest.Start(t, broker.Start, o)
 		r.added.Store(old.Addr(), true)
 		check := func(addr, stored string, hours int64) {
 			t.Helper()

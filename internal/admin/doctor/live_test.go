@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/namesrv"
@@ -122,8 +123,7 @@ func (r *rig) slave() (b *broker.Broker, kill func()) {
 func (r *rig) restartNameServer(meanwhile func()) {
 	r.check(r.nameServer.Shutdown(context.Background()))
 	meanwhile()
-	names := must(namesrv.Start(r.Context(), namesrv.Options{Listen: r.names, Network: r.network, FS: r.namesFS, Dir: "/names"}))(r)
-	r.Cleanup(func() { r.check(names.Shutdown(context.Background())) })
+	servertest.Start(r, namesrv.Start, namesrv.Options{Listen: r.names, Network: r.network, FS: r.namesFS, Dir: "/names"})
 }
 
 func (r *rig) permit(b *broker.Broker, topic string, perm int32) {

@@ -24,6 +24,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/message"
@@ -83,33 +84,27 @@ func (r *rig) check(err error) {
 
 func (r *rig) startNameServer() string {
 	fsys := memfs.New()
-	names := must(namesrv.Start(r.Context(), namesrv.Options{Listen: "127.0.0.1:0", Network: r.network, FS: fsys, Dir: "/names"}))(r)
+	names := servertest.Start(r, namesrv.Start, namesrv.Options{Listen: "127.0.0.1:0", Network: r.network, FS: fsys, Dir: "/names"})
 	if r.nameServer == nil {
 		r.nameServer, r.namesFS = names, fsys
 	}
-	r.Cleanup(func() { r.check(names.Shutdown(context.Background())) })
 	return names.Addr().String()
 }
 
 func (r *rig) startBroker(name string, change func(*broker.Options), settings ...string) *broker.Broker {
-	o := broker.Options{Dir: "/store", FS: memfs.New(), Network: r.network, Config: broker.NewConfig(), Now: func() int64 {
+	o := admintest.BrokerOptions(r, r.network, r.names, name)
+	o.Dir, o.Store.ConsumeQueueFileSize = "/store", 20000
+	o.Now = func() int64 {
 		if r.present.Load() {
 			return time.Now().UnixMilli()
 		}
 		return time.Now().Add(-past - time.Duration(r.older.Load())).UnixMilli()
-	}}
-	o.Config.BrokerName, o.Config.ListenPort, o.Config.NameServers = name, 0, []string{r.names}
-	o.Store.CommitLogFileSize, o.Store.ConsumeQueueFileSize, o.Store.IndexSlots, o.Store.IndexEntries = 1<<20, 20000, 100, 4000
-	for _, setting := range settings {
-		name, value, _ := strings.Cut(setting, "=")
-		r.check(o.Set(name, value))
 	}
+	servertest.Set(r, &o, settings...)
 	if change != nil {
 		change(&o)
 	}
-	b := must(broker.Start(r.Context(), o))(r)
-	r.Cleanup(func() { r.check(b.Shutdown(context.Background())) })
-	return b
+	return servertest.Start(r, broker.Start, o)
 }
 
 // closedPort is a port at which nothing listens.

@@ -9,19 +9,14 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/cluster/controller"
-	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 )
 
 func TestControllerVerbs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
-		c, err := controller.Start(t.Context(), controller.Options{Dir: "/c", Listen: "127.0.0.1:0", FS: memfs.New(), Network: r.Network})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { c.Close() })
-		at := " -a " + c.Addr().String()
+		controller := servertest.Controller(t, r.Network)
+		at := " -a " + controller
 		// The replicas report no event to wait for.
 		await := func(line, text string) {
 			t.Helper()
@@ -35,14 +30,14 @@ func TestControllerVerbs(t *testing.T) {
 		}
 		var second string
 		for n := range 2 {
-			second = r.StartBroker("pair", "enableControllerMode=true", "controllerAddr="+c.Addr().String()).Addr()
+			second = r.StartBroker("pair", "enableControllerMode=true", "controllerAddr="+controller).Addr()
 			await("getSyncStateSet -b pair"+at, fmt.Sprint("#SyncStateSetNums\t", n+1))
 			if n == 0 {
 				r.refuses("canStop -b "+second, "would remain: 0, of 1")
 				r.refuses("stepDown -b "+second, "would remain: 0, of 1")
 			}
 		}
-		r.both("getControllerMetaData"+at, "#ControllerLeaderAddress\t"+c.Addr().String(), `"peers"`)
+		r.both("getControllerMetaData"+at, "#ControllerLeaderAddress\t"+controller, `"peers"`)
 		r.both("getSyncStateSet -b pair"+at, "\nInSyncReplica:\t.*brokerId=2, brokerAddress='"+second, `"masterBrokerId":1`)
 		r.both("haStatus -b "+second, "#CommitLogMaxOffset", `"master":false`)
 		await("haStatus -c DefaultCluster", "#SlaveNum\t1")

@@ -6,9 +6,8 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
-	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
-	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -39,15 +38,13 @@ func TestABrokerIsMissedUntilItIsRetired(t *testing.T) {
 
 func TestRetireAReplicaAndScaleDown(t *testing.T) {
 	withRig(t, func(r *rig) {
-		c, err := controller.Start(r.t.Context(), controller.Options{Dir: "/c", Listen: "127.0.0.1:0", FS: memfs.New(), Network: r.Network})
-		r.Must(err)
-		r.t.Cleanup(func() { c.Close() })
-		r.StartBroker("pair", "enableControllerMode=true", "controllerAddr="+c.Addr().String())
-		slave := r.StartBroker("pair", "enableControllerMode=true", "controllerAddr="+c.Addr().String())
+		controller := servertest.Controller(r.t, r.Network)
+		r.StartBroker("pair", "enableControllerMode=true", "controllerAddr="+controller)
+		slave := r.StartBroker("pair", "enableControllerMode=true", "controllerAddr="+controller)
 		time.Sleep(20 * time.Second)
 		r.Must(slave.Shutdown(r.t.Context()))
 		r.prints("cluster retire "+slave.Addr(), "is retired")
-		state, err := r.SyncState(r.t.Context(), []string{c.Addr().String()}, []string{"pair"})
+		state, err := r.SyncState(r.t.Context(), []string{controller}, []string{"pair"})
 		if g := state.Groups["pair"]; err != nil || len(g.InSync)+len(g.NotInSync) != 1 {
 			t.Errorf("the controller has %+v, %v", g, err)
 		}

@@ -6,8 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/cluster/controller"
-	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 )
 
 // showsTrouble checks the output of a "cluster status" that finds something.
@@ -46,16 +45,14 @@ func TestClusterStatusMissesAMaster(t *testing.T) {
 
 func TestClusterStatusShowsControllersAndReplicas(t *testing.T) {
 	withRig(t, func(r *rig) {
-		c, err := controller.Start(r.t.Context(), controller.Options{Dir: "/c", Listen: "127.0.0.1:0", FS: memfs.New(), Network: r.Network})
-		r.Must(err)
-		r.t.Cleanup(func() { c.Close() })
-		r.StartBroker("pair", "enableControllerMode=true", "controllerAddr="+c.Addr().String())
-		slave := r.StartBroker("pair", "enableControllerMode=true", "controllerAddr="+c.Addr().String())
+		controller := servertest.Controller(r.t, r.Network)
+		r.StartBroker("pair", "enableControllerMode=true", "controllerAddr="+controller)
+		slave := r.StartBroker("pair", "enableControllerMode=true", "controllerAddr="+controller)
 		time.Sleep(20 * time.Second)
 		r.prints("cluster status", `(?s)controller \S+ \S+ up Gantry \(devel\) leader.*pair master \S+ up.*pair slave \S+ up Gantry \(devel\)`)
 		r.Must(slave.Shutdown(r.t.Context()))
 		r.showsTrouble(`pair slave ` + slave.Addr() + ` down`)
-		r.Cut(c.Addr().String())
-		r.showsTrouble(`controller ` + c.Addr().String() + ` down`)
+		r.Cut(controller)
+		r.showsTrouble(`controller ` + controller + ` down`)
 	})
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/message"
-	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
 	"go.uber.org/goleak"
 )
@@ -101,23 +100,6 @@ func waitFor(t *testing.T, done func() bool) {
 		if time.Now().After(end) {
 			t.Fatal("the condition did not come true")
 		}
-	}
-}
-
-func startNames(t *testing.T, host *memnet.Host, listen string) *namesrv.Server {
-	t.Helper()
-	s, err := namesrv.Start(t.Context(), namesrv.Options{Listen: listen, Network: host})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stopNames(t, s) })
-	return s
-}
-
-func stopNames(t *testing.T, s *namesrv.Server) {
-	t.Helper()
-	if err := s.Shutdown(context.Background()); err != nil {
-		t.Errorf("stop the name server: %v", err)
 	}
 }
 

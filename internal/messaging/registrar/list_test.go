@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -21,7 +22,7 @@ func TestRegistersWithEachAddressOfAName(t *testing.T) {
 		host := memnet.New().Host()
 		servers := make(map[string]string) // where the addresses of the name lead
 		for _, ip := range []string{"192.0.2.1", "192.0.2.2", "192.0.2.3"} {
-			servers[ip+":9876"] = startNames(t, host, "127.0.0.1:0").Addr().String()
+			servers[ip+":9876"] = servertest.NameServer(t, host, "127.0.0.1:0").Addr().String()
 		}
 		var answer atomic.Pointer[[]netip.Addr]
 		answer.Store(new([]netip.Addr))

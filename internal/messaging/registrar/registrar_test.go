@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -17,13 +18,13 @@ func TestNameServerRestarts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		host := memnet.New().Host()
-		s := startNames(t, host, "127.0.0.1:0")
+		s := servertest.NameServer(t, host, "127.0.0.1:0")
 		addr := s.Addr().String()
 		r := startRig(t, host, limit, addr)
 		r.registerAll()
-		stopNames(t, s)
+		servertest.Stop(t, s)
 		waitFor(t, r.servers()[0].failing.Load)
-		s = startNames(t, host, addr)
+		s = servertest.NameServer(t, host, addr)
 		waitFor(t, func() bool { return s.Stats().Brokers == 1 && !r.servers()[0].failing.Load() })
 		if err := r.Stop(t.Context()); err != nil {
 			t.Error(err)
@@ -141,7 +142,7 @@ func TestRegistrarRounds(t *testing.T) {
 func TestOrderTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := memnet.New().Host()
-		addr := startNames(t, host, "127.0.0.1:0").Addr().String()
+		addr := servertest.NameServer(t, host, "127.0.0.1:0").Addr().String()
 		ask(t, host, addr, remoting.NewRequest(remoting.ReqPutKVConfig, &remoting.PutKVRequest{Namespace: "ORDER_TOPIC_CONFIG", Key: "T", Value: "b:4"}), nil)
 		r := startRig(t, host, limit, addr)
 		r.createTopic("T")

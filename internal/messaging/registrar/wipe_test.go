@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -54,7 +55,7 @@ func startJavaNames(t *testing.T, host *memnet.Host) string {
 func TestWipedBrokerStaysWiped(t *testing.T) {
 	for kind, start := range map[string]func(*testing.T, *memnet.Host) string{
 		"gantry": func(t *testing.T, host *memnet.Host) string {
-			return startNames(t, host, "127.0.0.1:0").Addr().String()
+			return servertest.NameServer(t, host, "127.0.0.1:0").Addr().String()
 		},
 		"java": startJavaNames,
 	} {

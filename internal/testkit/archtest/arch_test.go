@@ -28,7 +28,7 @@ const (
 )
 
 // order lists the directories of the module. A package may import the packages of
-// its own directory and of those before it.
+// its own directory and of those before it. A package for tests may also import internal/testkit.
 var order = []string{
 	"internal/base", "internal/vfs", "internal/vnet", "message", "remoting", "internal/rpc", "internal/storage", "store",
 	"internal/settings", "internal/access", "namesrv", "internal/cluster", "internal/messaging", "internal/tools",
@@ -122,7 +122,7 @@ func TestImportsPointDown(t *testing.T) {
 			switch to, ours := inModule(path); {
 			case !ours && inCore(pkg) && foreign(path) && pkg != rocksReader && pkg != archive && pkg != s3Client:
 				t.Errorf("%s imports %s; the core may use the standard library and golang.org/x/sys only", file, path)
-			case ours && rank(to) > rank(pkg):
+			case ours && rank(to) > rank(pkg) && !(forTests(pkg) && within(to, "internal/testkit")):
 				t.Errorf("%s imports %s, which comes after it", file, to)
 			case ours && forTests(to) && !forTests(pkg):
 				t.Errorf("%s imports %s, which is for tests", file, to)

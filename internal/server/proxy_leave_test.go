@@ -1,4 +1,4 @@
-package proxy_test
+package server_test
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 	headers "google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/gantrymq/gantry/gantrytest"
+	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/api/proxy"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
@@ -22,7 +22,7 @@ import (
 func TestConsumerThatHasLeftTakesNoMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := memnet.New().Host()
-		ctx, pair := headers.AppendToOutgoingContext(t.Context(), "x-mq-client-id", "client"), gantrytest.Start(t, gantrytest.Options{Network: host})
+		ctx, pair := headers.AppendToOutgoingContext(t.Context(), "x-mq-client-id", "client"), admintest.StartPairOn(t, host)
 		onHost := remoting.ClientOptions{Options: remoting.Options{Network: host}}
 		admin := remoting.NewClient(onHost)
 		defer admin.Close()

@@ -1,11 +1,11 @@
-package proxy_test
+package server_test
 
 import (
 	"errors"
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/gantrytest"
+	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/api/proxy"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -16,7 +16,7 @@ import (
 
 // withHeld pops four messages through a cluster with these options.
 func withHeld(t *testing.T, client remoting.ClientOptions, f func(*testing.T, grpcapi.Broker, grpcapi.Held, []grpcapi.Receipt)) {
-	withPair(t, func(t *testing.T, pair *gantrytest.Pair, onHost remoting.ClientOptions) {
+	withPair(t, func(t *testing.T, pair admintest.Pair, onHost remoting.ClientOptions) {
 		ctx := t.Context()
 		client.Network = onHost.Network
 		c := proxy.New(proxy.Options{NameServers: []string{pair.NameServer}, Client: client})

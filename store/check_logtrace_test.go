@@ -1,4 +1,4 @@
-package check_test
+package store_test
 
 import (
 	"cmp"

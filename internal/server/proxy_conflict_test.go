@@ -1,4 +1,4 @@
-package proxy_test
+package server_test
 
 import (
 	"context"
@@ -14,7 +14,6 @@ import (
 	headers "google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/gantrymq/gantry/gantrytest"
 	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/api/proxy"
 	"github.com/gantrymq/gantry/internal/vnet"
@@ -30,12 +29,11 @@ func TestReceivesOfMembersThatSubscribeDifferently(t *testing.T) {
 
 func deployByGRPC(t *testing.T, viaProxy bool) {
 	host := memnet.New().Host()
-	pair := gantrytest.Start(t, gantrytest.Options{Network: host})
-	pair.CreateTopic(gantrytest.Topic{Name: "T", Queues: 1})
+	pair := admintest.StartPairOn(t, host)
 	onHost := remoting.ClientOptions{Options: remoting.Options{Network: host}}
 	admin := remoting.NewClient(onHost)
 	defer admin.Close()
-	createWaitingGroup(t, admin, pair.Addr)
+	createTopicAndWaitingGroup(t, admin, pair.Addr)
 	endpoint := pair.Addr
 	if viaProxy {
 		server := must(proxy.Start(proxy.ServerOptions{Listen: "127.0.0.1:0", Cluster: proxy.Options{Client: onHost, NameServers: []string{pair.NameServer}}}))
@@ -63,9 +61,7 @@ func TestSubscriptionThatOnlyAStoppedBrokerKnowsCountsBehindAProxy(t *testing.T)
 		admin := remoting.NewClient(onHost)
 		defer admin.Close()
 		create := func(addr string) {
-			topic := remoting.NewRequest(remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{Topic: "T", DefaultTopic: "TBW102", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: "SINGLE_TAG"})
-			must(0, must(admin.Invoke(t.Context(), addr, topic)).Err())
-			createWaitingGroup(t, admin, addr)
+			createTopicAndWaitingGroup(t, admin, addr)
 			time.Sleep(time.Minute) // the routes
 		}
 		create(pair.Addr)
@@ -86,7 +82,9 @@ func TestSubscriptionThatOnlyAStoppedBrokerKnowsCountsBehindAProxy(t *testing.T)
 	})
 }
 
-func createWaitingGroup(t *testing.T, admin *remoting.Client, addr string) {
+func createTopicAndWaitingGroup(t *testing.T, admin *remoting.Client, addr string) {
+	topic := remoting.NewRequest(remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{Topic: "T", DefaultTopic: "TBW102", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: "SINGLE_TAG"})
+	must(0, must(admin.Invoke(t.Context(), addr, topic)).Err())
 	create := remoting.NewRequest(remoting.ReqUpdateAndCreateSubscriptionGroup, nil)
 	create.Body = []byte(`{"groupName":"G","attributes":{"+subscription.conflict":"wait"}}`)
 	must(0, must(admin.Invoke(t.Context(), addr, create)).Err())

@@ -1,4 +1,4 @@
-package proxy_test
+package server_test
 
 import (
 	"errors"
@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gantrymq/gantry/gantrytest"
+	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/api/proxy"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -25,15 +25,15 @@ func must[T any](v T, err error) T {
 }
 
 // withPair runs a test in virtual time, beside a name server and a broker that onHost reaches.
-func withPair(t *testing.T, test func(t *testing.T, pair *gantrytest.Pair, onHost remoting.ClientOptions)) {
+func withPair(t *testing.T, test func(t *testing.T, pair admintest.Pair, onHost remoting.ClientOptions)) {
 	synctest.Test(t, func(t *testing.T) {
 		host := memnet.New().Host()
-		test(t, gantrytest.Start(t, gantrytest.Options{Network: host}), remoting.ClientOptions{Options: remoting.Options{Network: host}})
+		test(t, admintest.StartPairOn(t, host), remoting.ClientOptions{Options: remoting.Options{Network: host}})
 	})
 }
 
 func TestForwarding(t *testing.T) {
-	withPair(t, func(t *testing.T, pair *gantrytest.Pair, onHost remoting.ClientOptions) {
+	withPair(t, func(t *testing.T, pair admintest.Pair, onHost remoting.ClientOptions) {
 		ctx := t.Context()
 		expect := func(what string, err, want error) {
 			t.Helper()
@@ -120,7 +120,7 @@ func TestForwarding(t *testing.T) {
 }
 
 func TestDeadLetterOfAGroupWithoutRetryQueues(t *testing.T) {
-	withPair(t, func(t *testing.T, pair *gantrytest.Pair, onHost remoting.ClientOptions) {
+	withPair(t, func(t *testing.T, pair admintest.Pair, onHost remoting.ClientOptions) {
 		ctx := t.Context()
 		c := proxy.New(proxy.Options{NameServers: []string{pair.NameServer}, Client: onHost})
 		defer c.Close()
@@ -155,7 +155,7 @@ func TestDeadLetterOfAGroupWithoutRetryQueues(t *testing.T) {
 }
 
 func TestDeletionOfAKeyIsForwarded(t *testing.T) {
-	withPair(t, func(t *testing.T, pair *gantrytest.Pair, onHost remoting.ClientOptions) {
+	withPair(t, func(t *testing.T, pair admintest.Pair, onHost remoting.ClientOptions) {
 		ctx := t.Context()
 		c := proxy.New(proxy.Options{NameServers: []string{pair.NameServer}, Client: onHost})
 		defer c.Close()

@@ -1,4 +1,4 @@
-package proxy_test
+package server_test
 
 import (
 	"context"
@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gantrymq/gantry/gantrytest"
+	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/api/proxy"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/message"
@@ -32,7 +32,7 @@ func (c breakingConn) Read(p []byte) (int, error) {
 // grpc.md, row 1, between a proxy and its broker
 func TestMessagesOfALostPopComeWithTheNext(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
-		withPair(t, func(t *testing.T, pair *gantrytest.Pair, onHost remoting.ClientOptions) {
+		withPair(t, func(t *testing.T, pair admintest.Pair, onHost remoting.ClientOptions) {
 			ctx, breaks, lossy := t.Context(), new(atomic.Bool), onHost
 			lossy.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				nc, err := onHost.Network.Dial(ctx, network, addr)
