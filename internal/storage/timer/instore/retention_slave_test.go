@@ -1,4 +1,4 @@
-package timer_test
+package instore
 
 import (
 	"sync/atomic"

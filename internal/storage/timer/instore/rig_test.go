@@ -1,4 +1,6 @@
-package timer_test
+// Package instore tests the timers inside a store. Beside the internal tests of package timer,
+// these would make go compile the store a second time.
+package instore
 
 import (
 	"errors"
