@@ -101,7 +101,7 @@ overlay=
 # patched_test is go test with the files of patch_go.
 patched_test() {
 	echo "{\"Replace\": {$overlay}}" >"$work/overlay.json"
-	go test -vet=off -overlay "$work/overlay.json" "$@"
+	go test -vet=off -tags sim -overlay "$work/overlay.json" "$@"
 }
 
 # call_part PART calls the function part_PART, which ends at its first failed command.

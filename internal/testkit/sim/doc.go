@@ -7,6 +7,8 @@
 // their clients, which tell a [model.Ledger] what they send and get. The nemesis plays the steps
 // of the plan, and at last checks the ledger against the brokers, and the brokers against each other.
 //
+// The tests of this package and of virtual need -tags sim, because they compile and link much.
+//
 // A new feature gets an entry in workloads, a subjectKind, or an entry in comparisons, and its rules
 // go into package model. A new fault gets an entry in faults.
 package sim

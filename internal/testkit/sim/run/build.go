@@ -43,7 +43,7 @@ func build(dir string, withMutations bool) (*simulator, error) {
 	if withMutations {
 		s.binary = filepath.Join(dir, "mutant.test")
 	}
-	args := []string{"test", "-c", "-vet=off", "-tags", "invariants", "-overlay", overlay}
+	args := []string{"test", "-c", "-vet=off", "-tags", "invariants,sim", "-overlay", overlay}
 	if *coverFile != "" {
 		s.binary, s.coverage = filepath.Join(dir, "covering.test"), newCoverage()
 		args = append(args, "-covermode=set", "-coverpkg=./"+strings.Join(coveredPackages, ",./"))
