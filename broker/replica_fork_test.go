@@ -10,6 +10,7 @@ import (
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
@@ -213,7 +214,7 @@ func TestForkOutlastsFurtherStarts(t *testing.T) {
 				m, settings := failOver(g)
 				m.sendAll("c", "d", "e")
 				disk := end(m)
-				time.Sleep(48 * time.Hour) // or the clock is set right
+				time.Sleep(tier.Pick(time.Hour, 48*time.Hour)) // or the clock is set right
 				m = g.start(disk, settings)
 				if settings == asControlled {
 					m.lead(2, 3)

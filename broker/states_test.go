@@ -21,6 +21,7 @@ import (
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/summarywire"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -98,9 +99,10 @@ const (
 
 // keeping.md, row 14; keeping.md, row 15
 func TestRequestsInEveryStateOfAMessage(t *testing.T) {
-	for _, state := range messageStates {
-		for _, c := range conditions {
-			if c.down && state.attributes == "" {
+	for i, state := range messageStates {
+		for j, c := range conditions {
+			isSampled := (i+j)%tier.Pick(3, 1) == 0
+			if !isSampled || c.down && state.attributes == "" {
 				continue
 			}
 			t.Run(state.name+"/"+c.name, func(t *testing.T) {

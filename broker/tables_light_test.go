@@ -36,7 +36,7 @@ func TestSlaveFollowsTheChangesOfManyOffsets(t *testing.T) {
 }
 
 func TestLateMemberGetsManyRemovalsOfLightQueues(t *testing.T) {
-	tier.Full(t, "it removes more queues than a response names")
+	tier.Slow(t, "it removes more queues than a response names")
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		start := func() *groupMember {
 			o := g.options(nil, asControlled)

@@ -403,7 +403,7 @@ func TestMasterWithAnEmptyDiskGetsUsersAndPurgesFromARestoredSlave(t *testing.T)
 }
 
 func TestSlaveJoinsAlthoughTheOffsetsExceedAFrame(t *testing.T) {
-	tier.Full(t, "it copies 16 MiB of offsets")
+	tier.Slow(t, "it copies 16 MiB of offsets")
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		a, b := g.start(nil, asControlled), g.start(nil, asControlled)
 		a.lead(1, 1)

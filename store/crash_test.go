@@ -325,7 +325,7 @@ func copyAcross(fs vfs.FS, from, to string, e vfs.Entry) error {
 // TestCrashAtEveryOperation runs each scenario, takes crash images before each
 // change to the file system, and compares them with the ledger. It also crashes
 // the recovery of those images, two levels deep. Without -crash.long it samples
-// the operations, and under -short it crashes no recovery.
+// the operations, and without the slow cases it crashes no recovery.
 func TestCrashAtEveryOperation(t *testing.T) {
 	seed := seedOf(t)
 	share := crashPick(0, 0, int64(*crashStates/len(crashScenarios)))

@@ -16,7 +16,7 @@ import (
 // write through a mapping raises SIGBUS.
 func TestDiskFullOnRealFileSystem(t *testing.T) {
 	tier.Full(t, "it mounts file systems")
-	for i, v := range []variant{{name: "mmap"}, {name: "nommap", noMmap: true}, {name: "async", async: true}} {
+	for i, v := range tier.Sample(3, []variant{{name: "mmap"}, {name: "nommap", noMmap: true}, {name: "async", async: true}}) {
 		logSize := []int64{1 << 20, 128 << 10, 128 << 10}[i]
 		t.Run(fmt.Sprintf("%s/log=%d", v.name, logSize), func(t *testing.T) {
 			mount := t.TempDir()

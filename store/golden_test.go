@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -59,7 +60,7 @@ func damagedInTheMiddle(name string) bool {
 // everything that can be read with what Java reads, and does so again after a
 // clean stop.
 func TestGolden(t *testing.T) {
-	golden.Each(t, func(t *testing.T, name string) {
+	golden.EveryNth(t, tier.Stride(1, 7), func(t *testing.T, name string) {
 		m := golden.MustLoad(t, name)
 		fs := memfs.New()
 		if err := golden.UnpackTo(fs, testDir, name); err != nil {
@@ -108,7 +109,7 @@ func TestGolden(t *testing.T) {
 // away and compares what is built from the log with what Java had built, byte
 // for byte.
 func TestGoldenRebuild(t *testing.T) {
-	golden.Each(t, func(t *testing.T, name string) {
+	golden.EveryNth(t, tier.Stride(1, 8), func(t *testing.T, name string) {
 		if reason := notDerivable(name); reason != "" {
 			t.Log("not compared:", reason)
 			return

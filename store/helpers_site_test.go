@@ -21,6 +21,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/check/checktest"
 	"github.com/gantrymq/gantry/internal/storage/indexfile"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -49,12 +50,12 @@ var (
 	oppositeVariants = []variant{inMemory, allVariants[4]}
 )
 
-// tierVariants returns the variants that a test runs in: all of them, or under
-// -short one that is in memory. Which one depends on the test's name, so that
-// the short tests together have every write path and flush mode.
+// tierVariants returns the variants that a test runs in: all of them with the slow
+// cases, or else one that is in memory. Which one depends on the test's name, so that
+// the tests together have every write path and flush mode.
 func tierVariants(t testing.TB, variants []variant) []variant {
 	quick := slices.DeleteFunc(slices.Clone(variants), func(v variant) bool { return v.os })
-	if !testing.Short() || len(quick) == 0 {
+	if tier.RunsSlow() || len(quick) == 0 {
 		return variants
 	}
 	return quick[len(t.Name())%len(quick):][:1]

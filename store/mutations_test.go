@@ -259,7 +259,7 @@ func TestMutations(t *testing.T) {
 				args = append(args, ".", "-crash.long", "-crash.seed=1", fmt.Sprintf("-crash.states=%d", 2000*len(crashScenarios)))
 			}
 			cmd := exec.CommandContext(ctx, "go", args...)
-			cmd.Dir = root
+			cmd.Dir, cmd.Env = root, append(os.Environ(), "GANTRY_TEST_SLOW=1")
 			out, err := cmd.CombinedOutput()
 			if err == nil {
 				t.Fatalf("nobody noticed: go %s", strings.Join(args, " "))

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/indexfile"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 )
 
@@ -61,7 +62,7 @@ func TestQueryWithDamagedIndex(t *testing.T) {
 		variant        variant
 		slots, entries int32
 	}{{"one file", inMemory, 500, 2000}, {"one chain", inMemory, 1, 2000}, {"three files", allVariants[4], 5, 9}} {
-		if testing.Short() && g.variant.os {
+		if !tier.RunsSlow() && g.variant.os {
 			continue
 		}
 		base := newSite(t, g.variant)

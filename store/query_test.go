@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/storage/indexfile"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -191,7 +192,7 @@ func TestQueryMessageWithManyKeys(t *testing.T) {
 			s = c.reopen(s, how)
 			c.verify(s)
 		}
-		if c.fs != vfs.OS() && !testing.Short() {
+		if c.fs != vfs.OS() && tier.RunsSlow() {
 			c.keyStep = 1
 			c.verifyKeys(s)
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 )
 
@@ -67,7 +68,7 @@ func TestRecoverDamagedCheckpoint(t *testing.T) {
 	for n, at := range []int{0, 250, 300} { // messages at the last checkpoint
 		for m, units := range []int{300, 250} {
 			v := variants[(n+m)%len(variants)]
-			if testing.Short() && (v.os || n != 1) {
+			if !tier.RunsSlow() && (v.os || n != 1) {
 				continue
 			}
 			t.Run(fmt.Sprintf("%s/checkpoint=%d/units=%d", v.name, at, units), func(t *testing.T) {

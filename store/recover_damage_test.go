@@ -137,7 +137,7 @@ func hostile(t testing.TB, c *site, open func()) {
 func eachLengthDamage(t *testing.T, fill func(*site, *Store), check func(*testing.T, *site, lengthDamage, stop)) {
 	variants := []variant{inMemory, allVariants[1], allVariants[3]}
 	for first, v := range variants {
-		if testing.Short() && v.os {
+		if !tier.RunsSlow() && v.os {
 			continue
 		}
 		base := newSite(t, v)

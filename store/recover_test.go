@@ -133,7 +133,7 @@ func TestRecoverLostLastFile(t *testing.T) {
 // TestRecoverTornTailFarIntoFile: a last message whose file begins so far before it that
 // opening does not check all of it again.
 func TestRecoverTornTailFarIntoFile(t *testing.T) {
-	tier.Full(t, "it writes 68 MiB")
+	tier.Slow(t, "it writes 68 MiB")
 	base := newSite(t, inMemory)
 	base.opts.CommitLogFileSize = 256 << 20
 	s := base.open()

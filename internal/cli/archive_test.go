@@ -17,6 +17,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/message"
@@ -269,6 +270,7 @@ func TestArchiveDamage(t *testing.T) {
 
 // The broker compacts or expires queue 0 when the command is about to open a file for the n-th time.
 func TestArchiveChangesBesideTheCommands(t *testing.T) {
+	tier.Slow(t, "changes the archive at every read of three commands")
 	t.Parallel()
 	for name, change := range map[string]func(*archiveBench, archive.Queue){
 		"compaction": func(b *archiveBench, q archive.Queue) {

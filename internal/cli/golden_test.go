@@ -18,7 +18,7 @@ import (
 // answer what the manifest says, with the exit codes of the contract, and do
 // not change a byte.
 func TestGolden(t *testing.T) {
-	golden.EveryNth(t, tier.Stride(1, 5), func(t *testing.T, name string) {
+	golden.EveryNth(t, tier.Stride(1, 13), func(t *testing.T, name string) {
 		m := golden.MustLoad(t, name)
 		b := newBench(t)
 		b.unpack("/store", name)

@@ -37,7 +37,7 @@ func (b *bench) export(dir string, flags ...string) (text string, all []msgtext.
 // TestImportRoundTrip exports stores that Java wrote, with every kind of
 // message, and imports them: all fields come back but those that a store gives.
 func TestImportRoundTrip(t *testing.T) {
-	for _, tc := range tier.Sample(4, []struct {
+	for _, tc := range tier.Sample(7, []struct {
 		name  string
 		flags []string
 	}{

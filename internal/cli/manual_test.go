@@ -65,7 +65,7 @@ func commandPages(t *testing.T, dirs ...string) map[string]string {
 // The commands of each page run in their order, after the page's entry in stages has prepared
 // what the page takes for granted.
 func TestManualCommands(t *testing.T) {
-	tier.Full(t, "starts servers for each page")
+	tier.Slow(t, "starts servers for each page")
 	for name, text := range commandPages(t, "operating", "reference") {
 		blocks := slices.DeleteFunc(manual.Parse(text), func(b manual.Block) bool { return runElsewhere[name+"#"+b.Section] != "" })
 		if !slices.ContainsFunc(blocks, hasCommands) {

@@ -39,7 +39,7 @@ var buildOnce = sync.OnceValues(func() (string, error) { return gantrybin.Build(
 // buildGantry returns the path of the program.
 func buildGantry(t testing.TB) string {
 	t.Helper()
-	tier.Full(t, "links the program")
+	tier.Slow(t, "links the program")
 	program, err := buildOnce()
 	if err != nil {
 		t.Fatal(err)

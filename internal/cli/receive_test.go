@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -126,6 +127,7 @@ func TestReceiveReportsAFailedLastCommit(t *testing.T) {
 }
 
 func TestReceiveReportsAMissingArchive(t *testing.T) {
+	tier.Slow(t, "waits for an archive, and restarts its server")
 	inBubble(t, func(t *testing.T) {
 		b := newBench(t)
 		args := []string{"--data", "/s", "--set", "mappedFileSizeCommitLog=65536"}

@@ -54,7 +54,7 @@ func writeFile(t *testing.T, name, text string) string {
 // TestGenuineConfiguration: everything that a genuine broker says of its
 // configuration is accepted as a file; unused names are listed once.
 func TestGenuineConfiguration(t *testing.T) {
-	for _, version := range []string{"4.9.4", "5.4.0"} {
+	for _, version := range tier.Sample(2, []string{"4.9.4", "5.4.0"}) {
 		t.Run(version, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				file := filepath.Join("testdata", "brokerconf", version+".conf")
@@ -179,7 +179,7 @@ func TestVariableInName(t *testing.T) {
 
 // TestUnusedSettings: unused names are listed, from a file and from --set.
 func TestUnusedSettings(t *testing.T) {
-	tier.Full(t, "looks for a similar name for hundreds of settings")
+	tier.Slow(t, "looks for a similar name for hundreds of settings")
 	genuine, err := os.ReadFile(filepath.Join("testdata", "brokerconf", "5.4.0.conf"))
 	if err != nil {
 		t.Fatal(err)

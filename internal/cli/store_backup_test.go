@@ -118,7 +118,7 @@ func TestBackupHasTheArchiveOrNamesWhatItLacks(t *testing.T) {
 
 // Without any setting, the restored store has the messages and queues that opening the original shows.
 func TestBackupOfJavaStores(t *testing.T) {
-	golden.EveryNth(t, tier.Stride(1, 5), func(t *testing.T, name string) {
+	golden.EveryNth(t, tier.Stride(1, 19), func(t *testing.T, name string) {
 		if strings.HasSuffix(name, "multipath") || strings.HasSuffix(name, "lmqgap") {
 			t.Skip("it needs a setting, or Java's queues lack messages of the log")
 		}

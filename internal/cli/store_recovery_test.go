@@ -10,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/testkit/manual"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
@@ -34,7 +35,7 @@ func TestRecipeRecoversAGroup(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const controlled, classic = "enableControllerMode=true\ncontrollerAddr=10.0.0.1:9878\nminInSyncReplicas=2", "brokerRole=SLAVE\nbrokerId=1"
 	const guarded = "\n" + usersConf + innerConf + "archiveLocation=/mnt/archive"
-	for _, c := range []struct {
+	for _, c := range tier.Sample(7, []struct {
 		name  string
 		roles []string // the first member is restored
 		order []int
@@ -46,7 +47,7 @@ func TestRecipeRecoversAGroup(t *testing.T) {
 		{"controller, restored last", []string{controlled, controlled, controlled}, []int{1, 2, 0}},
 		{"pair with users and an archive", []string{"brokerRole=SYNC_MASTER" + guarded, classic + guarded}, []int{1, 0}},
 		{"controller with users and an archive", []string{controlled + guarded, controlled + guarded, controlled + guarded}, []int{1, 2, 0}},
-	} {
+	}) {
 		t.Run(c.name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) { recoverGroup(t, recipe, c.roles, c.order) })
 		})

@@ -19,6 +19,7 @@ import (
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -443,7 +444,7 @@ func TestEachCauseIsFoundAlone(t *testing.T) {
 			t.Errorf("%s is not planted", cause)
 		}
 	}
-	for _, p := range plants {
+	for _, p := range tier.Sample(3, plants) {
 		t.Run(strings.TrimSpace(string(p.cause)+" "+p.name), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -205,7 +206,7 @@ var workloads = []workload{
 
 func TestHealthyWorkloadsGetNoWarning(t *testing.T) {
 	t.Parallel()
-	for _, w := range workloads {
+	for _, w := range tier.Sample(6, workloads) {
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -228,7 +229,7 @@ var troubles = []trouble{
 
 func TestTroublesAreNamedUntilTheyAreMended(t *testing.T) {
 	t.Parallel()
-	for _, c := range troubles {
+	for _, c := range tier.Sample(3, troubles) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {

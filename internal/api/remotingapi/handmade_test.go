@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -105,9 +106,7 @@ func handMadeCases(t *testing.T) (cases []handMadeCase) {
 // TestHandMadeFrames sends the 99 hand-made frames, each on a connection of its
 // own, and compares what comes back with what a broker of 5.4.0 said.
 func TestHandMadeFrames(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits through the silence after each unanswered frame")
-	}
+	tier.Slow(t, "waits through the silence after each unanswered frame")
 	cases := handMadeCases(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)

@@ -124,7 +124,7 @@ func wantPrompt(t *testing.T, what string, start time.Time) {
 // TestNeverReads: clients that ask for much and read nothing take a bounded
 // amount of memory, and others are served.
 func TestNeverReads(t *testing.T) {
-	tier.Full(t, "it queues hundreds of megabytes")
+	tier.Slow(t, "it queues hundreds of megabytes")
 	if *guard {
 		testNeverReads(t) // wantPrompt needs the real clock
 	} else {
@@ -227,9 +227,7 @@ func testNeverReads(t *testing.T) {
 // TestJSONBombs: every handler refuses small bodies that decode to much,
 // without taking much memory. The clock is real, for wantPrompt.
 func TestJSONBombs(t *testing.T) {
-	if testing.Short() {
-		t.Skip("decodes 160 large bodies")
-	}
+	tier.Slow(t, "decodes 160 large bodies")
 	r := clientOfBroker(t, smallOptions(t))
 	deep := func(open, shut string) []byte {
 		return []byte(strings.Repeat(open, 100_000) + strings.Repeat(shut, 100_000))
@@ -302,9 +300,7 @@ var hostileNumbers = []int64{math.MinInt64, math.MinInt32, -1, 0, 1, 1 << 17, ma
 // directories of the store, and no value costs more than 4 MiB on the way: the
 // bound for what follows from a field, whatever it says.
 func TestHostileFields(t *testing.T) {
-	if testing.Short() {
-		t.Skip("sends 8000 requests")
-	}
+	tier.Slow(t, "sends 8000 requests")
 	synctest.Test(t, func(t *testing.T) {
 		opts := smallOptions(t, func(o *broker.Options) { o.Config.LongPolling, o.Config.ShortPolling = false, time.Millisecond })
 		r := clientOfBroker(t, opts)

@@ -5,10 +5,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 )
 
 func TestPassesSkipManyQueuesUntilTheLogRolls(t *testing.T) {
+	tier.Slow(t, "it archives many queues")
 	withRig(t, forADay, func(r *rig) {
 		const queues = 1000
 		for id := range int32(queues) {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
@@ -23,7 +24,7 @@ var slips = map[string]func(*rig){
 func TestCopyOfADirectoryDestroysNothingOfTheOriginal(t *testing.T) {
 	t.Parallel()
 	for slipName, slip := range slips {
-		for _, when := range []string{"running", "started first", "started last", "away", "of an earlier release"} {
+		for _, when := range tier.Sample(4, []string{"running", "started first", "started last", "away", "of an earlier release"}) {
 			t.Run(slipName+"/"+when, func(t *testing.T) {
 				withRig(t, forADay, func(original *rig) {
 					original.archiveNumbers(0, 20)

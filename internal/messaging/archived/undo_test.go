@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -304,6 +305,7 @@ func TestSegmentsStayUntilTheSlavesKnowOfAPurgeWithoutANote(t *testing.T) {
 
 // keeping.md, row 18
 func TestTenTimesTheTopicsWriteTenTimesTheBytes(t *testing.T) {
+	tier.Slow(t, "it archives many topics")
 	written := func(topics int) (bytes int64) {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, memfs.New(), objects.Dir(memfs.New(), "/archive"))

@@ -51,7 +51,7 @@ func TestPowerCutAtEveryWriteWithAnArchive(t *testing.T) {
 	var cuts []powerCut
 	var ended time.Time
 	synctest.Test(t, func(t *testing.T) { cuts, ended = collectPowerCuts(t), time.Now() })
-	for i := 0; i < len(cuts); i += tier.Stride(7, 7) {
+	for i := 0; i < len(cuts); i += tier.Stride(29, 29) {
 		synctest.Test(t, func(t *testing.T) {
 			time.Sleep(time.Until(ended))
 			cuts[i].check(startWithOwnArchive(t, cuts[i].left))

@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -279,7 +280,7 @@ func TestSlowArchiveDelaysOnlyItsReaders(t *testing.T) {
 }
 
 func TestArchiveOutlastsACrashAtEveryRequest(t *testing.T) {
-	for step, hit := 2, true; hit; step++ {
+	for step, hit := 2, true; hit; step += tier.Stride(9, 9) {
 		withArchive(t, "+reserve.time=-1", func(r *archiveRig) {
 			r.sendNumbers(0, 10)
 			fault := r.bucket.Inject(objectstest.Rule{Nth: step / 2, Fault: objectstest.Fault(step % 2)})

@@ -289,7 +289,7 @@ func TestCompactionThatFailsAtAnyStepLosesNoNewestValue(t *testing.T) {
 	}
 	const first = 5
 	want := fmt.Sprint(newest(after(all, first)))
-	for step := 2; ; step++ {
+	for step := 2; ; step += tier.Pick(7, 1) {
 		f := newFixture(t, all[:70]...)
 		check(t, f.SetMark(t.Context(), Mark{First: first}))
 		check(t, compact(f))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/check"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
@@ -71,7 +72,7 @@ func runGolden(t *testing.T, o check.Options) (map[string]check.Severity, check.
 
 // TestGolden checks every golden store, with all settings given and with none.
 func TestGolden(t *testing.T) {
-	golden.Each(t, func(t *testing.T, name string) {
+	golden.EveryNth(t, tier.Stride(1, 7), func(t *testing.T, name string) {
 		m := golden.MustLoad(t, name)
 		fs := memfs.New()
 		if err := golden.UnpackTo(fs, "/s", name); err != nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -14,7 +15,7 @@ import (
 // and, where Java cuts off records that are valid, that they are there. Then it
 // appends the same records and compares the bytes.
 func TestGolden(t *testing.T) {
-	golden.Each(t, func(t *testing.T, name string) {
+	golden.EveryNth(t, tier.Stride(1, 8), func(t *testing.T, name string) {
 		m := golden.MustLoad(t, name)
 		mem := memfs.New()
 		if err := golden.UnpackTo(mem, "/golden", name); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -19,7 +20,7 @@ import (
 // with what Java reads from them; then it writes the same units anew and
 // compares the bytes.
 func TestGolden(t *testing.T) {
-	golden.Each(t, func(t *testing.T, name string) {
+	golden.EveryNth(t, tier.Stride(1, 7), func(t *testing.T, name string) {
 		m := golden.MustLoad(t, name)
 		mem := memfs.New()
 		must(t, golden.UnpackTo(mem, "/store", name))

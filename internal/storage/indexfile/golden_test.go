@@ -65,7 +65,7 @@ func TestGoldenBytesOfJava(t *testing.T) {
 			t.Errorf("only %d files compared", n)
 		}
 	})
-	golden.Each(t, func(t *testing.T, name string) {
+	golden.EveryNth(t, tier.Stride(1, 8), func(t *testing.T, name string) {
 		version, kind := golden.SplitName(name)
 		if slices.Contains(partial, kind) {
 			return
@@ -115,7 +115,7 @@ func TestGoldenBytesOfJava(t *testing.T) {
 // geometry is configured, and every key query of the manifest gives what Java
 // gave, and more where Java misses messages.
 func TestGoldenQueries(t *testing.T) {
-	golden.Each(t, func(t *testing.T, name string) {
+	golden.EveryNth(t, tier.Stride(1, 10), func(t *testing.T, name string) {
 		version, _ := golden.SplitName(name)
 		if golden.Crashed(name) {
 			return
@@ -185,7 +185,7 @@ func TestGoldenQueries(t *testing.T) {
 // After a crash of Java the index is complete again once the log was replayed
 // from where Open says, and equal to what Java would hold without the crash.
 func TestGoldenCrash(t *testing.T) {
-	golden.Each(t, func(t *testing.T, name string) {
+	golden.EveryNth(t, tier.Stride(1, 13), func(t *testing.T, name string) {
 		version, kind := golden.SplitName(name)
 		if !golden.Crashed(name) {
 			return

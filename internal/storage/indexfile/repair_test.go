@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -53,7 +54,7 @@ func TestOpenDamagedFile(t *testing.T) {
 		{"only", Geometry{500, 2000}, 0}, {"newest", Geometry{5, 12}, 3}, {"middle", Geometry{5, 12}, 1}, {"oldest", Geometry{5, 12}, 0},
 	} {
 		for j, d := range damages {
-			if testing.Short() && j%4 != i { // each damage in one of the four places
+			if !tier.RunsSlow() && j%4 != i { // each damage in one of the four places
 				continue
 			}
 			for _, clean := range []bool{true, false} {

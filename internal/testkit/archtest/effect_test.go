@@ -124,7 +124,7 @@ type requestField struct{ of, name string }
 
 // Each field of a request of both protocols is read by a server's code, or is listed as having no effect.
 func TestEveryRequestFieldIsDecided(t *testing.T) {
-	tier.Full(t, "checks the types of the servers")
+	tier.Slow(t, "checks the types of the servers")
 	t.Parallel()
 	load := exportedTypes(t)
 	read := fieldsRead(t, load)

@@ -109,7 +109,7 @@ func TestExtractRefuses(t *testing.T) {
 // TestTotalSize checks the sum of sizes without unpacking so much: the claim of
 // the last file alone exceeds what is left.
 func TestTotalSize(t *testing.T) {
-	tier.Full(t, "it unpacks 256 MiB")
+	tier.Slow(t, "it unpacks 256 MiB")
 	pr, pw := io.Pipe()
 	go func() {
 		zw, _ := gzip.NewWriterLevel(pw, gzip.NoCompression) // the level is valid

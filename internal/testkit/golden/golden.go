@@ -100,14 +100,8 @@ func Crashed(name string) bool { return strings.Contains(name, "-crash-") }
 // major versions, a crash, deleted log files and light message queues.
 var shortNames = []string{"4.9.8-crash-torn", "5.4.0-expired", "5.4.0-lmq"}
 
-// Each runs f as a parallel subtest for every golden store, and under -short for
-// a few of them.
-func Each(t *testing.T, f func(t *testing.T, name string)) {
-	t.Helper()
-	EveryNth(t, 1, f)
-}
-
-// EveryNth is Each for a slow f. It takes only one of so many stores.
+// EveryNth runs f as a parallel subtest for every nth golden store, and under -short for
+// a few of them. Tests take n from tier.Stride, so that the slow tier has all stores.
 func EveryNth(t *testing.T, n int, f func(t *testing.T, name string)) {
 	t.Helper()
 	names, err := Names()
@@ -118,9 +112,9 @@ func EveryNth(t *testing.T, n int, f func(t *testing.T, name string)) {
 		t.Fatal("no golden stores")
 	}
 	if testing.Short() {
-		names = shortNames
+		names, n = shortNames, 1
 	}
-	for i := 0; i < len(names); i += n {
+	for i := n - 1; i < len(names); i += n {
 		t.Run(names[i], func(t *testing.T) {
 			t.Parallel()
 			f(t, names[i])

@@ -16,6 +16,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -49,7 +50,7 @@ func TestNames(t *testing.T) {
 // TestManifests checks that a manifest is complete in itself, so that a test
 // that trusts it does not compare with nothing.
 func TestManifests(t *testing.T) {
-	Each(t, func(t *testing.T, name string) {
+	EveryNth(t, tier.Stride(1, 7), func(t *testing.T, name string) {
 		m := sharedManifest(t, name)
 		version, store := SplitName(name)
 		if m.Version != version || m.Store != store {
@@ -124,7 +125,7 @@ func TestManifests(t *testing.T) {
 }
 
 func TestUnpack(t *testing.T) {
-	Each(t, func(t *testing.T, name string) {
+	EveryNth(t, tier.Stride(1, 7), func(t *testing.T, name string) {
 		m := sharedManifest(t, name)
 		root := Unpack(t, name)
 		got, err := Tree(vfs.OS(), root)
@@ -167,7 +168,7 @@ func TestUnpackDurable(t *testing.T) {
 // TestRecords decodes every record of every store from its bytes and compares
 // it with what Java makes of it.
 func TestRecords(t *testing.T) {
-	Each(t, func(t *testing.T, name string) {
+	EveryNth(t, tier.Stride(1, 7), func(t *testing.T, name string) {
 		m := sharedManifest(t, name)
 		const root = "/s"
 		fsys := memfs.New()

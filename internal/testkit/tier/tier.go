@@ -1,9 +1,9 @@
-// Package tier lets a test do less under go test -short than in the full run, and less in
-// that than in the scripts of .ci, which set GANTRY_TEST_SLOW.
+// Package tier lets a test do less in a plain go test than in the scripts of .ci, which set
+// GANTRY_TEST_SLOW, and still less under -short.
 //
-// Importing it also sets two defaults of the test binary. Properties are checked
-// with a fixed seed, so that a run does not depend on luck; -rapid.seed=0 takes a
-// fresh one. And the garbage collector runs less often.
+// Importing it also sets defaults of the test binary. Properties are checked with a fixed
+// seed, so that a run does not depend on luck; -rapid.seed=0 takes a fresh one. Outside the
+// slow tier they get a fifth of the cases. And the garbage collector runs less often.
 package tier
 
 import (
@@ -12,8 +12,10 @@ import (
 	"runtime"
 	"testing"
 
-	_ "pgregory.net/rapid" // defines -rapid.seed
+	_ "pgregory.net/rapid" // defines -rapid.seed and -rapid.checks
 )
+
+const slowVariable = "GANTRY_TEST_SLOW"
 
 // ballast counts as live heap but is never touched. Without it the heap of most
 // tests is so small that opening a store or two starts a collection.
@@ -22,23 +24,30 @@ var ballast []byte
 func init() {
 	ballast = make([]byte, 32<<20)
 	runtime.KeepAlive(ballast)
-	if seed := flag.Lookup("rapid.seed").Value; seed.String() == "0" {
-		if err := seed.Set("1"); err != nil {
+	replaceDefault("rapid.seed", "0", "1")
+	if os.Getenv(slowVariable) == "" {
+		replaceDefault("rapid.checks", "100", "20")
+	}
+}
+
+// replaceDefault gives a flag another default, unless the environment has done so.
+func replaceDefault(name, usual, ours string) {
+	if value := flag.Lookup(name).Value; value.String() == usual {
+		if err := value.Set(ours); err != nil {
 			panic(err)
 		}
 	}
 }
 
-// Pick returns short under -short, and full otherwise.
-func Pick[T any](short, full T) T {
-	if testing.Short() {
-		return short
+// Pick returns all if the slow cases run, and sample otherwise.
+func Pick[T any](sample, all T) T {
+	if RunsSlow() {
+		return all
 	}
-	return full
+	return sample
 }
 
-// Sample returns every nth case, from the first on, under -short, and all cases
-// otherwise.
+// Sample returns all cases if the slow ones run, and otherwise every nth from the first on.
 func Sample[T any](n int, cases []T) []T {
 	var sample []T
 	for i := 0; i < len(cases); i += Pick(n, 1) {
@@ -56,7 +65,7 @@ func Full(tb testing.TB, why string) {
 }
 
 // RunsSlow reports whether the slow tests and cases run.
-func RunsSlow() bool { return os.Getenv("GANTRY_TEST_SLOW") != "" && !testing.Short() }
+func RunsSlow() bool { return os.Getenv(slowVariable) != "" && !testing.Short() }
 
 // Slow skips the test unless the slow tests run. why says what makes it slow.
 func Slow(tb testing.TB, why string) {
@@ -69,8 +78,8 @@ func Slow(tb testing.TB, why string) {
 // Stride returns the step of a loop over many cases: short under -short, 1 if the slow
 // cases run, and full otherwise.
 func Stride(short, full int) int {
-	if RunsSlow() {
-		return 1
+	if testing.Short() {
+		return short
 	}
-	return Pick(short, full)
+	return Pick(full, 1)
 }

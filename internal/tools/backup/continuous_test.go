@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -109,7 +110,7 @@ func TestContinuousBackupFollowsTheLog(t *testing.T) {
 func TestEveryRequestOfAContinuousBackupFails(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []objectstest.Fault{objectstest.Fail, objectstest.LoseResponse, objectstest.Damage} {
-		for n, hit := 1, true; hit; n++ {
+		for n, hit := 1, true; hit; n += tier.Pick(7, 1) {
 			synctest.Test(t, func(t *testing.T) {
 				s, b := newSource(t), newTarget(t)
 				m := startMember(s, b, "C/a", 0)

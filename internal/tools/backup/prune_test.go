@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/store"
@@ -52,7 +53,7 @@ func TestPruningIsInterruptedAtEveryStep(t *testing.T) {
 	}
 	for _, rule := range []objectstest.Rule{{}, {Fault: objectstest.LoseResponse, Count: 1}} {
 		for hit := true; hit; {
-			rule.Nth++
+			rule.Nth += tier.Pick(5, 1)
 			b := start.clone()
 			fault := b.faults.Inject(rule)
 			if _, err := b.keepNewest(2); err != nil && !errors.Is(err, objectstest.ErrInjected) {
@@ -62,7 +63,7 @@ func TestPruningIsInterruptedAtEveryStep(t *testing.T) {
 			finish(b.clone())
 		}
 	}
-	for k, crashed := 0, true; crashed; k++ {
+	for k, crashed := 0, true; crashed; k += tier.Pick(7, 1) {
 		disk := start.clone().disk
 		fsys := faultfs.CrashAt(disk, k)
 		_, _ = targetOn(t, disk, fsys).keepNewest(2) // finish judges the outcome

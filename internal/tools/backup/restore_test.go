@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -233,7 +234,7 @@ func TestRestoreIsInterruptedAtEveryStep(t *testing.T) {
 			t.Fatal("the store is not marked")
 		}
 	}
-	for k := 0; ; k++ {
+	for k := 0; ; k += tier.Pick(7, 1) {
 		disk := memfs.NewCrashable(1)
 		fsys := faultfs.CrashAt(disk, k)
 		o.Store.FS = fsys

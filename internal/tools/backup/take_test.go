@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
@@ -192,7 +193,7 @@ func TestCopyIsInterruptedAtEveryStep(t *testing.T) {
 			afterInterruptedCopy(s, b.clone(), old, now)
 		}
 	}
-	for k := 0; ; k++ {
+	for k := 0; ; k += tier.Pick(7, 1) {
 		disk := start.clone().disk
 		fsys := faultfs.CrashAt(disk, k)
 		_, err := s.try(targetOn(t, disk, fsys))

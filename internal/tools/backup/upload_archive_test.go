@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
@@ -436,7 +437,7 @@ func TestUploadingIsInterruptedAtEveryStep(t *testing.T) {
 		for _, ofArchive := range []bool{false, true} {
 			rule.Nth = 0
 			for hit := true; hit; {
-				rule.Nth++
+				rule.Nth += tier.Pick(11, 1)
 				synctest.Test(t, func(t *testing.T) { hit = interruptUploading(t, rule, ofArchive) })
 			}
 		}
@@ -477,7 +478,7 @@ func TestRestoreOfAnArchiveIsInterruptedAtEveryStep(t *testing.T) {
 	k.send("a=1 b=1")
 	k.leaveLog()
 	k.take(b)
-	for step, crashed := 0, true; crashed; step++ {
+	for step, crashed := 0, true; crashed; step += tier.Pick(11, 1) {
 		disk := memfs.NewCrashable(1)
 		fsys := faultfs.CrashAt(disk, step)
 		_, err := b.Restore(t.Context(), RestoreOptions{Out: "/store", Store: store.Options{FS: fsys}})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 const day = 24 * time.Hour
@@ -16,7 +17,7 @@ func verifying(m *member) { m.verifyTime.Store(int64(day)) }
 // keeping.md, row 5
 func TestEveryObjectIsRepairedOrReported(t *testing.T) {
 	t.Parallel()
-	for i, names := 0, 1; i < names; i++ {
+	for i, names := 0, 1; i < names; i += tier.Pick(5, 1) {
 		for _, how := range spoilers {
 			synctest.Test(t, func(t *testing.T) { names = spoilAndRestart(t, i, how) })
 		}

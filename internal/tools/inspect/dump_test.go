@@ -103,7 +103,7 @@ func TestDumpGolden(t *testing.T) {
 			t.Errorf("%s: %d records, Java reads %d", name, len(records), len(want))
 		}
 	}
-	if testing.Short() {
+	if !tier.RunsSlow() {
 		return // only the largest stores have timers
 	}
 	for _, what := range []string{"commit log file", "consume queue file", "batch consume queue file", "consume queue extension file", "index file", "checkpoint",

@@ -90,7 +90,7 @@ func spread[T any](all []T) []T {
 // TestScanGolden: a scan finds what Java finds, behind damage also more, and
 // the same for each topic, tag and key whichever way it goes.
 func TestScanGolden(t *testing.T) {
-	golden.Each(t, func(t *testing.T, name string) {
+	golden.EveryNth(t, tier.Stride(1, 10), func(t *testing.T, name string) {
 		m := golden.MustLoad(t, name)
 		s := openGolden(t, m, memfs.New(), name)
 		var want []int64

@@ -34,7 +34,7 @@ func TestDamages(t *testing.T) {
 	type tally struct{ cases, found, mended int }
 	table := map[string]*tally{}
 	for i, damage := range damages {
-		if i%tier.Stride(5, 3) != 0 && !*allDamages {
+		if i%tier.Stride(10, 10) != 0 && !*allDamages {
 			continue
 		}
 		order, wanted := names, len(names)

@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/check"
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -53,7 +54,7 @@ func loadBase(tb testing.TB, name string) baseStore {
 // eachStore runs f for the golden stores: all of them with -damage.all, else one
 // or two releases of each kind.
 func eachStore(t *testing.T, f func(t *testing.T, name string)) {
-	golden.Each(t, func(t *testing.T, name string) {
+	golden.EveryNth(t, tier.Stride(1, 13), func(t *testing.T, name string) {
 		version, _ := golden.SplitName(name)
 		if !*allDamages && version != "4.9.8" && version != "5.4.0" && name != "4.9.4-broker-dir" {
 			t.Skip("only with -damage.all")

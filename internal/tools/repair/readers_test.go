@@ -284,7 +284,7 @@ func TestReadersAgreeOnLargeRecords(t *testing.T) {
 	l.compare(t, verdict{2, l.records[2].To, true})
 	clear(l.record(1)[atCRC:][:4])
 	l.compare(t, verdict{3, l.records[2].To, false})
-	if !testing.Short() {
+	if tier.RunsSlow() {
 		l = newLog(t, 65<<20, 1, 10, 64<<20, 10)
 		l.compare(t, verdict{3, l.records[2].To, false})
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/testkit/sim"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // A change of the product must not leave a mutation behind until the long checks run.
@@ -20,6 +21,7 @@ func TestMutationsApply(t *testing.T) {
 }
 
 func TestFeaturesOfAMutationAreThoseOfItsScenario(t *testing.T) {
+	tier.Slow(t, "draws thousands of plans")
 	for name, features := range featuresOf {
 		if scenario, err := readPlan("../scenarios/" + name + ".txt"); err != nil || !hasFeatures(scenario, features) || !slices.Contains(mutationNames(), name) {
 			t.Errorf("%s is no mutation with a scenario that has %q: %v", name, features, err)
