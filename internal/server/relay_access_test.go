@@ -67,7 +67,8 @@ func TestNoClientInheritsTheRelaysAddress(t *testing.T) {
 				if from := got.Messages[0].BornHost.Addr().String(); (from == outsideIP) != c.believed {
 					t.Errorf("the message is born at %s", from)
 				}
-				relays, err := admin.New(s.client("10.0.0.99", ann)).Relays(s.t.Context(), b.Addr())
+				full, err := admin.New(s.client("10.0.0.99", ann)).FullRuntime(s.t.Context(), b.Addr())
+				relays := full.Relays()
 				if err != nil || len(relays) != 1 || relays[0].Addr != relayAddr || (relays[0].Unnamed == 0) != c.believed {
 					t.Errorf("the broker tells %+v, %v", relays, err)
 				}
