@@ -61,7 +61,9 @@ func Controller(tb testing.TB, network vnet.Network) (addr string) {
 }
 
 // Set gives a server's options these settings, each "name=value".
-func Set(tb testing.TB, options interface{ Set(name, value string) error }, settings ...string) {
+func Set(tb testing.TB, options interface {
+	Set(name, value string) error
+}, settings ...string) {
 	tb.Helper()
 	for _, setting := range settings {
 		name, value, _ := strings.Cut(setting, "=")
