@@ -62,7 +62,7 @@ var edits = []Edit{
 			for child := range c.children {
 				children = append(children, child)
 			}
-			base.SortFunc(children, func(a, b canceler) int { return c.children[a] - c.children[b] })
+			slices.SortFunc(children, func(a, b canceler) int { return c.children[a] - c.children[b] })
 			return children
 		}`),
 
