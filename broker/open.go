@@ -15,6 +15,8 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -39,6 +41,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 			err = errors.Join(err, b.store.Close(), b.peers.Close())
 		}
 	}()
+	crashedAt := b.earlierCrash()
 	if err := b.access.Prepare(); err != nil {
 		return err
 	}
@@ -57,7 +60,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 		Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Static: b.static, Modes: b.modes, Versions: b.versions, Clients: b.clients,
 		Settings: b.values.Load, Now: b.now, Log: b.log, Observer: b.counters, Register: b.registrar.AwaitTopic, BeginChange: b.replica.BeginChange,
 		Archive: archive, HasReplicas: b.hasReplicas, Replicated: b.replica.Replicated, Slaves: b.replica.Slaves,
-		ChangesReplicated: b.replica.ChangesReplicated, MarkChanges: b.replica.MarkChanges, Forks: b.replica.Forks,
+		ChangesReplicated: b.replica.ChangesReplicated, MarkChanges: b.replica.MarkChanges, Forks: b.replica.Forks, CrashedAt: crashedAt,
 		Holds: b.holdSources(), PermissionChanged: b.registrar.BrokerChanged, Withdraw: b.registrar.Withdraw,
 		OtherBrokers: roles.OtherBrokers{Registrar: &b.registrar, Invoke: call.Via(b.peers)},
 		FindProducer: checker.FindProducer, FindSender: checker.FindSender,
@@ -111,6 +114,15 @@ func (b *Broker) openStore(ctx context.Context) (err error) {
 	}
 	b.store, err = store.Open(ctx, b.opts.Dir, &so)
 	return err
+}
+
+// earlierCrash returns ops.Env.CrashedAt. Call it before anything saves consumer offsets.
+func (b *Broker) earlierCrash() *message.PhysicalOffset {
+	end, ok := checkpoint.ReadRecoveredEnd(b.opts.FS, b.opts.Dir, nil)
+	if ok && end.At < b.store.Recovery().EndOffset && checkpoint.OffsetsPredateRecovery(b.opts.FS, b.opts.Dir) {
+		return &end.At
+	}
+	return nil
 }
 
 func (b *Broker) openTables() (err error) {

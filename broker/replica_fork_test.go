@@ -132,22 +132,83 @@ func TestTakeoverOfAJavaMasterIsNoFork(t *testing.T) {
 	})
 }
 
+// putByTool adds messages to the store of a broker that is down, and returns the disk. A tool that is
+// killed does not close the store.
+func (g *replicaGroup) putByTool(disk *memfs.FS, isKilled bool, texts ...string) *memfs.FS {
+	o := g.options(disk, "flushDiskType=SYNC_FLUSH")
+	o.Store.FS = disk
+	s, err := store.Open(g.t.Context(), o.Dir, &o.Store)
+	for _, text := range texts {
+		if err == nil {
+			_, err = s.Put(g.t.Context(), &message.Message{Topic: "T", Body: []byte(text)})
+		}
+	}
+	if isKilled {
+		disk = disk.CrashClone(memfs.KeepAll)
+	}
+	if err != nil || s.Close() != nil {
+		g.t.Fatal("the tool has failed:", err)
+	}
+	return disk
+}
+
 func TestToolThatWritesAfterACrashHidesNoFork(t *testing.T) {
-	for name, settings := range map[string]string{"alone": "", "a master": asAsyncMaster} {
+	for _, settings := range []string{"", asAsyncMaster, "flushDiskType=SYNC_FLUSH"} {
+		for _, isKilled := range []bool{false, true} {
+			runWithGroup(t, fmt.Sprint(settings, " killed=", isKilled), func(t *testing.T, g *replicaGroup) {
+				m := g.start(g.putByTool(g.crashedAtFork(settings), isKilled, "c", "d", "e"), settings)
+				wantTexts(t, consumeFrom(m.Peer, 4), "b", "c", "d", "e")
+				if statefile.RecoveredEnd.In(m.stop(), "/store").Exists() {
+					t.Error("the next start would assume a fork again")
+				}
+			})
+		}
+	}
+}
+
+// A power cut can keep an offset, and lose the messages before it.
+func TestOffsetThatOutlastsItsMessageSkipsNothingOfATool(t *testing.T) {
+	for name, c := range map[string]struct {
+		savedAfterTheTool bool
+		want              int64
+	}{"the offset is from the crash": {false, 2}, "another release has run since": {true, 4}} {
 		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
-			o := g.options(g.crashedAtFork(settings), settings)
-			tool := o.Store
-			tool.FS = o.FS
-			s, err := store.Open(t.Context(), o.Dir, &tool)
-			for _, text := range []string{"c", "d", "e"} {
-				if err == nil {
-					_, err = s.Put(t.Context(), &message.Message{Topic: "T", Body: []byte(text)})
+			disk := g.crashedAtFork("")
+			save := func() {
+				time.Sleep(time.Second)
+				if err := vfs.WriteFileAtomic(disk, statefile.Offsets.PathIn("/store"), []byte(`{"offsetTable":{"T@CG":{0:4}}}`)); err != nil {
+					t.Fatal(err)
 				}
 			}
-			if err != nil || s.Close() != nil {
-				t.Fatal("the tool has failed:", err)
+			save()
+			if g.putByTool(disk, false, "c", "d", "e"); c.savedAfterTheTool {
+				save()
 			}
-			wantTexts(t, consumeFrom(g.startWith(o).Peer, 4), "b", "c", "d", "e")
+			g.start(disk, "").awaitOffset(c.want)
+		})
+	}
+}
+
+func TestFailedStartHidesNoFork(t *testing.T) {
+	for name, lose := range map[string]func(g *replicaGroup) *memfs.FS{
+		"a snapshot under SYNC_FLUSH": func(g *replicaGroup) *memfs.FS { return g.crashedAtFork("flushDiskType=SYNC_FLUSH") },
+		"a Java slave's directory": func(g *replicaGroup) *memfs.FS {
+			m := g.start(nil, "")
+			m.storeUpToFork()
+			return m.stopAsJava()
+		},
+	} {
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			const settings = asAsyncMaster + " flushDiskType=SYNC_FLUSH"
+			disk := lose(g)
+			rival := g.start(nil, asAsyncMaster)
+			if _, err := g.try(g.options(disk, settings)); err == nil {
+				t.Fatal("a second master has started")
+			}
+			rival.stop()
+			m := g.start(disk, settings)
+			m.sendAll("c", "d", "e")
+			wantTexts(t, consumeFrom(m.Peer, 4), "b", "c", "d", "e")
 		})
 	}
 }

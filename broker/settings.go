@@ -198,8 +198,8 @@ func (b *Broker) checkTemplate(cfg *Config) error {
 }
 
 func (b *Broker) putInForce(st *store.Options, cfg *Config) error {
-	// From now on the broker acknowledges bytes that a crash can take. A clean stop removes the note.
-	if b.store.Tuning().Flush == store.FlushSync && st.Flush != store.FlushSync {
+	// From now on a member acknowledges bytes that a crash can take. A clean stop removes the note.
+	if b.inGroup && b.store.Tuning().Flush == store.FlushSync && st.Flush != store.FlushSync {
 		if err := replica.NoteCrash(b.opts.FS, b.opts.Dir); err != nil {
 			return err
 		}

@@ -109,6 +109,11 @@ func (s *Store) recover(ctx context.Context) error {
 			s.warn("the loss cannot be noted for the other replicas: %v", err)
 		}
 	}
+	if (s.recovery.Lost > 0 || !s.recovery.CleanStop) && !s.opts.ReadOnly {
+		if err := (checkpoint.RecoveredEnd{At: tail.End}).Note(s.fs, s.dir); err != nil { // likewise
+			s.warn("the end of the log cannot be noted for the consumers: %v", err)
+		}
+	}
 	if plan.queuesDiffer {
 		if err := s.withdrawFingerprint(); err != nil {
 			return fmt.Errorf("write the checkpoint: %w", err)

@@ -56,7 +56,7 @@ func (n *Node) claim(ctx context.Context, r *receiver, end offset) error {
 		return err
 	}
 	n.env.Logger.Info("this broker's log continues the master's, so it claims the master's role", "masterEnd", end, "physicalOffset", endOf(n.env.Log))
-	n.caughtUp.Store(true)
+	n.noteCaughtUp()
 	n.claiming.Store(true)
 	defer n.claiming.Store(false)
 	base.Signal(n.setChanged)

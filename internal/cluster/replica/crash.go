@@ -29,15 +29,14 @@ func (n *Node) MayLack() bool { return n.crashed && !n.caughtUp.Load() }
 func (n *Node) loadCrash() {
 	emptied := len(n.epochs.get()) > 0 && isEmpty(n.env.Log)
 	n.crashed = n.crashFile().Exists() || n.env.Crashed && !n.env.Log.SyncFlush() || n.env.Shrunk || emptied
-	n.openedSinceCrash = n.crashFile().Exists() && !n.env.Crashed && !n.env.Shrunk
 }
 
 // updateCrashFile writes the marker file in advance if a crash from now on could lose
-// acknowledged bytes, that is, under ASYNC_FLUSH. It also keeps
+// acknowledged bytes, that is, on a member of a group under ASYNC_FLUSH. It also keeps
 // the file while MayLack holds, and removes it otherwise. An error is only logged, so
 // that a broker with a full disk still starts and serves consumers.
 func (n *Node) updateCrashFile() {
-	if err := n.saveCrash(n.MayLack() || !n.env.Log.SyncFlush()); err != nil {
+	if err := n.saveCrash(n.env.InGroup && (n.MayLack() || !n.env.Log.SyncFlush())); err != nil {
 		n.env.Logger.Warn("cannot update the crash marker file", "file", n.crashFile().Path, "err", err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
@@ -74,7 +75,7 @@ func (n *Node) beginForks(mayHaveLost, hasMissedMaster bool) {
 		n.publishForks(time.Time{})
 		return
 	}
-	f := Fork{At: end, MayBeEarlier: hasMissedMaster || n.openedSinceCrash && n.MayLack()}
+	f := Fork{At: end, MayBeEarlier: hasMissedMaster || n.hasGrownSince && !n.caughtUp.Load()}
 	if err := n.version.setForks(withFork(n.version.current().Forks, f)); err != nil {
 		n.env.Logger.Warn("cannot save where the log may have lost its end", "err", err)
 	}
@@ -153,7 +154,31 @@ func (l epochs) hasMissedEpoch(next int32) bool {
 // messages, because it cannot know whether it has lost its disk, but its log is empty.
 func (n *Node) mayHaveLostAsClassic() bool {
 	wasSlave := n.version.wasReplaced() || n.version.isShared() && !n.version.isPromoted()
-	return wasSlave || n.env.Crashed || n.MayLack() && !isEmpty(n.env.Log) || n.mayHaveBeenJavaSlave()
+	return wasSlave || n.wasRecovered || n.MayLack() && !isEmpty(n.env.Log)
+}
+
+// loadRecoveredEnd learns what has happened to the end of the log while no broker had a role. The store
+// notes a crash. A Java slave's directory is noted here, because this start may fail, and the next one
+// no longer sees that Java wrote last.
+func (n *Node) loadRecoveredEnd() {
+	isFromSlave := n.mayHaveBeenJavaSlave()
+	if isFromSlave {
+		if err := (checkpoint.RecoveredEnd{At: n.env.OpenedAt}).Note(n.env.FS, n.env.Dir); err != nil {
+			n.env.Logger.Warn("cannot save where the log may have lost its end", "err", err)
+		}
+	}
+	isNoted := statefile.RecoveredEnd.In(n.env.FS, n.env.Dir).Exists()
+	end, isKnown := checkpoint.ReadRecoveredEnd(n.env.FS, n.env.Dir, n.env.Logger)
+	n.wasRecovered = n.env.Crashed || isFromSlave || isNoted
+	n.hasGrownSince = isNoted && (!isKnown || end.At < n.env.OpenedAt)
+}
+
+// noteCaughtUp records that the node has caught up with a master, or has become one. The forks of its
+// log then stand for the recovered end, unless they could not be saved.
+func (n *Node) noteCaughtUp() {
+	if !n.caughtUp.Swap(true) && n.wasRecovered && n.version.hasSavedForks() {
+		_ = statefile.RecoveredEnd.In(n.env.FS, n.env.Dir).Remove() // one that stays causes a needless fork
+	}
 }
 
 // mayHaveBeenJavaSlave reports whether a Java broker has left the store with a last record from another

@@ -74,9 +74,9 @@ type Node struct {
 	diverged        atomic.Int64 // bytes moved to diverged/
 	confirmed       atomic.Int64 // see lastConfirmed
 	forks           base.Atomic[*Forks]
-	// openedSinceCrash says that a tool or a failed start has had the store since it lost
-	// its end. Either may have added messages.
-	openedSinceCrash bool
+	// wasRecovered says that the log may have lost its end since a broker last had a role in the store.
+	// hasGrownSince says that a tool or a failed start may have added messages after that.
+	wasRecovered, hasGrownSince bool
 	// openCut is a cut of the log that the broker's state and the epoch file have not followed yet, or nil.
 	openCut base.Atomic[*openCut]
 	// diskCheck is when the running check of the disk began, or nil.
@@ -110,6 +110,7 @@ func New(env Env) (*Node, error) {
 	n.version.load(&n.env)
 	n.publishForks(time.Time{})
 	n.loadCrash()
+	n.loadRecoveredEnd()
 	n.updateCrashFile()
 	n.group, n.background = openGroup(&n.env), newTasks()
 	n.state.Store(&roleState{since: n.started})
@@ -193,7 +194,7 @@ func (n *Node) becomeClassicMaster(ctx context.Context) error {
 		n.env.Broker.Demote()
 		return err
 	}
-	n.caughtUp.Store(true)
+	n.noteCaughtUp()
 	n.updateCrashFile()
 	q := newClassicQuorum(n.env.Log, n.env.Config).beginTables(n.nextVersion())
 	q.lacksSlaves = n.warnOfMissingSlaves
@@ -238,7 +239,7 @@ func (n *Node) BecomeMaster(ctx context.Context, id int64, epoch, setEpoch int32
 	}
 	q := newControlledQuorum(n.env.Log, n.env.Config, id, n.setChanged).beginTables(n.nextVersion())
 	q.agree(setEpoch, set)
-	n.caughtUp.Store(true)
+	n.noteCaughtUp()
 	n.enterRole(role, q)
 	n.env.Broker.RoleChanged(ctx)
 	return nil

@@ -243,7 +243,7 @@ func (n *Node) truncateDiverged(ctx context.Context, master *profile, theirEpoch
 	n.dropReadLimit()
 	n.upstream.masterEnd.Store(int64(theirs.end))
 	if endOf(n.env.Log) >= theirs.end {
-		n.caughtUp.Store(true)
+		n.noteCaughtUp()
 	}
 	return theirs, nil
 }
@@ -270,7 +270,7 @@ func (n *Node) copyProgress(ctx context.Context, master Peer, m Mirror) error {
 	if n.env.Log.Wait(ctx, theirs.end-1) != nil {
 		return nil
 	}
-	n.caughtUp.Store(true)
+	n.noteCaughtUp()
 	// Once applied, the offsets may be saved at any time. Flush first, so that a power
 	// cut cannot keep the offsets and lose the records that they depend on.
 	if err := n.env.Log.Flush(ctx); err != nil {

@@ -119,6 +119,12 @@ func (f *versionFile) isShared() bool {
 	return f.shared
 }
 
+func (f *versionFile) hasSavedForks() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return !f.hasUnsavedForks
+}
+
 // setForks replaces the forks. They count even if they cannot be saved.
 func (f *versionFile) setForks(forks []Fork) error {
 	f.mu.Lock()

@@ -35,17 +35,18 @@ func (s storedQueues) ClaimTopic(topic string) error { return s.store.ClaimTopic
 // delayed messages at once, and an offset of the lost messages would then look valid and skip those.
 type recoveredQueues struct {
 	storedQueues
-	b *Broker
+	b   *Broker
+	end message.PhysicalOffset // of the log after the crash
 }
 
 func (r recoveredQueues) Queues(topic string) []metadata.Queue {
-	queues, recovered := r.storedQueues.Queues(topic), r.store.Recovery().EndOffset
-	if _, end := r.store.Range(); end == recovered {
+	queues := r.storedQueues.Queues(topic)
+	if _, end := r.store.Range(); end == r.end {
 		return queues
 	}
 	for i, q := range queues {
-		if at, err := r.store.PhysicalOffsetOf(topic, q.ID, message.QueueOffset(q.End-1)); err == nil && at >= recovered {
-			queues[i].End = int64(r.b.endAt(topic, q.ID, recovered))
+		if at, err := r.store.PhysicalOffsetOf(topic, q.ID, message.QueueOffset(q.End-1)); err == nil && at >= r.end {
+			queues[i].End = int64(r.b.endAt(topic, q.ID, r.end))
 		}
 	}
 	return queues
@@ -67,8 +68,11 @@ func (b *Broker) Reconcile() {
 	b.reconcileTopics()
 	b.env.Groups.Reconcile(b.env.Topics, b.env.Offsets)
 	crashed, queues := !b.env.Store.Recovery().CleanStop, metadata.Store(store)
-	if crashed && !b.env.Store.Options().Follower {
-		queues = recoveredQueues{store, b}
+	switch {
+	case b.env.CrashedAt != nil:
+		crashed, queues = true, recoveredQueues{store, b, *b.env.CrashedAt}
+	case crashed && !b.env.Store.Options().Follower:
+		queues = recoveredQueues{store, b, b.env.Store.Recovery().EndOffset}
 	}
 	// Save corrections at once. After another crash the queues may have grown past the wrong
 	// offsets, which would then look valid.
