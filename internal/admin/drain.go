@@ -59,27 +59,28 @@ func (d Drain) Outline() string {
 	return b.String() + strings.Join(d.Unknown, "\n")
 }
 
-// masterToDrain returns the master of the broker of that name, and all brokers.
-func (a *Admin) masterToDrain(ctx context.Context, name string) (Broker, []Broker, error) {
-	all, err := a.Brokers(ctx)
+// masterToDrain returns the master of the broker of that name, and what a name server lists.
+func (a *Admin) masterToDrain(ctx context.Context, name string) (Broker, Listing, error) {
+	l, err := a.listingAt(ctx, AnyNameServer, false)
+	all := l.Brokers
 	if err != nil {
-		return Broker{}, nil, err
+		return Broker{}, l, err
 	}
 	if i := slices.IndexFunc(all, func(b Broker) bool { return b.Addr == name }); i >= 0 {
-		return Broker{}, nil, fmt.Errorf("%s is one replica of broker %s; a drain is for all its replicas, so give that name", name, all[i].Name)
+		return Broker{}, l, fmt.Errorf("%s is one replica of broker %s; a drain is for all its replicas, so give that name", name, all[i].Name)
 	}
 	i := slices.IndexFunc(all, func(b Broker) bool { return b.Name == name })
 	switch {
 	case i < 0:
-		return Broker{}, nil, NotFoundf(`broker %q is not registered; see "gantry cluster status"`, name)
+		return Broker{}, l, NotFoundf(`broker %q is not registered; see "gantry cluster status"`, name)
 	case all[i].ID != 0:
-		return Broker{}, nil, fmt.Errorf("broker %s has no master; repeat the command when it has one", name)
+		return Broker{}, l, fmt.Errorf("broker %s has no master; repeat the command when it has one", name)
 	}
 	config, err := a.Config(ctx, all[i].Addr, remoting.ReqGetBrokerConfig)
 	if err == nil && !IsGantry(config) {
 		err = cannotDrain(name)
 	}
-	return all[i], all, err
+	return all[i], l, err
 }
 
 func cannotDrain(name string) error {
@@ -113,15 +114,17 @@ func (a *Admin) Undrain(ctx context.Context, name string) error {
 // force the latter does not keep it from being done.
 func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain, error) {
 	a = a.everywhere()
-	master, all, err := a.masterToDrain(ctx, name)
+	master, l, err := a.masterToDrain(ctx, name)
 	if err != nil {
 		return Drain{}, err
 	}
 	d := Drain{Broker: name, Items: []DrainItem{}}
-	others := slices.DeleteFunc(Leaders(all), func(b Broker) bool { return b.Name == name })
+	others := slices.DeleteFunc(Leaders(l.Brokers), func(b Broker) bool { return b.Name == name })
 	needed, neededErr := a.neededFor(ctx, master, others)
 	readers, readersErr := a.readersAmong(ctx, others)
-	vanishedErr := a.RequireAll(ctx, Reach{}) // a broker of any cluster may know further groups
+	// A broker of any cluster may know further groups. With a second listing, one that has just
+	// returned would neither be asked nor missed.
+	vanishedErr := notRunning(Reach{}.vanishedAmong(Absences(l)))
 	if err := joinDistinct(neededErr, readersErr, vanishedErr); err != nil {
 		d.Unknown = strings.Split(err.Error(), "\n")
 	}
@@ -181,7 +184,10 @@ const maxMembersAsked = 4
 // each of its topics.
 func (a *Admin) unstartedAt(ctx context.Context, b Broker, others []Broker, elsewhere drainwire.Readers) ([]string, error) {
 	h := &holdings{Broker: b}
-	if err := cmp.Or(a.addGroups(ctx, h), a.addTopics(ctx, h)); err != nil {
+	if err := a.addGroups(ctx, h); err != nil {
+		return nil, err
+	}
+	if err := a.addTopics(ctx, h); err != nil {
 		return nil, err
 	}
 	topics := h.applicationsTopics()

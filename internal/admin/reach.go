@@ -60,10 +60,14 @@ func (a *Admin) Vanished(ctx context.Context, r Reach) ([]Absence, error) {
 	if HasCode(err, remoting.CodeNoPermission) {
 		return nil, nil
 	}
+	return r.vanishedAmong(absent), err
+}
+
+func (r Reach) vanishedAmong(absent []Absence) []Absence {
 	return slices.DeleteFunc(absent, func(b Absence) bool {
 		inCluster := len(r.Brokers) == 0 || slices.ContainsFunc(r.Brokers, func(other Broker) bool { return other.Cluster == b.Cluster })
 		return !b.Whole || !inCluster || r.Topic != "" && !b.MayHave(r.Topic)
-	}), err
+	})
 }
 
 func notRunning(vanished []Absence) error {
