@@ -3,6 +3,7 @@ package admincmd
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"sync"
@@ -55,12 +56,13 @@ func deadLetters(f flags) action {
 		}
 		const format = "%-32s  %-19s  %-24s  %5v  %s\n"
 		heading := sync.OnceFunc(func() { s.Text(format, "ID", "STORED", "TOPIC", "TRIES", "KEYS") })
-		return s.eachDeadLetter(ctx, choice, func(d admin.DeadLetter) error {
+		err := s.eachDeadLetter(ctx, choice, func(d admin.DeadLetter) error {
 			heading()
 			keys, _ := d.Properties.Get(message.PropKeys)
 			s.Row(verbs.MessageJSON(&d.Ext), format, d.MsgID(), s.Clock(d.StoreTimestamp, toSecond), admin.OriginTopic(&d.Ext), d.ReconsumeTimes, keys)
 			return nil
 		})
+		return s.CheckLetters(ctx, admin.Reach{}, choice.value(), err)
 	}
 }
 
@@ -74,7 +76,7 @@ func (s *session) countDeadLetters(ctx context.Context) error {
 		t.Row(c, c.Group, c.Count, s.Clock(c.LastTimestamp, toSecond))
 	}
 	t.Print()
-	return err
+	return s.CheckLetters(ctx, admin.Reach{}, admin.DeadLetterChoice{}, err)
 }
 
 func exportDeadLetters(f flags) action {
@@ -82,7 +84,7 @@ func exportDeadLetters(f flags) action {
 	format := f.choice("format", "by default csv for a file named *.csv, else ndjson", "ndjson", "csv")
 	return func(ctx context.Context, s *session) error {
 		return s.ExportLetters(*out, *format, "export %s success\n", func(w io.Writer, isCSV bool) error {
-			return s.ExportDeadLetters(ctx, w, choice.value(), isCSV)
+			return s.CheckLetters(ctx, admin.Reach{}, choice.value(), s.ExportDeadLetters(ctx, w, choice.value(), isCSV))
 		})
 	}
 }
@@ -94,6 +96,9 @@ func resendDeadLetters(f flags) action {
 	return func(ctx context.Context, s *session) error {
 		if !*all && !slices.ContainsFunc(choiceFlags, f.given) {
 			return verbs.Usagef("choose dead letters with -i, -t, --from or --to, or give --all")
+		}
+		if err := s.CheckLetters(ctx, admin.Reach{}, choice.value(), nil); err != nil { // a second run would resend the others again
+			return fmt.Errorf("nothing was sent: %v", err) // not wrapped: there is no partial result
 		}
 		r := s.Resender(*choice.group, *toTopic)
 		defer func() {

@@ -58,6 +58,17 @@ func TestNoVerbSucceedsWithoutABrokerThatItMustReach(t *testing.T) {
 	})
 }
 
+func TestDeadLettersOfAVanishedBrokerAreMissed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.Must(r.B.Shutdown(t.Context()))
+		for _, line := range []string{"deadLetters", "deadLetters -g G", "exportDeadLetters -g G"} {
+			r.refuses(line, "broker broker-b is not running")
+		}
+		r.refuses("resendDeadLetters -g G --all", "nothing was sent: broker broker-b is not running")
+	})
+}
+
 // A broker without topics still has groups and users.
 func TestVanishedBrokerWithoutTopicsIsMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -3,7 +3,6 @@ package nouncmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"io"
 	"slices"
 
@@ -69,7 +68,7 @@ func deadLetterList(f flags) action {
 		if n%letterPage != 0 {
 			out.Print()
 		}
-		return errors.Join(err, s.checkLetters(ctx, choice))
+		return s.CheckLetters(ctx, s.reach(nil, ""), choice, err)
 	}
 }
 
@@ -83,7 +82,7 @@ func (s *session) countDeadLetters(ctx context.Context) error {
 		out.Row(c, c.Group, c.Count, s.clock(c.LastTimestamp))
 	}
 	out.Print()
-	return err
+	return s.CheckLetters(ctx, s.reach(nil, ""), admin.DeadLetterChoice{}, err)
 }
 
 func deadLetterResend(f flags) action {
@@ -97,7 +96,7 @@ func deadLetterResend(f flags) action {
 		if err != nil {
 			return err
 		}
-		if err := s.checkLetters(ctx, choice); err != nil { // a second run would resend the others again
+		if err := s.CheckLetters(ctx, s.reach(nil, ""), choice, nil); err != nil { // a second run would resend the others again
 			return unchanged(err)
 		}
 		if !*dryRun && !slices.ContainsFunc(letterFlags, f.Changed) {
@@ -132,15 +131,7 @@ func deadLetterExport(f flags) action {
 			return err
 		}
 		return s.ExportLetters(*out, *format, "wrote %s\n", func(w io.Writer, isCSV bool) error {
-			return errors.Join(s.ExportDeadLetters(ctx, w, choice, isCSV), s.checkLetters(ctx, choice))
+			return s.CheckLetters(ctx, s.reach(nil, ""), choice, s.ExportDeadLetters(ctx, w, choice, isCSV))
 		})
 	}
-}
-
-// checkLetters fails if a broker has vanished that may have some of the chosen dead letters.
-func (s *session) checkLetters(ctx context.Context, choice admin.DeadLetterChoice) error {
-	if len(choice.IDs) > 0 { // one that is not found is an error anyway
-		return nil
-	}
-	return s.checkVanished(ctx, nil, "")
 }

@@ -247,6 +247,7 @@ func TestNothingChangesWhileABrokerHasVanished(t *testing.T) {
 			r.refuses(line, "nothing was changed, because not every broker has responded")
 		}
 		r.refuses("topic describe OnlyB", "broker broker-b is not running")
+		r.refuses("deadletter list", "broker broker-b is not running")
 		r.refuses("deadletter list G", "broker broker-b is not running")
 		r.refuses("deadletter export G", "broker broker-b is not running")
 		if out := r.refuses("topic list", "broker-b is not running"); !strings.Contains(out, "incomplete") {

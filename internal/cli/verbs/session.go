@@ -2,6 +2,7 @@ package verbs
 
 import (
 	"context"
+	"errors"
 	"io"
 	"path/filepath"
 	"strings"
@@ -45,6 +46,14 @@ func (s *Session) Retry(ctx context.Context, wait, interval time.Duration, isLas
 			return err
 		}
 	}
+}
+
+// CheckLetters adds to the result of a verb for dead letters that a broker has vanished which may have some.
+func (s *Session) CheckLetters(ctx context.Context, r admin.Reach, c admin.DeadLetterChoice, err error) error {
+	if len(c.IDs) > 0 { // one that is not found is an error anyway
+		return err
+	}
+	return errors.Join(err, s.CheckVanished(ctx, r))
 }
 
 // ExportLetters lets export write dead letters to a new file, or for "" to the standard output. Without
