@@ -141,7 +141,7 @@ func (a *app) printCase(c loads.Case, r loads.Result) error {
 	if r.InARow > 0 {
 		text += fmt.Sprintf("; latencies of %d messages in a row", r.InARow)
 	}
-	for _, r := range slices.Insert(r.Limits, 0, r) {
+	for _, r := range slices.Insert(slices.Clone(r.Limits), 0, r) {
 		text += fmt.Sprintf("\n  %-18s%v", r.Name, r)
 	}
 	return a.report(r, "%s\n", text)
