@@ -200,10 +200,13 @@ func (c *Client) oneway(ctx context.Context, addr string, req *remoting.Command)
 // success. Else the error wraps a *remoting.Error.
 func (c *Client) call(ctx context.Context, addr string, req *remoting.Command, timeout time.Duration) (*remoting.Command, error) {
 	resp, err := c.invoke(ctx, addr, req, timeout)
+	if err == nil {
+		err = call.Check(addr, req, resp, nil)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return resp, call.Check(addr, req, resp, nil)
+	return resp, nil
 }
 
 // requestTo returns a request that names its broker, as Java's do. A relay has all brokers at one address.
