@@ -111,8 +111,10 @@ func (a *Admin) JudgeController(ctx context.Context, addr string) (Verdict, erro
 	if len(peers)-1 < majority {
 		return never(phrase.Of("the others would be no majority, so no broker could be elected while it is down")), nil
 	}
-	leaders := slices.DeleteFunc(a.askControllers(ctx, peers), func(s Server) bool { return s.Role == "" }) // one that fails does not count
-	remaining := len(leaders) - 1                                                                           // it cannot be told from the others by its address, which may be spelt otherwise
+	// A controller that fails does not count. The one that stops cannot be told from the others by its
+	// address, which may be spelt otherwise.
+	leaders := slices.DeleteFunc(a.askControllers(ctx, peers), func(s Server) bool { return s.Role == "" })
+	remaining := len(leaders) - 1
 	if own.LeaderID == "" || remaining < majority {
 		return notNow(phrase.Of("controllers with a leader: %d of %d, and %d must remain", len(leaders), len(peers), majority)), nil
 	}

@@ -35,7 +35,7 @@ type Backup struct {
 	Progress func(store.Progress)
 	// Archive is the archive that Take reads and Restore writes. nil means the one in the store's directory.
 	Archive objects.Store
-	// Unconfirmed lets Take copy the messages of a replica that too few replicas may have.
+	// Unconfirmed lets Take copy messages that too few replicas may have.
 	Unconfirmed bool
 
 	codec

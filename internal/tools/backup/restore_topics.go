@@ -185,7 +185,7 @@ func (r *restore) parseTable(ctx context.Context, c *Point, name string, v any) 
 		return err
 	}
 	if err := javajson.Unmarshal(base.CleanText(content), v); err != nil {
-		return fmt.Errorf("%s of restore point %d: %w; restore a whole restore point instead of a time", t.Name, c.Number, err)
+		return fmt.Errorf("%s of restore point %d: %w; name a restore point instead of a time", t.Name, c.Number, err)
 	}
 	return nil
 }

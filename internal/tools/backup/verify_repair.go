@@ -178,7 +178,7 @@ func (v *verifier) tryRepair(ctx context.Context, d *defect, isKnown bool) {
 			v.Log.Warn("repaired an object of the back-up", "backup", v.String(), "damage", d.cause)
 		}
 	case isFinal && (!isKnown || d.delay > 0):
-		v.Log.Error("an object of the back-up is damaged and cannot be repaired; a restore of the restore points that need it names what is lost", "backup", v.String(), "err", d.cause)
+		v.Log.Error("an object of the back-up is damaged and cannot be repaired; a restore that needs it names what is lost", "backup", v.String(), "err", d.cause)
 	case !isKnown:
 		v.Log.Error("an object of the back-up cannot be read, and is not repaired yet", "backup", v.String(), "err", d.cause, "repair", err)
 	}
