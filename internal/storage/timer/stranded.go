@@ -149,6 +149,6 @@ func fetchStranded(ctx context.Context, records []StrandedRecord, first message.
 				return nil
 			}
 		}
-		return fmt.Errorf("no other member gives out the timer at %d", want.At)
+		return fmt.Errorf("no other replica gives out the timer at %d", want.At)
 	})
 }
