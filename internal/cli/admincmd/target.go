@@ -80,7 +80,8 @@ func (s *session) onMasters(ctx context.Context, t target, do func(admin.Broker)
 var reachingVerbs = strings.Fields(`
 	updateTopic updateTopicList updateTopicPerm deleteTopic purgeTopic restoreTopic updateSubGroup updateSubGroupList
 	deleteSubGroup setConsumeMode resetOffsetByTime skipAccumulatedMessage cloneGroupOffset updateBrokerConfig exportMetadata
-	createUser updateUser deleteUser createAcl updateAcl deleteAcl updateAclConfig deleteAclConfig updateGlobalWhiteAddr`)
+	createUser updateUser deleteUser createAcl updateAcl deleteAcl updateAclConfig deleteAclConfig updateGlobalWhiteAddr
+	exportConfigs exportMetrics cleanExpiredCQ cleanUnusedTopic deleteExpiredCommitLog`)
 
 // checkReached fails if one of reachingVerbs has missed a broker. As in mqadmin, such a verb works
 // on the brokers that are there, so the guard comes afterwards.

@@ -43,6 +43,7 @@ func TestNoVerbSucceedsWithoutABrokerThatItMustReach(t *testing.T) {
 		for _, line := range []string{
 			"updateTopic -c DefaultCluster -t T", "updateSubGroup -c DefaultCluster -g G", "resetOffsetByTime -g G -t T -s now", "purgeTopic -t T",
 			"exportMetadata -c DefaultCluster -t -f $DIR", "apply -c DefaultCluster -f m.yaml",
+			"updateStaticTopic -c DefaultCluster -t S -qn 2", "exportConfigs -c DefaultCluster -f $DIR", "deleteExpiredCommitLog",
 		} {
 			r.refuses(line, missing)
 		}

@@ -62,6 +62,9 @@ func (s *session) brokerNames(ctx context.Context, clusters []string) (names []s
 		if err == nil && len(names) == before {
 			err = admin.NotFoundf("cluster %s has no brokers", cluster)
 		}
+		if err == nil {
+			err = s.RequireAll(ctx, admin.Reach{Brokers: []admin.Broker{{Cluster: cluster}}})
+		}
 	}
 	return names, err
 }

@@ -18,6 +18,9 @@ func groupResendRetries(f flags) action {
 		if err := stranded.Check(); err != nil {
 			return verbs.Usagef("%v", err)
 		}
+		if err := s.checkVanished(ctx, nil, ""); err != nil {
+			return unchanged(err)
+		}
 		count, outcome := 0, "sent"
 		if *dryRun {
 			outcome = "would be sent"

@@ -243,6 +243,7 @@ func TestNothingChangesWhileABrokerHasVanished(t *testing.T) {
 		for _, line := range []string{
 			"topic update T --queues 4", "topic delete T --force", "topic create OnlyB", "group update G --retries 1", "group seek G -t T --to earliest",
 			"user delete bob", "user deny bob --topic T --actions pub", "user create bob", "deadletter resend G",
+			"group resend-retries G -t %RETRY%G",
 		} {
 			r.refuses(line, "nothing was changed, because not every broker has responded")
 		}
