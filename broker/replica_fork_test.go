@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -11,7 +12,9 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
+	"github.com/gantrymq/gantry/internal/tools/repair"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
@@ -169,24 +172,59 @@ func TestToolThatWritesAfterACrashHidesNoFork(t *testing.T) {
 // A power cut can keep an offset, and lose the messages before it.
 func TestOffsetThatOutlastsItsMessageSkipsNothingOfATool(t *testing.T) {
 	for name, c := range map[string]struct {
-		savedAfterTheTool bool
-		want              int64
-	}{"the offset is from the crash": {false, 2}, "another release has run since": {true, 4}} {
+		added      []string
+		savedLater bool
+		want       int64
+	}{
+		"the tool adds messages":        {[]string{"c", "d", "e"}, false, 2},
+		"the tool adds none":            {nil, false, 2},
+		"another release has run since": {[]string{"c", "d", "e"}, true, 5},
+	} {
 		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
 			disk := g.crashedAtFork("")
-			save := func() {
-				time.Sleep(time.Second)
-				if err := vfs.WriteFileAtomic(disk, statefile.Offsets.PathIn("/store"), []byte(`{"offsetTable":{"T@CG":{0:4}}}`)); err != nil {
+			save := func(offset int) {
+				if err := vfs.WriteFileAtomic(disk, statefile.Offsets.PathIn("/store"), fmt.Appendf(nil, `{"offsetTable":{"T@CG":{0:%d}}}`, offset)); err != nil {
 					t.Fatal(err)
 				}
 			}
-			save()
-			if g.putByTool(disk, false, "c", "d", "e"); c.savedAfterTheTool {
-				save()
+			save(3)
+			if g.putByTool(disk, false, c.added...); c.savedLater {
+				save(5)
 			}
 			g.start(disk, "").awaitOffset(c.want)
 		})
 	}
+}
+
+func TestRepairHidesNoFork(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		o := g.options(g.crashedAtFork(""), "")
+		tool := o.Store
+		tool.FS = o.FS
+		if _, err := repair.Repair(t.Context(), repair.Options{Dir: o.Dir, Out: "/repaired", Store: tool}); err != nil {
+			t.Fatal(err)
+		}
+		o.Dir = "/repaired"
+		m := g.startWith(o)
+		m.sendAll("c", "d", "e")
+		wantTexts(t, consumeFrom(m.Peer, 4), "b", "c", "d", "e")
+	})
+}
+
+func TestToolOnAFullDiskHidesNoFork(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		o := g.options(g.crashedAtFork(""), "")
+		full, tool := faultfs.New(o.FS), o.Store
+		full.Inject(faultfs.Rule{Ops: faultfs.OpCreate, Name: "*recoveredEnd*", Err: syscall.ENOSPC})
+		tool.FS = full
+		s, err := store.Open(t.Context(), o.Dir, &tool)
+		if err != nil || s.Close() != nil || statefile.RecoveredEnd.In(o.FS, o.Dir).Exists() {
+			t.Fatal("the tool has failed, or has noted the end:", err)
+		}
+		m := g.startWith(o)
+		m.sendAll("c", "d", "e")
+		wantTexts(t, consumeFrom(m.Peer, 4), "b", "c", "d", "e")
+	})
 }
 
 func TestFailedStartHidesNoFork(t *testing.T) {

@@ -223,7 +223,7 @@ func (s *Store) close() error {
 		return s.closeFiles()
 	}
 	err := s.finish() // step: last-checkpoint
-	if err == nil {
+	if err == nil && !s.keepsAbort {
 		err = checkpoint.RemoveAbort(s.fs, s.dir) // step: remove-abort
 	}
 	if err == nil {

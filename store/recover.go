@@ -110,7 +110,8 @@ func (s *Store) recover(ctx context.Context) error {
 		}
 	}
 	if (s.recovery.Lost > 0 || !s.recovery.CleanStop) && !s.opts.ReadOnly {
-		if err := (checkpoint.RecoveredEnd{At: tail.End}).Note(s.fs, s.dir); err != nil { // likewise
+		if err := checkpoint.NoteRecoveredEnd(s.fs, s.dir, tail.End); err != nil { // likewise
+			s.keepsAbort = true
 			s.warn("the end of the log cannot be noted for the consumers: %v", err)
 		}
 	}

@@ -91,6 +91,8 @@ type Store struct {
 	scrubbing scrubbing
 	stats     stats
 	recovery  Recovery
+	// keepsAbort says that the end after a crash could not be noted, so the abort file is its only sign.
+	keepsAbort bool
 
 	failed   atomic.Pointer[error] // the first failed sync; final
 	closed   atomic.Bool

@@ -163,7 +163,7 @@ func (n *Node) mayHaveLostAsClassic() bool {
 func (n *Node) loadRecoveredEnd() {
 	isFromSlave := n.mayHaveBeenJavaSlave()
 	if isFromSlave {
-		if err := (checkpoint.RecoveredEnd{At: n.env.OpenedAt}).Note(n.env.FS, n.env.Dir); err != nil {
+		if err := checkpoint.NoteRecoveredEnd(n.env.FS, n.env.Dir, n.env.OpenedAt); err != nil {
 			n.env.Logger.Warn("cannot save where the log may have lost its end", "err", err)
 		}
 	}

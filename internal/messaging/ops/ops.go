@@ -93,8 +93,8 @@ type Env struct {
 	Slaves            func(context.Context) int
 	Forks             func() *replica.Forks
 
-	// CrashedAt, unless it is nil, is where a crash has left the log before an earlier opening of the
-	// store has added to it. The consumer offsets are from before that crash.
+	// CrashedAt, unless it is nil, is where a crash has left the log, perhaps before an earlier opening
+	// of the store. The consumer offsets are from before that crash.
 	CrashedAt *message.PhysicalOffset
 
 	// OtherBrokers may be nil. Otherwise the caller runs Subscriptions().AskOtherBrokers.

@@ -67,12 +67,14 @@ func (b *Broker) Reconcile() {
 	b.env.Topics.Attach(store)
 	b.reconcileTopics()
 	b.env.Groups.Reconcile(b.env.Topics, b.env.Offsets)
-	crashed, queues := !b.env.Store.Recovery().CleanStop, metadata.Store(store)
-	switch {
-	case b.env.CrashedAt != nil:
-		crashed, queues = true, recoveredQueues{store, b, *b.env.CrashedAt}
-	case crashed && !b.env.Store.Options().Follower:
-		queues = recoveredQueues{store, b, b.env.Store.Recovery().EndOffset}
+	opened := b.env.Store.Recovery()
+	crashed, end, queues := !opened.CleanStop, opened.EndOffset, metadata.Store(store)
+	if b.env.CrashedAt != nil {
+		crashed, end = true, min(end, *b.env.CrashedAt)
+	}
+	// What a follower has added since it was opened is the lost end, which it has got back from a slave.
+	if crashed && (!b.env.Store.Options().Follower || end < opened.EndOffset) {
+		queues = recoveredQueues{store, b, end}
 	}
 	// Save corrections at once. After another crash the queues may have grown past the wrong
 	// offsets, which would then look valid.

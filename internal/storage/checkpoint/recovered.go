@@ -2,7 +2,11 @@ package checkpoint
 
 import (
 	"encoding/json"
+	"errors"
+	"hash/crc32"
+	"io/fs"
 	"log/slog"
+	"math"
 
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
@@ -15,17 +19,20 @@ import (
 // has dealt with it.
 type RecoveredEnd struct {
 	At message.PhysicalOffset `json:"at"`
+	// Offsets is the checksum of the consumer offsets that the crash has left.
+	Offsets uint32 `json:"offsets"`
 }
 
-// Note saves e if the store in dir has consumers, unless an end before it is noted.
-func (e RecoveredEnd) Note(fsys vfs.FS, dir string) error {
-	if _, ok := offsetsSavedAt(fsys, dir); !ok {
+// NoteRecoveredEnd saves an end if the store in dir has consumers, unless an end before it is noted.
+func NoteRecoveredEnd(fsys vfs.FS, dir string, at message.PhysicalOffset) error {
+	if noted, ok := ReadRecoveredEnd(fsys, dir, nil); ok && noted.At <= at {
 		return nil
 	}
-	if noted, ok := ReadRecoveredEnd(fsys, dir, nil); ok && noted.At <= e.At {
-		return nil
+	sum, hasConsumers, err := sumOfOffsets(fsys, dir)
+	if err != nil || !hasConsumers {
+		return err
 	}
-	data, err := json.Marshal(e)
+	data, err := json.Marshal(RecoveredEnd{at, sum})
 	if err != nil {
 		return err
 	}
@@ -39,23 +46,25 @@ func ReadRecoveredEnd(fsys vfs.FS, dir string, log *slog.Logger) (e RecoveredEnd
 	return e, !file.IsMissing() && !file.Damaged
 }
 
-// OffsetsPredateRecovery reports whether no broker has saved consumer offsets since the end was noted.
-// One that has, and has left the note, has corrected them by itself.
-func OffsetsPredateRecovery(fsys vfs.FS, dir string) bool {
-	note, err := fsys.Stat(statefile.RecoveredEnd.PathIn(dir))
-	saved, _ := offsetsSavedAt(fsys, dir)
-	return err == nil && saved <= note.ModTime
+// HasSameOffsets reports whether no broker has saved other consumer offsets since e was noted. One
+// that has, and has left the note, has corrected them by itself.
+func (e RecoveredEnd) HasSameOffsets(fsys vfs.FS, dir string) bool {
+	sum, _, err := sumOfOffsets(fsys, dir)
+	return err == nil && sum == e.Offsets
 }
 
-// offsetsSavedAt returns when consumer offsets were last saved, in ms, and whether there are any.
-func offsetsSavedAt(fsys vfs.FS, dir string) (at int64, ok bool) {
+// sumOfOffsets returns the checksum of the saved consumer offsets, and whether there are any.
+func sumOfOffsets(fsys vfs.FS, dir string) (sum uint32, exists bool, _ error) {
 	for _, row := range []*statefile.Row{statefile.Offsets, statefile.LightOffsets} {
-		// A crash while they are saved can leave only the backup.
-		for _, suffix := range []string{"", ".bak"} {
-			if file, err := fsys.Stat(row.PathIn(dir) + suffix); err == nil {
-				at, ok = max(at, file.ModTime), true
-			}
+		data, err := vfs.ReadFile(fsys, row.PathIn(dir), math.MaxInt32)
+		if errors.Is(err, fs.ErrNotExist) { // a crash while they are saved can leave only the backup
+			data, err = vfs.ReadFile(fsys, row.PathIn(dir)+".bak", math.MaxInt32)
+		}
+		if err == nil {
+			sum, exists = crc32.Update(sum, crc32.IEEETable, data), true
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return 0, false, err
 		}
 	}
-	return at, ok
+	return sum, exists, nil
 }

@@ -239,6 +239,19 @@ func (r *rebuilder) intoCopy(ctx context.Context) error {
 	})
 }
 
+// noteEnd tells the broker of the store in out that its log may have lost its end. That store looks
+// cleanly stopped, even if its source has crashed.
+func noteEnd(fsys vfs.FS, source, out string, end message.PhysicalOffset, isLost bool) error {
+	hasCrashed, err := checkpoint.HasAbort(fsys, source)
+	if err == nil && isLost {
+		err = checkpoint.NoteLostEnd(fsys, out)
+	}
+	if err == nil && (isLost || hasCrashed) {
+		err = checkpoint.NoteRecoveredEnd(fsys, out, end)
+	}
+	return err
+}
+
 // writeCheckpoint writes the checkpoint of the rebuilt store in dir. For the parts
 // that were not made it keeps the source's values. When the source has none that
 // fit, the next opening compares everything with the log.
@@ -251,10 +264,8 @@ func (r *rebuilder) writeCheckpoint(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	if ext != nil && ext.FlushedTo > r.result.EndOffset {
-		if err := checkpoint.NoteLostEnd(r.fs, dir); err != nil {
-			return err
-		}
+	if err := noteEnd(r.fs, r.dir, dir, r.result.EndOffset, ext != nil && ext.FlushedTo > r.result.EndOffset); err != nil {
+		return err
 	}
 	if r.o.Index {
 		v.IndexTime = r.values.IndexTime

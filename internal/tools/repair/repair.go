@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/removals"
@@ -146,10 +145,8 @@ func (r *repairer) repair(ctx context.Context) (err error) {
 	if err := r.resealRemovals(); err != nil {
 		return err
 	}
-	if r.sum.TailBytes > 0 || r.sum.BehindEnd > 0 {
-		if err := checkpoint.NoteLostEnd(r.fs, r.out.path); err != nil {
-			return err
-		}
+	if err := noteEnd(r.fs, r.dir, r.out.path, message.PhysicalOffset(r.end), r.sum.TailBytes > 0 || r.sum.BehindEnd > 0); err != nil {
+		return err
 	}
 	if err := r.refuseHeld(); err != nil {
 		return fmt.Errorf("another process opened the store while it was read: %w", err)
