@@ -72,7 +72,7 @@ var comparisons = map[string]func(slave, master *tables) error{
 	// After restoreGroup, checkBackup finds a member that lacks it.
 	"That the store was [restored](backup.md)": nil,
 	// These are not copied.
-	"Settings": nil, "The member's own": nil,
+	"Settings": nil, "The replica's own": nil,
 }
 
 // systemTopics have queues whether or not they are among a broker's topics.
