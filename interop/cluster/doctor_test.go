@@ -41,7 +41,7 @@ func sharedCauses() []doctor.Cause {
 	own := []doctor.Cause{doctor.ArchiveDisputed, doctor.ArchiveErased, doctor.ArchiveLacks, doctor.ArchiveFails, doctor.BackupBehind, doctor.BackupDamaged, doctor.BackupHeld, doctor.LostUnarchived, doctor.ExpiredUnread, doctor.MalformedRequests,
 		doctor.VanishedBroker, doctor.NoRoute, doctor.SendsRefused, doctor.MissingGroup, doctor.PartialTopic, doctor.WrongClock, doctor.LogHeld,
 		doctor.GroupPaused, doctor.RateLimited, doctor.SendsLimited, doctor.SubscriptionSkips, doctor.PullAndPop, doctor.StrandedRetries, doctor.FIFOUnordered,
-		doctor.ConsumerDenied, doctor.SharedNamespaces}
+		doctor.ConsumerDenied, doctor.SharedNamespaces, doctor.UnreadQueues}
 	return slices.DeleteFunc(doctor.Causes(), func(c doctor.Cause) bool { return slices.Contains(own, c) })
 }
 
