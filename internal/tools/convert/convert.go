@@ -151,7 +151,7 @@ func checkTarget(out string, sources []*source) error {
 // build writes the new store into dir, durably, and verifies it.
 func (c *conversion) build(ctx context.Context, dir string) error {
 	for _, step := range []func(context.Context, string) error{
-		c.convertLog, c.copyFiles, c.saveRemovals, c.rocks.writeConfig, c.amend, c.buildTimerWheel, c.verify,
+		c.convertLog, c.copyFiles, c.saveRemovals, c.rocks.writeConfig, c.amend, c.buildTimerWheel, c.noteEnd, c.verify,
 	} {
 		if err := step(ctx, dir); err != nil {
 			return err

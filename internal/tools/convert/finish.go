@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/check"
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/internal/tools/outdir"
@@ -41,6 +42,15 @@ func (c *conversion) buildTimerWheel(ctx context.Context, dir string) error {
 	}
 	o.TimerLogFileSize = cmp.Or(o.TimerLogFileSize, logwalk.FileSize(1, files))
 	return outdir.BuildTimerWheel(ctx, dir, o)
+}
+
+// noteEnd tells the broker of the new store that consumers may have read beyond its log. That store
+// looks cleanly stopped, so they would otherwise skip the messages that get those offsets again.
+func (c *conversion) noteEnd(_ context.Context, dir string) error {
+	if !c.crashed && !c.mayLag && len(c.report.Obstacles) == 0 {
+		return nil
+	}
+	return checkpoint.NoteRecoveredEnd(c.fs, dir, message.PhysicalOffset(c.log.end))
 }
 
 func (c *conversion) verify(ctx context.Context, dir string) error {

@@ -160,6 +160,7 @@ func judgeMajority(s *source, given int) {
 	case s.crashed && given == 1 && size == 0:
 		s.report.obstacle(obstacleMinority, "%s has crashed, and other replicas may have acknowledged messages that it lacks; name them too, or show with --config that it was alone", s.dir)
 	case given == 1 && size != 1:
+		s.mayLag = true
 		s.report.note("Only one replica was read. Unless it was the last leader, name a majority of its group.")
 	}
 	if follower {

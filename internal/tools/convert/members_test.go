@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
@@ -55,5 +56,31 @@ func TestCrashedMemberNeedsMajority(t *testing.T) {
 	o.Setting = settingsOf(map[string]string{settingPeers: "n0-a:1;n1-b:1;n2-c:1"})
 	if report, err := Convert(t.Context(), o); err == nil || report.Obstacles[0].Name != obstacleMinority {
 		t.Errorf("%v, %+v", err, report)
+	}
+}
+
+func TestLogThatMayBeShortIsNotedForItsConsumers(t *testing.T) {
+	for name, c := range map[string]struct {
+		peers, leader string
+		crashed, want bool
+	}{
+		"the only replica":              {"n0-a:1", "n0", false, false},
+		"the only replica, crashed":     {"n0-a:1", "n0", true, true},
+		"one of three that has led":     {"n0-a:1;n1-b:1;n2-c:1", "n0", false, true},
+		"one of three that is accepted": {"n0-a:1;n1-b:1;n2-c:1", "n1", false, true},
+	} {
+		mem := memfs.New()
+		m := newTestMember(t, mem, "n0").send("T", "a").commit(c.leader)
+		m.text("config/consumerOffset.json", `{"offsetTable":{"T@G":{0:1}}}`)
+		if c.crashed {
+			m.text("abort", "")
+		}
+		o := testOptions(mem, m.dir)
+		o.Setting, o.Accept = settingsOf(map[string]string{settingPeers: c.peers}), []string{obstacleMinority}
+		_, err := Convert(t.Context(), o)
+		must(t, err)
+		if end, ok := checkpoint.ReadRecoveredEnd(mem, o.Out, nil); ok != c.want || ok && end.At != openResult(t, mem).Recovery().EndOffset {
+			t.Errorf("%s: got %+v, %v", name, end, ok)
+		}
 	}
 }

@@ -34,6 +34,7 @@ type source struct {
 	plain, entries logFiles
 	logMin         message.PhysicalOffset
 	crashed        bool
+	mayLag         bool   // no other replica was read, and one may have more
 	dledgerDir     string // empty without DLedger
 	state          dledger.State
 }
