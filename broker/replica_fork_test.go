@@ -174,11 +174,14 @@ func TestOffsetThatOutlastsItsMessageSkipsNothingOfATool(t *testing.T) {
 	for name, c := range map[string]struct {
 		added      []string
 		savedLater bool
+		settings   string
 		want       int64
 	}{
-		"the tool adds messages":        {[]string{"c", "d", "e"}, false, 2},
-		"the tool adds none":            {nil, false, 2},
-		"another release has run since": {[]string{"c", "d", "e"}, true, 5},
+		"the tool adds messages":        {[]string{"c", "d", "e"}, false, "", 2},
+		"at a master":                   {[]string{"c", "d", "e"}, false, asAsyncMaster, 2},
+		"under a controller":            {[]string{"c", "d", "e"}, false, asControlled, 2},
+		"the tool adds none":            {nil, false, "", 2},
+		"another release has run since": {[]string{"c", "d", "e"}, true, "", 5},
 	} {
 		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
 			disk := g.crashedAtFork("")
@@ -191,7 +194,11 @@ func TestOffsetThatOutlastsItsMessageSkipsNothingOfATool(t *testing.T) {
 			if g.putByTool(disk, false, c.added...); c.savedLater {
 				save(5)
 			}
-			g.start(disk, "").awaitOffset(c.want)
+			m := g.start(disk, c.settings)
+			if c.settings == asControlled {
+				m.lead(1, 1)
+			}
+			m.awaitOffset(c.want)
 		})
 	}
 }
