@@ -5,7 +5,9 @@ import (
 	"io"
 	"math/bits"
 	"sync"
+	"time"
 
+	"github.com/gantrymq/gantry/internal/storage/mappedfile"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -29,6 +31,9 @@ type handle struct {
 	pins    int
 	gone    bool
 	age     int // the number of newer files
+
+	used     bool // since the last closeIfUnused
+	watching bool // a timer will call closeIfUnused
 }
 
 // mappedReader reads through a mapping, and from the file where that fails.
@@ -88,6 +93,8 @@ func (f *file) pin() (io.ReaderAt, error) {
 		}
 	}
 	h.pins++
+	h.used = true
+	f.watchLocked()
 	if h.lookups++; h.lookups == mapAfter {
 		h.mapped = newMappedReader(h.f)
 	}
@@ -115,13 +122,34 @@ func (f *file) setAge(age int) {
 }
 
 func (f *file) closeIdleLocked() {
-	if h := &f.handle; h.f != nil && h.pins == 0 && (h.gone || h.age >= openFiles) {
+	if h := &f.handle; h.f != nil && h.pins == 0 && (h.gone || h.age >= openFiles || !h.watching) {
 		h.f.Close() // opened for reading: nothing can be lost
 		if h.mapped != nil {
 			_ = h.mapped.mapping.Unmap()
 		}
 		h.f, h.mapped, h.lookups = nil, nil, 0
 	}
+}
+
+func (f *file) watchLocked() {
+	if h := &f.handle; !h.watching {
+		h.watching = true
+		time.AfterFunc(mappedfile.IdleTime, f.closeIfUnused)
+	}
+}
+
+// closeIfUnused frees descriptor, mapping and page tables of a file that no lookup has entered
+// since the last call. If a lookup is still in the file, its unpin does so.
+func (f *file) closeIfUnused() {
+	h := &f.handle
+	h.Lock()
+	defer h.Unlock()
+	h.watching = false
+	if h.used && h.f != nil {
+		f.watchLocked()
+	}
+	h.used = false
+	f.closeIdleLocked()
 }
 
 // retire lets no new reader in. The last reader closes the handle.

@@ -24,6 +24,7 @@
 //
 // Reads copy. A file is pinned during a copy, so that it can be removed at any
 // moment: the name goes at once, mapping and handle go with the last reader.
+// They also go when a file that is only read is idle, or one of too many.
 //
 // # Errors
 //

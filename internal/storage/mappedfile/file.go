@@ -23,6 +23,7 @@ type shared struct {
 	fail        failure
 	stride      atomic.Int64 // see stride.go
 	flushRate   atomic.Int64 // bytes a second; 0: unknown
+	readViews   readViews
 }
 
 // File is one segment of a Queue (RocketMQ: MappedFile). Its positions count
@@ -253,14 +254,21 @@ func (f *File) acquire() (*view, error) {
 	for {
 		v := f.view.Load()
 		if v != nil && v.pin() {
+			if !v.used.Load() {
+				v.used.Store(true)
+			}
 			return v, nil
 		}
 		if f.closed.Load() {
 			return nil, fmt.Errorf("%s: %w", f.path, base.ErrClosed)
 		}
 		if v == nil {
-			if err := f.open(false); err != nil {
+			made, err := f.open(false)
+			if err != nil {
 				return nil, err
+			}
+			if made != nil {
+				f.sh.readViews.add(f, made)
 			}
 		}
 		// Otherwise the view has been replaced; the new one is stored before
@@ -276,24 +284,24 @@ func (f *File) acquireWritable() (*view, error) {
 			return v, err
 		}
 		v.unpin()
-		if err := f.open(true); err != nil {
+		if _, err := f.open(true); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// open makes a view unless there is a suitable one.
-func (f *File) open(writable bool) error {
+// open makes a view and returns it, or nil if there is a suitable one.
+func (f *File) open(writable bool) (*view, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed.Load() {
-		return fmt.Errorf("%s: %w", f.path, base.ErrClosed)
+		return nil, fmt.Errorf("%s: %w", f.path, base.ErrClosed)
 	}
 	if v := f.view.Load(); v != nil && (v.writable || !writable) {
-		return nil
+		return nil, nil
 	}
 	if writable && f.readOnly {
-		return fmt.Errorf("%s is in a directory that is only read: %w", f.path, base.ErrReadOnly)
+		return nil, fmt.Errorf("%s is in a directory that is only read: %w", f.path, base.ErrReadOnly)
 	}
 	mode := vfs.ReadOnly
 	if writable {
@@ -301,7 +309,7 @@ func (f *File) open(writable bool) error {
 	}
 	h, err := f.sh.fs.Open(f.path, mode)
 	if err != nil {
-		return fmt.Errorf("open segment: %w", err)
+		return nil, fmt.Errorf("open segment: %w", err)
 	}
 	length, err := h.Size()
 	if err == nil && length != f.size {
@@ -321,14 +329,14 @@ func (f *File) open(writable bool) error {
 	}
 	if err != nil {
 		h.Close()
-		return fmt.Errorf("open segment: %w", err)
+		return nil, fmt.Errorf("open segment: %w", err)
 	}
 	v := f.newView(h, length, writable)
 	if v.mapping != nil && !writable {
 		v.closeFile() // thousands of old files must not need thousands of descriptors
 	}
 	f.setViewLocked(v)
-	return nil
+	return v, nil
 }
 
 // newView maps the file where that is wanted and possible. A mapping that

@@ -24,6 +24,8 @@ type view struct {
 
 	// pins is 2 × users, plus 1 once the owner has let go.
 	pins atomic.Int64
+	// used says that the view was pinned since readViews last looked.
+	used atomic.Bool
 	// shedAt is up to where pages were shed. The file's flushMu guards it.
 	shedAt int64
 	// pages is what choosePages chose last. The populating worker owns it.
