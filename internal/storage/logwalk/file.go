@@ -176,7 +176,7 @@ func (f *File) NextData(off int64) int64 {
 // or Err is set. Loops over Data of one File must not be nested.
 func (f *File) Data(ctx context.Context, from, to int64) iter.Seq2[int64, []byte] {
 	return func(yield func(int64, []byte) bool) {
-		off, end := from, min(to, f.Size)
+		off, end := from, vfs.DataEnd(f.NextData, from, min(to, f.Size))
 		for ahead := int64(pageSize); ctx.Err() == nil && f.Err == nil; ahead = min(2*ahead, maxAhead) {
 			if off = f.NextData(off); off >= end {
 				return

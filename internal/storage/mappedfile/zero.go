@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -26,11 +28,21 @@ func nonZeroOf(fsys vfs.FS, path string, from, to int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	at, err := findNonZero(h, from, min(to, length))
+	at, err := findNonZero(h, from, dataEnd(h, from, min(to, length)))
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", path, err)
 	}
 	return at, nil
+}
+
+// dataEnd is vfs.DataEnd for h. The search that follows reports a failure.
+func dataEnd(h vfs.File, from, to int64) int64 {
+	return vfs.DataEnd(func(off int64) int64 {
+		if next, err := h.NextData(off); err == nil {
+			return next
+		}
+		return off
+	}, from, to)
 }
 
 // findNonZero returns the position of the first byte other than zero in
@@ -69,6 +81,7 @@ func findNonZero(h vfs.File, from, to int64) (int64, error) {
 func zeroFrom(h vfs.File, from, to int64) error {
 	bp := zeroBuffers.Get().(*[]byte)
 	defer zeroBuffers.Put(bp)
+	to = dataEnd(h, from, to)
 	for {
 		at, err := findNonZero(h, from, to)
 		if err != nil || at < 0 {
@@ -94,16 +107,8 @@ func zeroFrom(h vfs.File, from, to int64) error {
 
 // firstNonZero returns the index of the first byte other than zero, or -1.
 func firstNonZero(p []byte) int {
-	i := 0
-	for ; i+8 <= len(p); i += 8 {
-		if p[i]|p[i+1]|p[i+2]|p[i+3]|p[i+4]|p[i+5]|p[i+6]|p[i+7] != 0 {
-			break
-		}
+	if base.AllZero(p) { // compares many bytes at a time; the unused part of a file has hundreds of MiB
+		return -1
 	}
-	for ; i < len(p); i++ {
-		if p[i] != 0 {
-			return i
-		}
-	}
-	return -1
+	return slices.IndexFunc(p, func(b byte) bool { return b != 0 })
 }
