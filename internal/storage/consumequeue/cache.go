@@ -77,7 +77,7 @@ func (o *Options) cachePath() string { return filepath.Join(filepath.Dir(o.Dir),
 // unchanged returns the topics that have not changed since the cache was saved.
 func (c cache) unchanged(ctx context.Context, opt *Options) ([]listedTopic, error) {
 	topics := make([]listedTopic, len(c))
-	err := base.Parallel(ctx, opt.workers, len(c), func(_, i int) error {
+	err := base.Parallel(ctx, opt.readersFor(len(c)), len(c), func(_, i int) error {
 		topic := decodeTopic(c[i].entry)
 		topic.name = string(c[i].name)
 		dir := join(opt.Dir, topic.name)

@@ -84,23 +84,23 @@ func listTopics(ctx context.Context, opt *Options, c cache, maxLight int, report
 		return nil, err
 	}
 	found, light := make([]listedTopic, len(names)), 0
+	var unknown []*listedTopic
 	for i, name := range names { // both are sorted
 		for len(known) > 0 && known[0].name <= name {
 			found[i], known = known[0], known[1:]
 		}
-		if found[i].name != name && message.IsLight(name) {
-			if light >= maxLight {
-				found[i] = listedTopic{name: name}
+		if found[i].name == name {
+			continue
+		}
+		found[i] = listedTopic{name: name}
+		if message.IsLight(name) {
+			if light++; light > maxLight {
+				continue
 			}
-			light++
 		}
+		unknown = append(unknown, &found[i])
 	}
-	return found, base.Parallel(ctx, opt.workersFor(light), len(names), func(_, i int) (err error) {
-		if found[i].name != names[i] {
-			found[i], err = listTopic(opt, names[i])
-		}
-		return err
-	})
+	return found, listQueues(ctx, opt, unknown)
 }
 
 // topicNames returns the names of the topic folders, sorted.
@@ -128,30 +128,47 @@ func topicNames(opt *Options, report *Report) ([]string, error) {
 	return topics, nil
 }
 
-func listTopic(opt *Options, name string) (topic listedTopic, err error) {
-	topic.name = name
-	dir := join(opt.Dir, name)
-	ids, err := opt.FS.List(dir)
+// listQueues fills in topics that have only their names. It lists the folders of all topics and
+// then those of all queues, so that a few topics with many queues keep the disk busy too.
+func listQueues(ctx context.Context, opt *Options, topics []*listedTopic) error {
+	err := base.Parallel(ctx, opt.readersFor(len(topics)), len(topics), func(_, i int) error {
+		topic, dir := topics[i], join(opt.Dir, topics[i].name)
+		ids, err := opt.FS.List(dir)
+		for _, f := range topicFolders(dir, opt.Kind, ids, func(path string) { topic.foreign = append(topic.foreign, path) }) {
+			topic.queues = append(topic.queues, listedQueue{topic: f.Topic, id: f.ID, dir: f.Dir})
+		}
+		return err
+	})
 	if err != nil {
-		return topic, err
+		return err
 	}
-	foreign := func(path string) { topic.foreign = append(topic.foreign, path) }
-	for _, f := range topicFolders(dir, opt.Kind, ids, foreign) {
-		files, others, err := listFiles(opt.FS, f.Dir)
-		if err != nil {
-			return topic, err
+	var queues []*listedQueue
+	for _, topic := range topics {
+		for i := range topic.queues {
+			queues = append(queues, &topic.queues[i])
 		}
-		for _, other := range others {
-			foreign(join(f.Dir, other))
-		}
-		if len(files) == 0 {
-			topic.emptyFolder = true
-			continue
-		}
-		topic.queues = append(topic.queues, listedQueue{topic: f.Topic, id: f.ID, dir: f.Dir, files: files})
 	}
-	slices.Sort(topic.foreign)
-	return topic, nil
+	foreign := make([][]string, len(queues))
+	err = base.Parallel(ctx, opt.readersFor(len(queues)), len(queues), func(_, i int) (err error) {
+		queues[i].files, foreign[i], err = listFiles(opt.FS, queues[i].dir)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, topic := range topics {
+		folders := len(topic.queues)
+		for i, q := range topic.queues {
+			for _, name := range foreign[i] {
+				topic.foreign = append(topic.foreign, join(q.dir, name))
+			}
+		}
+		foreign = foreign[folders:]
+		slices.Sort(topic.foreign)
+		topic.queues = slices.DeleteFunc(topic.queues, func(q listedQueue) bool { return len(q.files) == 0 })
+		topic.emptyFolder = len(topic.queues) < folders
+	}
+	return nil
 }
 
 // listFiles returns the files of a queue, sorted by start, and the foreign names.

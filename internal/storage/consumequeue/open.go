@@ -66,7 +66,7 @@ func OpenTable(ctx context.Context, opt Options, discardFrom message.PhysicalOff
 	t := newTable(opt, size)
 	qs := make([]*Queue, len(queues))
 	tell := progress(opt.Progress, len(queues))
-	err = base.Parallel(ctx, opt.workersFor(uncachedLight(queues)), len(queues), func(_, i int) error {
+	err = base.Parallel(ctx, opt.readersFor(len(queues)), len(queues), func(_, i int) error {
 		q := t.newQueue(queues[i].topic, queues[i].id)
 		if err := q.load(&queues[i], int64(discardFrom)); err != nil {
 			return fmt.Errorf("open consume queue %s: %w", q, err)
@@ -84,16 +84,6 @@ func OpenTable(ctx context.Context, opt Options, discardFrom message.PhysicalOff
 		t.addLocked(q)
 	}
 	return t, report, nil
-}
-
-// uncachedLight counts the light queues that have to be read. They are seldom in the page cache.
-func uncachedLight(queues []listedQueue) (n int) {
-	for i := range queues {
-		if queues[i].cached.end == 0 && message.IsLight(queues[i].topic) {
-			n++
-		}
-	}
-	return n
 }
 
 // progress returns a function that counts to total and reports every

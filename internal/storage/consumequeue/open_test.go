@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -510,5 +512,30 @@ func TestHostileFiles(t *testing.T) {
 			}
 		}
 		must(t, table.Close())
+	}
+}
+
+// TestOpenKeepsASlowDiskBusy: many queues are read side by side, however they are spread over topics.
+func TestOpenKeepsASlowDiskBusy(t *testing.T) {
+	const queues = 256
+	for _, topics := range []int{1, queues} {
+		synctest.Test(t, func(t *testing.T) {
+			mem := memfs.New()
+			table, _ := openTable(t, small(mem), all)
+			for i := range queues {
+				putRange(t, queue(t, table, fmt.Sprint("T", i%topics), int32(i/topics)), 0, 7)
+			}
+			must(t, table.Close())
+			slow := faultfs.New(mem)
+			waits := slow.Inject(faultfs.Rule{Ops: faultfs.OpList | faultfs.OpRead, Hook: func(faultfs.Call) { time.Sleep(time.Millisecond) }})
+			began := time.Now()
+			table, _ = openTable(t, small(slow), all)
+			defer table.Discard()
+			must(t, table.TrimAll(t.Context()))
+			must(t, table.CorrectMin(t.Context(), table.Get("T0", 0).MaxPhysical()/2))
+			if inFlight := waits.Hits() / int(time.Since(began).Milliseconds()); inFlight < 24 || table.Len() != queues {
+				t.Errorf("%d topics: %d queues were opened with %d reads in flight", topics, table.Len(), inFlight)
+			}
+		})
 	}
 }

@@ -187,13 +187,23 @@ func (o Options) withDefaults() (Options, error) {
 	return o, nil
 }
 
+// manyWorkers is the number of requests that keeps a network disk busy.
+const manyWorkers = 64
+
 // workersFor returns the number of goroutines for work that waits for the disk once for each file.
 func (o *Options) workersFor(files int) int {
-	const many = 64
 	if files >= o.manyFiles {
-		return max(o.workers, many)
+		return max(o.workers, manyWorkers)
 	}
 	return o.workers
+}
+
+// readersFor returns the number of goroutines for reading a few places of each of n queues or
+// folders. After a restart of the machine, or under a memory limit, each read waits for the disk.
+// A reader holds a file, so a low MaxOpenFiles allows fewer.
+func (o *Options) readersFor(n int) int {
+	const queuesPerReader = 8
+	return max(o.workers, min(n/queuesPerReader, o.MaxOpenFiles/4, manyWorkers))
 }
 
 // Report says what OpenTable found. Paths are as they were opened.

@@ -92,7 +92,7 @@ func (t *Table) CorrectMin(ctx context.Context, minPhy message.PhysicalOffset) e
 	t.raiseMinPhysical(minPhy)
 	qs := t.snapshot()
 	errs := make([]error, len(qs))
-	err := base.Parallel(ctx, t.opt.workers, len(qs), func(_, i int) error {
+	err := base.Parallel(ctx, t.opt.readersFor(len(qs)), len(qs), func(_, i int) error {
 		errs[i] = qs[i].CorrectMin(minPhy)
 		return nil
 	})

@@ -50,7 +50,7 @@ func TestOpenManyQueues(t *testing.T) {
 	open, most := 0, 0
 	ffs.Inject(faultfs.Rule{Ops: faultfs.OpOpen, Hook: func(faultfs.Call) { open++; most = max(most, open) }})
 	ffs.Inject(faultfs.Rule{Ops: faultfs.OpClose, Hook: func(faultfs.Call) { open-- }})
-	opt := Options{FS: ffs, Dir: testDir, FileSize: perFile * UnitSize, workers: 1}
+	opt := Options{FS: ffs, Dir: testDir, FileSize: perFile * UnitSize, workers: 1, MaxOpenFiles: 4}
 	// Files in the middle are not full here, which only a look at them tells.
 	table, report := openTable(t, opt, all)
 	if report.Queues != queues || report.Files != queues*files || table.Len() != queues {

@@ -378,7 +378,7 @@ func (t *Table) TrimAll(ctx context.Context) error {
 	}
 	qs := t.snapshot()
 	together := t.LightLen() >= t.opt.manyFiles && t.volume() != nil
-	err := base.Parallel(ctx, t.opt.workersFor(len(qs)), len(qs), func(_, i int) error { return qs[i].trim(together && qs[i].isLight()) })
+	err := base.Parallel(ctx, t.opt.readersFor(len(qs)), len(qs), func(_, i int) error { return qs[i].trim(together && qs[i].isLight()) })
 	if err != nil || !together {
 		return err
 	}
