@@ -23,11 +23,10 @@ type examined struct {
 	blank bool
 }
 
-// examine reads the header and finds the geometry: the first of hints that fits
-// length and content, else the one inferred from the content.
-func examine(f vfs.File, hints []Geometry) (examined, error) {
-	var ex examined
-	var err error
+// glance is examine for a file that needs a few reads only: one that has the length of
+// one of hints and agrees with itself, or one without a header. Of any other it returns
+// length and header.
+func glance(f vfs.File, hints []Geometry) (ex examined, err error) {
 	if ex.size, err = f.Size(); err != nil {
 		return ex, err
 	}
@@ -39,8 +38,6 @@ func examine(f vfs.File, hints []Geometry) (examined, error) {
 		ex.lost, ex.blank, ex.wrong = true, true, fmt.Sprintf("length %d is below that of the header", ex.size)
 		return ex, nil
 	}
-
-	// A file of the right length that agrees with itself needs no more.
 	for _, g := range hints {
 		if g.valid() && g.Size() == ex.size {
 			wrong, err := quickCheck(f, ex.size, g, ex.hdr)
@@ -52,6 +49,19 @@ func examine(f vfs.File, hints []Geometry) (examined, error) {
 				return ex, nil
 			}
 		}
+	}
+	return ex, nil
+}
+
+// complete reports whether glance has left nothing to examine.
+func (ex *examined) complete() bool { return ex.lost || ex.geo.valid() }
+
+// examine reads the header and finds the geometry: the first of hints that fits
+// length and content, else the one inferred from the content.
+func examine(f vfs.File, hints []Geometry) (examined, error) {
+	ex, err := glance(f, hints)
+	if err != nil || ex.complete() {
+		return ex, err
 	}
 	if ex.hdr.HasEntries() {
 		g, ok, err := inferGeometry(f, ex.size, ex.hdr)

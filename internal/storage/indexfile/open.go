@@ -139,12 +139,7 @@ func (o *opener) list() error {
 	if err != nil {
 		return err
 	}
-	hints := []Geometry{x.opt.geometry(), DefaultGeometry}
-	var lost []*candidate
 	for _, e := range entries {
-		if err := o.ctx.Err(); err != nil {
-			return err
-		}
 		path := filepath.Join(x.opt.Dir, e.Name)
 		if _, ok := ParseFileName(e.Name); ok {
 			x.mu.lastName = max(x.mu.lastName, e.Name) // foreign or not, the name is taken
@@ -154,21 +149,10 @@ func (o *opener) list() error {
 			x.opt.Logger.Warn("not an index file, ignored", "file", path)
 			continue
 		}
-		c := &candidate{file: &file{fs: x.opt.FS, name: e.Name, path: path}}
-		if err := c.examine(hints); err != nil {
-			return err
-		}
-		if c.ex.lost {
-			lost = append(lost, c)
-		} else {
-			hints = appendHint(hints, c.ex.geo)
-		}
-		o.all = append(o.all, c)
+		o.all = append(o.all, &candidate{file: &file{fs: x.opt.FS, name: e.Name, path: path}})
 	}
-	for _, c := range lost { // try the geometries of the other files
-		if err := c.examine(hints); err != nil {
-			return err
-		}
+	if err := o.examineAll(); err != nil {
+		return err
 	}
 	told := []Geometry{x.opt.geometry()}
 	for _, c := range o.all {
@@ -185,6 +169,44 @@ func (o *opener) list() error {
 	return nil
 }
 
+// filesPerExaminer and maxExaminers give the number of files that are examined side by side. Each
+// takes a few reads that wait for the disk, and a store of a terabyte has hundreds.
+const filesPerExaminer, maxExaminers = 4, 32
+
+// examineAll finds the geometry and the state of each file.
+func (o *opener) examineAll() error {
+	hints := []Geometry{o.x.opt.geometry(), DefaultGeometry}
+	workers := min(len(o.all)/filesPerExaminer+1, maxExaminers)
+	err := base.Parallel(o.ctx, workers, len(o.all), func(_, i int) error { return o.all[i].examine(glance, hints) })
+	if err != nil {
+		return err
+	}
+	// The other files follow in order. Inferring a geometry reads a whole file, and its successors
+	// are spared that.
+	var lost []*candidate
+	for _, c := range o.all {
+		if err := o.ctx.Err(); err != nil {
+			return err
+		}
+		if !c.ex.complete() {
+			if err := c.examine(examine, hints); err != nil {
+				return err
+			}
+		}
+		if c.ex.lost {
+			lost = append(lost, c)
+		} else {
+			hints = appendHint(hints, c.ex.geo)
+		}
+	}
+	for _, c := range lost { // try the geometries of the other files
+		if err := c.examine(examine, hints); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 const maxHints = 8
 
 func appendHint(hints []Geometry, g Geometry) []Geometry {
@@ -194,12 +216,12 @@ func appendHint(hints []Geometry, g Geometry) []Geometry {
 	return hints
 }
 
-func (c *candidate) examine(hints []Geometry) error {
+func (c *candidate) examine(how func(vfs.File, []Geometry) (examined, error), hints []Geometry) error {
 	h, err := c.fs.Open(c.path, vfs.ReadOnly)
 	if err != nil {
 		return err
 	}
-	c.ex, err = examine(h, hints)
+	c.ex, err = how(h, hints)
 	c.geo, c.want, c.size = c.ex.geo, c.ex.hdr, c.ex.size
 	return errors.Join(err, h.Close())
 }

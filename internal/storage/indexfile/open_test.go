@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"go.uber.org/goleak"
 
@@ -552,4 +554,32 @@ func TestCleanOpenIsCheap(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestOpenOfManyFilesOnASlowDisk: four times as many files take no longer.
+func TestOpenOfManyFilesOnASlowDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		took := func(files int) time.Duration {
+			slow := faultfs.New(memfs.New())
+			e := newEnv(slow, 5, 3)
+			x, _, _ := e.open(t, everything(true))
+			for i := range files {
+				if err := x.Put(message.PhysicalOffset(100*(i+1)), start, []int32{1, 2}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := x.Close(); err != nil {
+				t.Fatal(err)
+			}
+			slow.Inject(faultfs.Rule{Ops: faultfs.OpRead, Hook: func(faultfs.Call) { time.Sleep(time.Millisecond) }})
+			began := time.Now()
+			if _, _, rep := e.open(t, everything(true)); rep.Files != files {
+				t.Fatalf("%d of %d files", rep.Files, files)
+			}
+			return time.Since(began)
+		}
+		if few, many := took(25), took(100); many > few {
+			t.Errorf("25 files took %v, and 100 took %v", few, many)
+		}
+	})
 }
