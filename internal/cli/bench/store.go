@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"time"
 
 	"github.com/gantrymq/gantry/store"
@@ -69,11 +70,24 @@ func measureQueries(ctx context.Context, c Case, dir string) (Result, error) {
 		if _, err := c.put(ctx, s, 0); err != nil {
 			return Result{}, err
 		}
+		if err := c.cacheLogAndIndex(ctx, dir); err != nil {
+			return Result{}, err
+		}
 		if _, err := c.query(ctx, s); err != nil { // warms up
 			return Result{}, err
 		}
 		return c.query(ctx, s)
 	})
+}
+
+// cacheLogAndIndex reads the files, whose pages the kernel may have evicted. Queries would not
+// bring them back, because the store reads only the pages that it needs.
+func (c Case) cacheLogAndIndex(ctx context.Context, dir string) error {
+	const slots, perMessage = 20 << 20, 4*20 + 4 // four entries, and a share of the full files' slots
+	indexBytes := slots + perMessage*int64(c.Messages)
+	return errors.Join(
+		readFiles(ctx, filepath.Join(dir, "commitlog"), c.logBytes(), c.logBytes()),
+		readFiles(ctx, filepath.Join(dir, "index"), indexBytes, indexBytes))
 }
 
 // query asks for the order keys of random messages.
