@@ -36,6 +36,9 @@ func (s *Store) runCheckpoints(ctx context.Context) {
 	t := time.NewTicker(min(time.Second, interval))
 	defer t.Stop()
 	last, tended := time.Now(), time.Now()
+	if s.checkpointOwed {
+		last = last.Add(-interval) // or a process that is killed again and again would replay ever more
+	}
 	for {
 		select {
 		case <-ctx.Done():

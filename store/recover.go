@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/dispatch"
+	"github.com/gantrymq/gantry/internal/storage/indexfile"
 	"github.com/gantrymq/gantry/internal/storage/storetime"
 	"github.com/gantrymq/gantry/message"
 )
@@ -188,17 +189,33 @@ func (s *Store) recover(ctx context.Context) error {
 	}
 	s.cleaner = s.newCleaner()
 	s.reportRecovery()
-	if s.checkpointStillHolds(plan) && s.wantedSpacing() > 1 {
-		return s.writeFlushedTime() // serving does not wait for the files of thousands of light queues
+	if s.checkpointOwed = s.checkpointStillHolds(plan, index) && s.checkpointIsSlow(plan); s.checkpointOwed {
+		return s.writeFlushedTime()
 	}
 	return s.writeCheckpoint(ctx, false)
 }
 
+// Serving does not wait for a checkpoint that covers so many bytes of the log, or syncs so many queues.
+const (
+	slowCheckpointLog    = 16 << 20
+	slowCheckpointQueues = 200
+)
+
+func (s *Store) checkpointIsSlow(plan recoveryPlan) bool {
+	return s.log.End()-plan.replayFrom >= slowCheckpointLog || s.queues.Simple.Unsynced() >= slowCheckpointQueues
+}
+
 // checkpointStillHolds reports whether recovery has only repeated what followed the checkpoint of a
 // running store. The store is then as it was between that checkpoint and the next.
-func (s *Store) checkpointStillHolds(plan recoveryPlan) bool {
+//
+// A checkpoint can vouch for index entries of records after its flushed position. If those were
+// dropped with their records, it would vouch for the unsynced entries that take their places.
+func (s *Store) checkpointStillHolds(plan recoveryPlan, index *indexfile.Plan) bool {
 	ext := plan.ext
-	return ext != nil && !ext.Clean && !plan.queuesDiffer && s.recovery.Lost == 0 && plan.replayFrom == ext.DispatchedTo
+	if ext == nil || ext.Clean || plan.queuesDiffer || s.recovery.Lost > 0 || plan.replayFrom != ext.DispatchedTo {
+		return false
+	}
+	return ext.Index.Name == "" || index != nil && index.Intact
 }
 
 // withdrawFingerprint gives the checkpoint a fingerprint that no queues have. Replay
@@ -211,18 +228,26 @@ func (s *Store) withdrawFingerprint() error {
 	return s.checkpoint.Save(v, &ext)
 }
 
-// findTail checks the log up to its end. If all of it has to be compared with the
-// queues, the same pass fills plan.tally or plan.lite.
+// The notes for replay take this share of the memory, and at most so many bytes.
+const notesShare, maxNotes = 32, 128 << 20
+
+// findTail checks the log up to its end. The same pass fills plan.notes or, if all of
+// the log has to be compared with the queues, plan.tally or plan.lite.
 func (s *Store) findTail(ctx context.Context, plan *recoveryPlan) (commitlog.Tail, error) {
 	opts := commitlog.ScanOptions{
 		Check:     s.recoveryCheck(),
 		KeepStale: storetime.MayFall(s.fs, s.dir),
 		Progress:  func(done, total int64) { s.opts.Progress(Progress{"checking the commit log", done, total, "bytes"}) },
 	}
-	if plan.ext == nil && plan.checkFrom == s.log.Min() && !s.opts.LightQueues && !s.opts.QueueExt {
-		plan.tally = dispatch.NewTally(s.format.delays, &opts)
-	} else if plan.ext == nil && s.opts.LightQueues {
+	switch {
+	case plan.ext != nil:
+		if !s.recovery.CleanStop {
+			plan.notes = dispatch.NewNotes(s.dispatchEnv(), !s.opts.NoIndex, min(s.memory/notesShare, maxNotes), &opts)
+		}
+	case s.opts.LightQueues:
 		plan.lite = newLastLiteRecords(&opts)
+	case plan.checkFrom == s.log.Min() && !s.opts.QueueExt:
+		plan.tally = dispatch.NewTally(s.format.delays, &opts)
 	}
 	tail, err := s.log.FindTail(ctx, plan.checkFrom, opts)
 	if err == nil && s.opts.Live {
@@ -298,6 +323,7 @@ type recoveryPlan struct {
 	ext         *checkpoint.Ext        // the checkpoint that the plan rests on; nil: none
 	flushedTo   message.PhysicalOffset // the log before it was on stable storage; -1: not known
 	indexFrom   message.PhysicalOffset // the index lacks the records from here on
+	notes       *dispatch.Notes        // may be nil
 	tally       *dispatch.Tally        // may be nil
 	lite        *lastLiteRecords       // may be nil
 
@@ -478,6 +504,7 @@ func (s *Store) replay(ctx context.Context, plan recoveryPlan, end message.Physi
 	}
 	at, records, err := dispatch.Replay(ctx, s.dispatchEnv(), plan.replayFrom, end, dispatch.ReplayOptions{
 		PassDamage: s.opts.ReadOnly, // see lookBehind
+		Notes:      plan.notes,
 		Progress:   func(done, total int64) { s.opts.Progress(Progress{"replaying", done, total, "bytes"}) },
 	})
 	if err != nil {

@@ -3,8 +3,12 @@ package store
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/indexfile"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -64,7 +68,7 @@ func TestRecoveryIsBounded(t *testing.T) {
 					cost[part] = append(cost[part], read.Bytes)
 				}
 				// Replayed records are read twice: to find the end of the log, and to
-				// replay them. The file with the checkpoint's last record is read as well.
+				// write them again. The file with the checkpoint's last record is read as well.
 				if log := cost["commitlog/*"][len(cost["commitlog/*"])-1]; log > 3*written+3*fileSize {
 					t.Errorf("%d messages before: %d bytes of the log were read for %d that were written since the checkpoint", before, log, written)
 				}
@@ -211,5 +215,79 @@ func TestOpenReadsLittleOfTheQueues(t *testing.T) {
 			left.queueRange(s, fmt.Sprintf("T%02d", i), 0, 0, files*1000)
 		}
 		s.abandon()
+	}
+}
+
+func TestRecoveryReadsTheLogOnce(t *testing.T) {
+	c := newSite(t, inMemory)
+	s := c.open()
+	for i := range 300 {
+		c.put(s, toTopic(fmt.Sprint("T", i%3), strings.Repeat("x", 1000), "KEYS", fmt.Sprint("k", i)))
+	}
+	must(t, s.writeFlushedTime()) // what may be unflushed is read once more, to be written again
+	opened, counts := c.crashOpened(s, memfs.LoseUnsynced, func(*Options) {})
+	_, end := opened.Range()
+	// The search for the end reads positionally, and replay through the mapping.
+	if read := counts.Count(faultfs.OpMapRead, c.path("commitlog/*")).Bytes; read > int64(end)/10 || opened.Recovery().Replayed != 300 {
+		t.Errorf("replay read %d of %d bytes for %d records", read, end, opened.Recovery().Replayed)
+	}
+	c.verify(opened)
+	mustClose(t, opened)
+	s.abandon()
+}
+
+// After a kill, opening leaves a slow checkpoint to the background, which writes it soon.
+func TestOpeningLeavesASlowCheckpointForLater(t *testing.T) {
+	for name, tc := range map[string]struct {
+		lostIndexed bool // the old checkpoint vouches for index entries of a lost record
+		later       bool
+	}{
+		"the old one holds":            {later: true},
+		"the index was ahead of a cut": {lostIndexed: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newSite(t, inMemory)
+				c.opts.CheckpointInterval = time.Hour
+				s := c.open()
+				c.put(s, keyed(0))
+				waitDispatched(t, s)
+				must(t, s.Sync(t.Context()))
+				v, old := s.checkpoint.Load()
+				for id := range int32(slowCheckpointQueues) {
+					m := keyed(int(id) + 1)
+					m.QueueID = id
+					c.put(s, m)
+				}
+				_, end := s.Range()
+				if tc.lostIndexed {
+					mustPut(t, s, keyed(1000))
+					waitDispatched(t, s)
+					s.dispatcher.CatchUpIndex()
+					state, err := s.index.Sync()
+					must(t, err)
+					ext := *old
+					ext.Index = checkpoint.IndexState(state)
+					must(t, s.checkpoint.Save(v, &ext))
+				}
+				c.powerCut(s, memfs.KeepAll)
+				c.cutLog(end)
+
+				s = c.open()
+				if _, ext := s.checkpoint.Load(); (ext.DispatchedTo < end) != tc.later {
+					t.Errorf("opening left a checkpoint at %d of %d", ext.DispatchedTo, end)
+				}
+				c.verify(s)
+				c.put(s, keyed(2000))
+				c.powerCut(s, memfs.LoseRandomPages)
+				s = c.open()
+				c.verify(s)
+				time.Sleep(2 * time.Second)
+				if _, ext := s.checkpoint.Load(); ext.DispatchedTo != s.log.End() {
+					t.Errorf("after two seconds the checkpoint is at %d of %d", ext.DispatchedTo, s.log.End())
+				}
+				mustClose(t, s)
+			})
+		})
 	}
 }

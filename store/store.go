@@ -93,6 +93,8 @@ type Store struct {
 	recovery  Recovery
 	// keepsAbort says that the end after a crash could not be noted, so the abort file is its only sign.
 	keepsAbort bool
+	// checkpointOwed says that recovery has left its checkpoint to the background.
+	checkpointOwed bool
 
 	failed   atomic.Pointer[error] // the first failed sync; final
 	closed   atomic.Bool

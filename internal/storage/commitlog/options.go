@@ -130,4 +130,7 @@ type ScanOptions struct {
 	// Hash makes Piece.Sum and is called concurrently. Both may be nil.
 	Checked func(Piece)
 	Hash    func(*message.View) uint64
+	// NewNotes makes Piece.Notes and is called concurrently. It may be nil. A piece that
+	// was read from a wrong guess never reaches Checked.
+	NewNotes func() Notes
 }

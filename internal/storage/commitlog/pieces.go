@@ -17,7 +17,11 @@ type Piece struct {
 	From    message.PhysicalOffset // of the first record
 	Records int64
 	Sum     uint64 // of ScanOptions.Hash over the records
+	Notes   Notes  // of ScanOptions.NewNotes
 }
+
+// Notes get the records of one piece, in order. A view is valid during the call.
+type Notes interface{ Add(*message.View) }
 
 const (
 	piecesPerFile  = 64
@@ -171,6 +175,9 @@ func (l *Log) checkPiece(ctx context.Context, w *logwalk.Walker, job pieceJob, o
 	if r.From = message.PhysicalOffset(w.Pos); r.From < 0 {
 		return r
 	}
+	if opts.NewNotes != nil {
+		r.Notes = opts.NewNotes()
+	}
 	r.stop, r.err = walkFile(ctx, w, new(progress), func(v *message.View) error {
 		if int64(v.PhysicalOffset) >= job.to {
 			return errPieceEnd
@@ -179,6 +186,9 @@ func (l *Log) checkPiece(ctx context.Context, w *logwalk.Walker, job pieceJob, o
 		r.last, r.lastTime = v.PhysicalOffset, v.StoreTimestamp
 		if opts.Hash != nil {
 			r.Sum += opts.Hash(v)
+		}
+		if r.Notes != nil {
+			r.Notes.Add(v)
 		}
 		return nil
 	})

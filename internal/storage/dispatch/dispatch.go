@@ -67,22 +67,13 @@ type writer struct {
 
 // collect adds a record of the log to w.read.
 func (w *writer) collect(v *message.View) {
-	var r message.Reserved
-	r.Parse(message.Properties(borrow(v.PropsBytes())))
-	topic := borrow(v.TopicBytes())
 	w.read.Items = append(w.read.Items, Item{})
 	it := &w.read.Items[len(w.read.Items)-1]
-	it.Queue, it.Physical, it.StoreTime, it.Size = removedQueue, v.PhysicalOffset, v.StoreTimestamp, v.Size
-	if derive.IsPlain(v) {
-		it.Offset, it.Tags, it.Count = v.QueueOffset, message.HashTags(r.Tags), 1
-	} else {
-		u := derive.UnitOf(v, w.Delays, w.IsBatch)
-		it.Offset, it.Tags, it.Count = u.Base, u.Tags, u.Count
-	}
-	if !w.Removed(topic, it.Physical) {
-		it.Queue = w.table.Get(topic, v.QueueID)
-	}
-	if w.Index != nil && it.Physical > w.indexedTo {
+	var r message.Reserved
+	w.describe(it, &r, v)
+	topic := borrow(v.TopicBytes())
+	it.Queue = w.queueOf(topic, v.QueueID, it.Physical)
+	if w.lacksKeysOf(it.Physical) {
 		before := len(w.read.Hashes)
 		w.read.Hashes = r.IndexHashes(w.read.Hashes, topic, v.SysFlag, w.TagIndex)
 		it.Keys = uint16(len(w.read.Hashes) - before)
@@ -94,6 +85,31 @@ func (w *writer) collect(v *message.View) {
 			}
 		}
 	}
+}
+
+// describe fills in an item, but for its queues and keys. r gets the record's properties.
+func (e *Env) describe(it *Item, r *message.Reserved, v *message.View) {
+	r.Parse(message.Properties(borrow(v.PropsBytes())))
+	it.Physical, it.StoreTime, it.Size = v.PhysicalOffset, v.StoreTimestamp, v.Size
+	if derive.IsPlain(v) {
+		it.Offset, it.Tags, it.Count = v.QueueOffset, message.HashTags(r.Tags), 1
+	} else {
+		u := derive.UnitOf(v, e.Delays, e.IsBatch)
+		it.Offset, it.Tags, it.Count = u.Base, u.Tags, u.Count
+	}
+}
+
+// queueOf returns the queue of the record at a position.
+func (w *writer) queueOf(topic string, id int32, at message.PhysicalOffset) *Queue {
+	if w.Removed(topic, at) {
+		return removedQueue
+	}
+	return w.table.Get(topic, id)
+}
+
+// lacksKeysOf reports whether the record at a position has yet to enter the index.
+func (w *writer) lacksKeysOf(at message.PhysicalOffset) bool {
+	return w.Index != nil && at > w.indexedTo
 }
 
 // borrow returns a part of a record as a string, which must not be kept.

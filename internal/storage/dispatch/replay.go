@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +16,8 @@ import (
 
 // ReplayOptions say how Replay reads the log.
 type ReplayOptions struct {
-	PassDamage bool // go on at the next valid record
+	PassDamage bool   // go on at the next valid record
+	Notes      *Notes // may be nil
 	Progress   func(done, total int64)
 }
 
@@ -23,45 +25,100 @@ type ReplayOptions struct {
 // they lack. It returns the position reached and the number of records.
 func Replay(ctx context.Context, env Env, from, to message.PhysicalOffset, opts ReplayOptions) (Position, int64, error) {
 	r := replay{&env, make(map[string]bool)}
-	w := writer{Env: &env, placer: r, table: newTable(&env), at: Position{To: from, Last: -1}, indexedTo: -1}
+	p := &replayPass{ReplayOptions: opts, replay: r, begin: from, next: from, end: to}
+	w := &p.w
+	*w = writer{Env: &env, placer: r, table: newTable(&env), at: Position{To: from, Last: -1}, indexedTo: -1}
 	w.index = w.indexNow
 	if env.Index != nil {
 		_, w.indexedTo = env.Index.Last()
 	}
-	var records int64
-	var failed error // of a queue, not of the log
-	write := func() error {
-		records += int64(len(w.read.Items))
-		_, failed = w.write(w.read)
-		w.read.Reset()
-		return failed
-	}
-	for from < to {
-		end, err := env.Log.ScanAhead(ctx, from, to, commitlog.ScanOptions{Progress: opts.Progress}, func(v *message.View) error {
-			r.noteDeadLetter(v)
-			if w.collect(v); len(w.read.Items) < maxRun {
-				return nil
-			}
-			return write()
-		})
-		switch {
-		case failed != nil || write() != nil:
-			return w.at, records, fmt.Errorf("replay from %d, at %d: %w", from, w.at.To, failed)
-		case err == nil:
-			from = to
-		case opts.PassDamage && errors.Is(err, base.ErrCorrupt):
-			from = env.Log.NextRecord(end, to)
-		default:
-			return w.at, records, fmt.Errorf("replay from %d, at %d: %w", from, end, err)
-		}
+	if err := p.run(ctx); err != nil {
+		return w.at, p.records, err
 	}
 	for _, q := range w.table.all() {
 		if err := r.settle(q, -1); err != nil {
-			return w.at, records, fmt.Errorf("replay up to %d: %w", to, err)
+			return w.at, p.records, fmt.Errorf("replay up to %d: %w", to, err)
 		}
 	}
 	w.at.To = to
-	return w.at, records, nil
+	return w.at, p.records, nil
+}
+
+// A replayPass takes the records of one Replay from the notes or from the log, and writes them.
+type replayPass struct {
+	ReplayOptions
+	replay           replay
+	w                writer
+	begin, next, end message.PhysicalOffset
+	records          int64
+	failed           error // of a queue, not of the log
+}
+
+func (p *replayPass) run(ctx context.Context) error {
+	if p.Notes == nil {
+		return p.readUpTo(ctx, p.end)
+	}
+	for _, piece := range p.Notes.pieces {
+		from, to := piece.span()
+		if to <= p.next || to > p.end {
+			continue
+		}
+		if err := cmp.Or(ctx.Err(), p.readUpTo(ctx, from)); err != nil {
+			return err
+		}
+		if p.w.collectNoted(piece, p.next, p.writeIfFull) != nil || p.write() != nil {
+			return p.failed
+		}
+		p.next = to
+		p.tell(0, 0)
+	}
+	return p.readUpTo(ctx, p.end)
+}
+
+// readUpTo replays the records before to from the log.
+func (p *replayPass) readUpTo(ctx context.Context, to message.PhysicalOffset) error {
+	log := p.w.Log
+	for p.next < to {
+		end, err := log.ScanAhead(ctx, p.next, to, commitlog.ScanOptions{Progress: p.tell}, func(v *message.View) error {
+			p.replay.noteDeadLetter(v)
+			p.w.collect(v)
+			return p.writeIfFull()
+		})
+		switch {
+		case p.failed != nil || p.write() != nil:
+			return p.failed
+		case err == nil:
+			p.next = to
+		case p.PassDamage && errors.Is(err, base.ErrCorrupt):
+			p.next = log.NextRecord(end, to)
+		default:
+			return fmt.Errorf("replay from %d, at %d: %w", p.begin, end, err)
+		}
+	}
+	return nil
+}
+
+// tell reports the progress when so many bytes from p.next on have been read.
+func (p *replayPass) tell(read, _ int64) {
+	if p.Progress != nil {
+		p.Progress(int64(p.next-p.begin)+read, int64(p.end-p.begin))
+	}
+}
+
+func (p *replayPass) writeIfFull() error {
+	if len(p.w.read.Items) < maxRun {
+		return nil
+	}
+	return p.write()
+}
+
+func (p *replayPass) write() error {
+	p.records += int64(len(p.w.read.Items))
+	if _, err := p.w.write(p.w.read); err != nil {
+		p.failed = fmt.Errorf("replay from %d, at %d: %w", p.begin, p.w.at.To, err)
+	}
+	p.w.read.Reset()
+	return p.failed
 }
 
 // replay places the units of old records, whose slots may hold anything.
