@@ -46,6 +46,21 @@ func TestArchiveCheckOfBuckets(t *testing.T) {
 			}
 		}
 	}
+	// listsLate lists nothing for the first three seconds.
+	listsLate := func() front {
+		var first time.Time
+		return func(s *s3test.Server, w http.ResponseWriter, r *http.Request) {
+			if r.URL.Query().Has("delimiter") {
+				if first.IsZero() {
+					first = time.Now()
+				}
+				if time.Since(first) < 3*time.Second {
+					s = s3test.New(s3test.COS)
+				}
+			}
+			s.ServeHTTP(w, r)
+		}
+	}
 	for name, c := range map[string]struct {
 		dialect       s3test.Dialect
 		versioning    bool
@@ -80,6 +95,7 @@ func TestArchiveCheckOfBuckets(t *testing.T) {
 			r.Header.Set("Range", strings.Replace(r.Header.Get("Range"), "=2-", "=3-", 1))
 			s.ServeHTTP(w, r)
 		}, code: exitFound, steps: "range:failed", detail: "for the offset 2"},
+		"late listings": {dialect: s3test.COS, front: listsLate(), steps: "list:warning", detail: "only after about 3s"},
 		"a listing skips": {dialect: s3test.Amazon, front: func(s *s3test.Server, w http.ResponseWriter, r *http.Request) {
 			r.URL.RawQuery = strings.Replace(r.URL.RawQuery, "continuation-token=10", "continuation-token=11", 1)
 			s.ServeHTTP(w, r)

@@ -90,6 +90,8 @@ func (p *patient) Recall(folder, after string, n int) []string {
 	return Recall(p.Store, folder, after, n)
 }
 
+func (p *patient) Lateness(name string) Lateness { return LatenessOf(p.Store, name) }
+
 func (p *patient) Versioned(ctx context.Context) (bool, error) { return Versioned(ctx, p.Store) }
 
 // List continues a failed listing after the last name that it has yielded, with new patience.

@@ -35,6 +35,8 @@ func (s sub) Recall(folder, after string, n int) []string {
 	return Recall(s.store, s.folder+folder, after, n)
 }
 
+func (s sub) Lateness(name string) Lateness { return LatenessOf(s.store, s.folder+name) }
+
 func (s sub) Versioned(ctx context.Context) (bool, error) { return Versioned(ctx, s.store) }
 
 func (s sub) Delete(ctx context.Context, name string) error {

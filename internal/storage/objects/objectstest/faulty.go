@@ -232,6 +232,9 @@ func (f *Faulty) Recall(folder, after string, n int) []string {
 	return objects.Recall(f.store, folder, after, n)
 }
 
+// Lateness implements objects.LatenessTeller. It is no request either.
+func (f *Faulty) Lateness(name string) objects.Lateness { return objects.LatenessOf(f.store, name) }
+
 // Delete implements objects.Store.
 func (f *Faulty) Delete(ctx context.Context, name string) error {
 	f.count(func(c *Counts) { c.Deletes++ })

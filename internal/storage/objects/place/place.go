@@ -30,7 +30,11 @@ func Open(fsys vfs.FS, network vnet.Network, location string) (objects.Store, er
 	case "":
 		return nil, errors.New("the location is empty; give a directory or s3://BUCKET/PREFIX")
 	case "s3":
-		return s3.Open(network, location)
+		bucket, err := s3.Open(network, location)
+		if err != nil {
+			return nil, err
+		}
+		return objects.Corrected(bucket), nil
 	case "file":
 		return nil, errors.New("a file URL has the form file:///PATH, with three slashes and no parameters; a plain path will do too")
 	default:

@@ -63,8 +63,9 @@ func Run(ctx context.Context, s place.Scratch, timeout time.Duration, report fun
 		_ = step(ctx, "overwrite", "an object cannot be overwritten", overwrite)
 		_ = step(ctx, "race", "of simultaneous writers of one name, one wins", race)
 		_ = step(ctx, "range", "a part of an object can be read", readRanges)
-		_ = step(ctx, "list", "listings are complete and in order", list)
-		_ = step(ctx, "delete", "deleted objects are gone", remove)
+		l := lister{patience: min(timeout*2/3, objects.MaxLag)}
+		_ = step(ctx, "list", "listings are complete and in order", l.list)
+		_ = step(ctx, "delete", "deleted objects are gone", l.remove)
 	}
 	if err == nil || errors.Is(err, objects.ErrOverwrites) {
 		err = nil
@@ -168,7 +169,10 @@ func readRanges(ctx context.Context, s objects.Store) error {
 	return wantRead(ctx, s, names[len(names)-1], 0, 10, nil)
 }
 
-func list(ctx context.Context, s objects.Store) error {
+// A lister has the steps that list. It gives a listing some time to show a change.
+type lister struct{ patience time.Duration }
+
+func (l lister) list(ctx context.Context, s objects.Store) error {
 	var want []objects.Info
 	for _, name := range names {
 		if folder, _, ok := strings.Cut(name, "/"); ok {
@@ -177,16 +181,39 @@ func list(ctx context.Context, s objects.Store) error {
 			want = append(want, objects.Info{Name: name, Size: int64(len(contentOf(name)))})
 		}
 	}
-	for _, from := range []int{0, 3, 8} {
-		after := ""
-		if from > 0 {
-			after = want[from-1].Name
+	return l.await(ctx, func() error {
+		for _, from := range []int{0, 3, 8} {
+			after := ""
+			if from > 0 {
+				after = want[from-1].Name
+			}
+			if err := wantList(ctx, s, after, want[from:]); err != nil {
+				return err
+			}
 		}
-		if err := wantList(ctx, s, after, want[from:]); err != nil {
+		return nil
+	})
+}
+
+// wrongListing is the error of a listing that may only be late.
+type wrongListing struct{ error }
+
+// await repeats check while it finds a wrong listing. It returns a warning if that has passed.
+func (l lister) await(ctx context.Context, check func() error) error {
+	const interval = 500 * time.Millisecond
+	began := time.Now()
+	for isFirst := true; ; isFirst = false {
+		err := check()
+		_, isWrong := errors.AsType[wrongListing](err)
+		switch {
+		case err == nil && !isFirst:
+			return warning{fmt.Errorf("listings show a change only after about %v; no message is lost by that, but a new master, compaction and erasing wait for them", time.Since(began).Round(interval))}
+		case !isWrong:
 			return err
+		case time.Since(began) >= l.patience || !base.Sleep(ctx, interval):
+			return fmt.Errorf("%w, also after %v; a listing must show every change within %v", err, time.Since(began).Round(interval), objects.MaxLag)
 		}
 	}
-	return nil
 }
 
 func wantList(ctx context.Context, s objects.Store, after string, want []objects.Info) error {
@@ -198,12 +225,12 @@ func wantList(ctx context.Context, s objects.Store, after string, want []objects
 		got = append(got, info)
 	}
 	if !slices.Equal(got, want) {
-		return fmt.Errorf("the names and sizes after %q are listed as %v instead of %v; a listing must show every change at once", after, got, want)
+		return wrongListing{fmt.Errorf("the names and sizes after %q are listed as %v instead of %v", after, got, want)}
 	}
 	return nil
 }
 
-func remove(ctx context.Context, s objects.Store) error {
+func (l lister) remove(ctx context.Context, s objects.Store) error {
 	if err := forAll(ctx, func(name string) error { return s.Delete(ctx, name) }); err != nil {
 		return err
 	}
@@ -212,7 +239,7 @@ func remove(ctx context.Context, s objects.Store) error {
 	} else if !errors.Is(err, objects.ErrNotFound) {
 		return err
 	}
-	return wantList(ctx, s, "", []objects.Info{{Name: "b/"}}) // it has the objects of the race
+	return l.await(ctx, func() error { return wantList(ctx, s, "", []objects.Info{{Name: "b/"}}) }) // it has the objects of the race
 }
 
 func versioning(ctx context.Context, s objects.Store) error {

@@ -1,0 +1,125 @@
+package objectstest
+
+import (
+	"context"
+	"errors"
+	"hash/crc32"
+	"iter"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/objects"
+)
+
+// Late returns a store whose listings show each change of a name only after lag(name). Reads are not late.
+// It stands for the server, so each process wraps it in objects.Corrected of its own.
+func Late(store objects.Store, lag func(name string) time.Duration) objects.Store {
+	return &late{Store: store, lag: lag, calls: make(base.Semaphore, 1)}
+}
+
+// Evenly is the lag of a store that shows all changes after d, and so in their order.
+func Evenly(d time.Duration) func(string) time.Duration {
+	return func(string) time.Duration { return d }
+}
+
+// Unevenly is the lag of a store that shows each change after its own time, which is from a tenth of d to d.
+func Unevenly(d time.Duration) func(string) time.Duration {
+	var mu sync.Mutex
+	var state uint32
+	return func(string) time.Duration {
+		mu.Lock()
+		defer mu.Unlock()
+		state = crc32.Update(state, crc32.IEEETable, []byte{1})
+		return d / 10 * time.Duration(1+state%10)
+	}
+}
+
+type late struct {
+	objects.Store
+	lag func(string) time.Duration
+
+	calls    base.Semaphore // guards unlisted, and is held across the calls of Store
+	unlisted []unlistedChange
+}
+
+// An unlistedChange has what listings show of a name until some time. The oldest one of a name counts.
+type unlistedChange struct {
+	name    string
+	until   time.Time
+	existed bool
+	size    int64
+}
+
+func (l *late) Create(ctx context.Context, name string, data []byte) error {
+	return l.change(ctx, name, func() error { return l.Store.Create(ctx, name, data) })
+}
+
+func (l *late) Delete(ctx context.Context, name string) error {
+	return l.change(ctx, name, func() error { return l.Store.Delete(ctx, name) })
+}
+
+func (l *late) change(ctx context.Context, name string, call func() error) error {
+	l.calls.Acquire(nil)
+	defer l.calls.Release()
+	before, err := l.Store.Read(ctx, name, 0, -1)
+	if err != nil && !errors.Is(err, objects.ErrNotFound) {
+		return err
+	}
+	l.unlisted = append(l.unlisted, unlistedChange{name, time.Now().Add(l.lag(name)), err == nil, int64(len(before))})
+	return call()
+}
+
+func (l *late) List(ctx context.Context, folder, after string) iter.Seq2[objects.Info, error] {
+	return func(yield func(objects.Info, error) bool) {
+		l.calls.Acquire(nil)
+		l.unlisted = slices.DeleteFunc(l.unlisted, func(c unlistedChange) bool { return !time.Now().Before(c.until) })
+		sizes, err := l.shown(ctx, folder)
+		l.calls.Release()
+		if err != nil {
+			yield(objects.Info{}, err)
+			return
+		}
+		for _, name := range base.SortedKeys(sizes) {
+			if name > after && !yield(objects.Info{Name: name, Size: sizes[name]}, nil) {
+				return
+			}
+		}
+	}
+}
+
+// shown returns the sizes of the entries that a listing of a folder has.
+func (l *late) shown(ctx context.Context, folder string) (map[string]int64, error) {
+	sizes, changedFolders := make(map[string]int64), make(map[string]bool)
+	for info, err := range l.Store.List(ctx, folder, "") {
+		if err != nil {
+			return nil, err
+		}
+		sizes[info.Name] = info.Size
+	}
+	for _, c := range slices.Backward(l.unlisted) {
+		rest, isBelow := strings.CutPrefix(c.name, folder)
+		switch sub, _, isDeeper := strings.Cut(rest, "/"); {
+		case !isBelow:
+		case isDeeper:
+			changedFolders[sub+"/"] = true
+		case c.existed:
+			sizes[rest] = c.size
+		default:
+			delete(sizes, rest)
+		}
+	}
+	for sub := range changedFolders {
+		below, err := l.shown(ctx, folder+sub)
+		if err != nil {
+			return nil, err
+		}
+		sizes[sub] = 0
+		if len(below) == 0 {
+			delete(sizes, sub)
+		}
+	}
+	return sizes, nil
+}
