@@ -178,7 +178,7 @@ func (b *Backup) listSharded(ctx context.Context, dir string, from int64) iter.S
 
 // firstFrom returns the lowest number of a restore point from a number on, or ErrEmpty.
 func (b *Backup) firstFrom(ctx context.Context, from int64) (int64, error) {
-	for o, err := range b.listSharded(ctx, pointsDir, from) {
+	for o, err := range b.listPoints(ctx, from) {
 		return o.number, err
 	}
 	return 0, fmt.Errorf("%w in %s", ErrEmpty, b)
@@ -199,6 +199,9 @@ func (b *Backup) newestNumber(ctx context.Context) (newest int64, err error) {
 			return 0, err
 		}
 		newest = o.number
+	}
+	if newest, err = b.highestAfter(ctx, newest); err != nil {
+		return 0, err
 	}
 	if newest == 0 {
 		return 0, fmt.Errorf("%w in %s", ErrEmpty, b)
@@ -304,7 +307,7 @@ func (b *Backup) pointUpTo(ctx context.Context, number int64) (*Point, error) {
 // Points yields all restore points, oldest first. It goes on after a damaged one.
 func (b *Backup) Points(ctx context.Context) iter.Seq2[*Point, error] {
 	return func(yield func(*Point, error) bool) {
-		for o, err := range b.listSharded(ctx, pointsDir, 0) {
+		for o, err := range b.listPoints(ctx, 0) {
 			var c *Point
 			if err == nil {
 				c, err = b.Point(ctx, o.number)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/objects"
 )
 
 // deleteBatch bounds the names that wait for their deletion.
@@ -105,9 +106,15 @@ func (b *Backup) prune(ctx context.Context, isYoung func(*Point) bool, dryRun bo
 	if p.Oldest, err = b.firstValid(ctx, young-1, newest); err != nil {
 		return Pruned{}, err
 	}
+	// Other processes find the restore points from a listed one. Without any, they would take the back-up for empty.
+	if !dryRun && p.Oldest.Number > oldest {
+		if err := objects.AwaitListed(ctx, b.objects, manifestName(p.Oldest.Number)); err != nil {
+			return Pruned{}, err
+		}
+	}
 	// Manifests are deleted first, so that every restore point that exists is whole. They are deleted one
 	// by one and oldest first: a writer relies on that to notice that it has taken a pruned number.
-	err = p.delete(ctx, 1, b.listSharded(ctx, pointsDir, 0), p.Oldest.Number, nil)
+	err = p.delete(ctx, 1, b.listPoints(ctx, 0), p.Oldest.Number, nil)
 	if p.Pruned.Points = p.Objects; err == nil {
 		err = p.packs(ctx)
 	}

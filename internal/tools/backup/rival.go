@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/objects"
 )
 
 // A copy or a snapshot of a broker's directory has the broker's name, settings and log. Without a
@@ -146,9 +147,13 @@ func (l *loop) judgeRival(ctx context.Context, log logFiles, ancestor *Point) er
 	return nil
 }
 
-// hold keeps all brokers from pruning the back-up, until an operator prunes it.
+// hold keeps all brokers from pruning the back-up, until an operator prunes it. It returns when they can list the hold.
 func (l *loop) hold(ctx context.Context, head *Point) error {
-	if err := l.backup.objects.Create(ctx, holdsDir+formatNumber(head.Number), []byte(holdText)); err != nil {
+	name := holdsDir + formatNumber(head.Number)
+	if err := l.backup.objects.Create(ctx, name, []byte(holdText)); err != nil {
+		return err
+	}
+	if err := objects.AwaitListed(ctx, l.backup.objects, name); err != nil {
 		return err
 	}
 	l.Log.Warn("the back-up has restore points of another broker or of a log that this one has lost, so no broker prunes it; gantry store backups prune lifts that hold",

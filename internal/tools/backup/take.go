@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/store"
@@ -94,8 +95,11 @@ func (w *taker) examineHead(ctx context.Context) error {
 	}
 	w.avoid(damaged)
 	err := w.unlistedBlocks(ctx, head, func(p Piece) error {
-		w.missing = append(w.missing, p.From)
-		return nil
+		exists, err := objects.Exists(ctx, w.objects, p.Object) // the listing may be late
+		if !exists && err == nil {
+			w.missing = append(w.missing, p.From)
+		}
+		return err
 	})
 	if len(damaged)+len(w.missing) > 0 {
 		w.note(fmt.Errorf("restore point %d has missing or damaged objects, so their content is uploaded again; see gantry store backups check", head.Number))

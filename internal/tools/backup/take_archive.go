@@ -42,9 +42,14 @@ func (w *taker) readHoldings(ctx context.Context, s *store.Store) []archive.Hold
 	}
 	location, claims := w.archiveOf(s.Options().FS, s.Dir()), archived.ClaimsOf(s.Options().FS, s.Dir())
 	mark, _ := readRestoredMark(s.Options().FS, s.Dir()) // the snapshot fails with this error
+	hasWaited := false
 	for i := range all {
 		h := &all[i]
 		h.Lineage, err = findLineage(ctx, location, h.Topic, h.IDs)
+		if errors.Is(err, archive.ErrMissing) && !hasWaited && objects.AwaitLag(ctx, location) { // the broker's folder may be new
+			hasWaited = true
+			h.Lineage, err = findLineage(ctx, location, h.Topic, h.IDs)
+		}
 		if err != nil {
 			w.note(fmt.Errorf("topic %s: %w", h.Topic, err))
 		}
