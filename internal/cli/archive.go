@@ -89,6 +89,9 @@ func (a *app) surveyArchive(ctx context.Context, location string, f *archiveFlag
 		return nil, err
 	}
 	all, err := archive.Survey(ctx, store, only)
+	if err == nil && len(all) < max(len(only.IDs), 1) && objects.AwaitLag(ctx, store) {
+		all, err = archive.Survey(ctx, store, only)
+	}
 	if err != nil {
 		return nil, failed(err)
 	}

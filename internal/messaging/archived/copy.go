@@ -179,6 +179,10 @@ func (q *queue) mayAppend() bool {
 
 // flush is the flusher that adds a segment at the end of the archive.
 func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueOffset) error {
+	// A reader that found the segment, but not the note that skips the offsets before it, would meet a hole.
+	if err := q.archive.AwaitNotes(ctx, w.State().Notes.Skipping()...); err != nil {
+		return err
+	}
 	if !q.mayAppend() {
 		return errNotMaster
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -105,7 +106,7 @@ func (s *Store) prepared(ctx context.Context, name string) (*topic, error) {
 			return nil, nil
 		}
 		switch err := t.prepare(ctx); {
-		case errors.Is(err, errAwaitsSlaves):
+		case isDelay(err):
 			if !base.Sleep(ctx, archive.RetryAfter) {
 				return nil, err
 			}
@@ -170,6 +171,9 @@ func (t *topic) createGeneration(ctx context.Context) (archive.Generation, error
 	}
 	if queues := t.storedQueues(); err == nil {
 		err = base.Parallel(ctx, viewsAtOnce, len(queues), func(_, i int) error { return queues[i].beginIn(ctx, g) })
+	}
+	if err == nil && len(t.lineage()) > 0 { // slaves read the notes as soon as the topic names the generation
+		err = objects.Settle(ctx, s.env.Objects, g.Folder())
 	}
 	if err != nil {
 		_ = g.Delete(ctx) // nothing names it, so what stays does no harm

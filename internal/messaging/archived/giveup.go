@@ -47,6 +47,13 @@ func (s *Store) GiveUp(ctx context.Context, name string, confirm, continues bool
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var list rangeList
+	var listedAt time.Time
+	if t := s.topicOf(name); t != nil && confirm {
+		listedAt = t.awaitPutBack(ctx, continues)
+	}
+	if time.Now().Before(listedAt) {
+		return archivewire.Lacking{}, ctx.Err()
+	}
 	if t := s.topicOf(name); t != nil && archive.IsID(t.generation.ID) {
 		if described, err := t.recreateDescription(ctx, confirm, &list); !described || err != nil {
 			return archivewire.Lacking{Ranges: list.sorted(), Complete: true}, err
@@ -58,7 +65,7 @@ func (s *Store) GiveUp(ctx context.Context, name string, confirm, continues bool
 		if begun, err := q.recreateMark(ctx, confirm, &list); !begun || err != nil {
 			return err
 		}
-		if !continues {
+		if !continues || q.scan.beganAt.Before(listedAt) {
 			q.scan.restart()
 		}
 		if err := q.findAllHoles(ctx, deadline, &list); err != nil {

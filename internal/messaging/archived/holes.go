@@ -178,13 +178,18 @@ func (q *queue) repair(ctx context.Context) error {
 }
 
 // askSlaves writes a wanted note, which makes the members that have these offsets keep and copy them. A promoted slave
-// does not know its group yet, so the note is written also without replicas.
+// does not know its group yet, so the note is written also without replicas. askSlaves returns when they can list it.
 func (q *queue) askSlaves(ctx context.Context, from, to message.QueueOffset) error {
-	if from >= to || q.view.Load().state.Notes.Of(archive.Wanted).Cover(from, to) {
+	if from >= to {
 		return nil
 	}
-	defer q.s.mustNotifySlaves.Store(true)
-	return q.addNote(ctx, archive.Note{Kind: archive.Wanted, From: from, To: to})
+	if !q.view.Load().state.Notes.Of(archive.Wanted).Cover(from, to) {
+		defer q.s.mustNotifySlaves.Store(true)
+		if err := q.addNote(ctx, archive.Note{Kind: archive.Wanted, From: from, To: to}); err != nil {
+			return err
+		}
+	}
+	return q.archive.AwaitNotes(ctx, q.view.Load().state.Notes.Of(archive.Wanted)...)
 }
 
 // oldWantedRanges returns the offsets for which slaves are asked in the generations that the topic names.
@@ -227,12 +232,17 @@ func (q *queue) closable(v *view, hole archive.Gap) (parts archive.History) {
 
 // closeEvictedHoles makes readers skip the offsets of holes that this broker has seen leave its log, as far as no
 // slave can have them.
-func (q *queue) closeEvictedHoles(ctx context.Context, holes []archive.Gap, evicted []eviction) error {
+func (q *queue) closeEvictedHoles(ctx context.Context, holes []archive.Gap, evicted []eviction) (err error) {
 	for _, d := range evicted {
 		if !overlaps(holes, d.From, d.To) {
 			continue
 		}
 		to := q.lostTo(ctx, d)
+		if overlaps(holes, d.From, to) && d.From < to {
+			if holes, err = q.confirmHoles(ctx, holes); err != nil {
+				return err
+			}
+		}
 		report := q.reportLoss
 		if d.Settled {
 			report = nil

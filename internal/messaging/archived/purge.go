@@ -11,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -112,7 +113,8 @@ func (q *queue) purge(ctx context.Context, p Purge, copyUntil time.Time) (messag
 // the messages have ended, and a later pass sets the mark.
 func (q *queue) finishPurge(ctx context.Context, n archive.Note) error {
 	err := q.erase(ctx)
-	if err == nil && n.Ran == archive.Erased {
+	sweepWouldWait := objects.Lag(q.s.env.Objects) > 0 // for longer than a tool does, so a later pass sweeps
+	if err == nil && n.Ran == archive.Erased && !sweepWouldWait {
 		// The purge of the log may need the room. Only segments before the mark go, and the mark is final.
 		err = q.archive.Sweep(ctx, q.view.Load().state.Kept)
 	}

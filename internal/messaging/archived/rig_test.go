@@ -43,11 +43,14 @@ type rig struct {
 	*Store
 	t       *testing.T
 	disk    *memfs.FS
+	memory  int64
 	address string
 	fs      vfs.FS        // disk, unless a test wraps it
 	bucket  objects.Store // nil: the archive is in the store's directory
-	values  atomic.Pointer[settings.Values]
-	ahead   atomic.Int64 // of its clock
+	// contents is what bucket has, if that lists late.
+	contents objects.Store
+	values   atomic.Pointer[settings.Values]
+	ahead    atomic.Int64 // of its clock
 	// hasReplicas makes it a member of a group whose slaves are all away.
 	hasReplicas bool
 	isSlave     bool
@@ -77,7 +80,11 @@ func (r *rig) check(err error) {
 // withRig runs f in virtual time, with an archive on a disk of its own.
 func withRig(t *testing.T, attributes string, f func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, memfs.NewCrashable(1), objectstest.Wrap(objects.Dir(memfs.New(), "/archive")))
+		contents := objects.Dir(memfs.New(), "/archive")
+		r := newRig(t, memfs.NewCrashable(1), objectstest.Wrap(contents))
+		if lag := lagOfTest(t); lag != nil {
+			r.bucket, r.contents = objectstest.Wrap(objectstest.Late(contents, lag)), contents
+		}
 		r.open()
 		r.update("T", attributes)
 		f(r)
@@ -95,7 +102,15 @@ func newRig(t *testing.T, disk *memfs.FS, bucket objects.Store) *rig {
 
 func (r *rig) set(name, value string) { r.values.Store(must(r.values.Load().WithText(name, value))) }
 
+// open starts the broker. In a bucket that lists late, it waits until a master may write.
 func (r *rig) open() {
+	r.launch()
+	for r.contents != nil && errors.Is(r.ownership().failure, errAwaitsListings) {
+		r.pass(100 * time.Millisecond)
+	}
+}
+
+func (r *rig) launch() {
 	var opened atomic.Pointer[Store]
 	log := r.log
 	now := func() int64 { return time.Now().Add(time.Duration(r.ahead.Load())).UnixMilli() }
@@ -116,7 +131,7 @@ func (r *rig) open() {
 	}
 	env := Env{
 		Store: st, Topics: must(metadata.OpenTopics(r.fs, "/store/config", metadata.Defaults{}, log)), Offsets: must(metadata.OpenOffsets(r.fs, "/store/config", log)),
-		Address: r.address, Objects: r.bucket, IsShared: r.bucket != nil, Limits: archive.DefaultLimits, Memory: 16 << 20, Settings: r.values.Load, Now: now, Log: log,
+		Address: r.address, Objects: r.bucket, IsShared: r.bucket != nil, Limits: archive.DefaultLimits, Memory: cmp.Or(r.memory, 16<<20), Settings: r.values.Load, Now: now, Log: log,
 		HasReplicas: func() bool { return r.hasReplicas }, Slaves: func(context.Context) int { return 1 },
 		CheckShared: func() error {
 			if r.hasReplicas && r.bucket == nil {
@@ -138,6 +153,9 @@ func (r *rig) open() {
 	}
 	if r.bucket == nil {
 		env.Objects = objects.Dir(r.fs, "/store/archive")
+	}
+	if r.contents != nil {
+		env.Objects = objects.Corrected(r.bucket)
 	}
 	s := New(env)
 	opened.Store(s)
@@ -162,7 +180,7 @@ func (r *rig) restart() {
 // copyOfDirectory returns a broker that is not started yet, on a snapshot of r's disk and on the same archive.
 func (r *rig) copyOfDirectory() *rig {
 	twin := newRig(r.t, r.disk.CrashClone(memfs.LoseUnsynced), r.bucket)
-	twin.address = "copy of " + r.address
+	twin.address, twin.contents = "copy of "+r.address, r.contents
 	return twin
 }
 
@@ -297,10 +315,19 @@ func (r *rig) deleteTopic(erase bool) {
 	r.check(errors.Join(r.RemoveTopics(background, topics, nil), r.env.Topics.Commit()))
 }
 
+// GiveUp asks again as the command does, while the master waits for late listings.
+func (r *rig) GiveUp(ctx context.Context, name string, confirm, continues bool) (archivewire.Lacking, error) {
+	l, err := r.Store.GiveUp(ctx, name, confirm, continues)
+	for r.contents != nil && err == nil && !l.Complete && len(l.Ranges) == 0 {
+		l, err = r.Store.GiveUp(ctx, name, confirm, true)
+	}
+	return l, err
+}
+
 func (r *rig) undo() archivewire.Restored { return must(r.Undo(background, "T", "", false)) }
 
 func (r *rig) objects(part string) []string {
-	return slices.DeleteFunc(objectstest.Walk(r.t, r.env.Objects, ""), func(name string) bool { return !strings.Contains(name, part) })
+	return slices.DeleteFunc(objectstest.Walk(r.t, cmp.Or(r.contents, r.env.Objects), ""), func(name string) bool { return !strings.Contains(name, part) })
 }
 
 // takeAway removes objects while the broker is stopped, and starts it.

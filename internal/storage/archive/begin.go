@@ -37,11 +37,7 @@ func (q Queue) NoteBegun(ctx context.Context, m Mark) error {
 
 // HasBegun reports whether the queue has a begin note.
 func (q Queue) HasBegun(ctx context.Context) (bool, error) {
-	_, err := q.objects.Read(ctx, q.beginNote(), 0, 1)
-	if errors.Is(err, objects.ErrNotFound) {
-		return false, nil
-	}
-	return err == nil, err
+	return objects.Exists(ctx, q.objects, q.beginNote())
 }
 
 // ErrAbsent returns the error of a queue that should have begun, and has no object.

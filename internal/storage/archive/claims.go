@@ -62,6 +62,42 @@ func (r Register) List(ctx context.Context) (standing, dismissed []string, err e
 	return slices.DeleteFunc(standing, func(id string) bool { return slices.Contains(dismissed, id) }), dismissed, nil
 }
 
+// ListFor is List for a group that knows some claims as its own. It checks by name what speaks against that group: a
+// foreign claim that stands, and an own one that is dismissed. A late listing may have a claim that is withdrawn, lack
+// a dismissal, or have one that is undone.
+func (r Register) ListFor(ctx context.Context, isOwn func(id string) bool) (standing, dismissed []string, _ error) {
+	listedStanding, listedDismissed, err := r.List(ctx)
+	if err != nil || !objects.MayListLate(r.Objects) {
+		return listedStanding, listedDismissed, err
+	}
+	for _, id := range slices.Concat(listedStanding, listedDismissed) {
+		switch isListedAsDismissed := slices.Contains(listedDismissed, id); {
+		case isOwn(id) && !isListedAsDismissed:
+			standing = append(standing, id)
+			continue
+		case !isOwn(id) && isListedAsDismissed:
+			dismissed = append(dismissed, id)
+			continue
+		}
+		isDismissed, err := objects.Exists(ctx, r.Objects, r.folder()+id+dismissedSuffix)
+		if err != nil {
+			return nil, nil, err
+		}
+		if isDismissed {
+			dismissed = append(dismissed, id)
+			continue
+		}
+		stands, err := objects.Exists(ctx, r.Objects, r.folder()+id+claimSuffix)
+		if err != nil {
+			return nil, nil, err
+		}
+		if stands {
+			standing = append(standing, id)
+		}
+	}
+	return standing, dismissed, nil
+}
+
 // Read returns a claim.
 func (r Register) Read(ctx context.Context, id string) (Claim, error) {
 	name := r.folder() + id + claimSuffix

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -120,6 +121,9 @@ func (q Queue) noteCompacted(ctx context.Context, n Note) error {
 	if err := q.AddNote(ctx, n); err != nil {
 		return err
 	}
+	if err := q.AwaitNotes(ctx, n); err != nil {
+		return err
+	}
 	return q.DeleteNotes(ctx, notes)
 }
 
@@ -169,10 +173,29 @@ func (q Queue) deleteReplaced(ctx context.Context, first message.QueueOffset, in
 	}
 	for _, name := range slices.Backward(replaced) {
 		s, err := q.open(ctx, name)
-		if err == nil && slices.ContainsFunc(inUse, func(u *Segment) bool { return s.Level < u.Level && u.Start <= max(s.Start, first) && s.End <= u.End }) {
-			err = q.objects.Delete(ctx, s.Name())
+		if isReplaced(err) {
+			continue
 		}
 		if err != nil {
+			return err
+		}
+		replaces := func(u *Segment) bool { return s.Level < u.Level && u.Start <= max(s.Start, first) && s.End <= u.End }
+		if i := slices.IndexFunc(inUse, replaces); i >= 0 {
+			if err := q.deleteInputs(ctx, inUse[i].Name(), s); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// deleteInputs deletes segments when listings show their replacement. Another broker's readers could otherwise find neither.
+func (q Queue) deleteInputs(ctx context.Context, replacement string, inputs ...*Segment) error {
+	if err := objects.Settle(ctx, q.objects, replacement); err != nil {
+		return err
+	}
+	for _, s := range inputs {
+		if err := q.objects.Delete(ctx, s.Name()); err != nil {
 			return err
 		}
 	}
@@ -304,12 +327,7 @@ func (r *run) flush(ctx context.Context) error {
 	if err := q.objects.Create(ctx, q.folder+name.String(), b.finish(q.place, name.start, last.End)); err != nil {
 		return err
 	}
-	for _, s := range inputs {
-		if err := q.objects.Delete(ctx, s.Name()); err != nil {
-			return err
-		}
-	}
-	return nil
+	return q.deleteInputs(ctx, q.folder+name.String(), inputs...)
 }
 
 func (r *run) noteEmpty(ms int64) {

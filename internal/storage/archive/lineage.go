@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -148,6 +149,9 @@ func (q Queue) LastCompacted(ctx context.Context, s State) (last Seal, err error
 		}
 		if name.level > 0 {
 			clean, err := q.open(ctx, name)
+			if isReplaced(err) && objects.MayListLate(q.objects) {
+				continue
+			}
 			if err != nil || clean.Seal != (Seal{}) {
 				return clean.Seal, err
 			}

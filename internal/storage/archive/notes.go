@@ -105,6 +105,11 @@ func (all Notes) Of(kinds ...Kind) (some Notes) {
 	return some
 }
 
+// Skipping returns those whose offsets readers skip.
+func (all Notes) Skipping() Notes {
+	return slices.DeleteFunc(slices.Clone(all), func(n Note) bool { return !n.skips() })
+}
+
 // Cover reports whether one note has all offsets from one to before another.
 func (all Notes) Cover(from, to message.QueueOffset) bool {
 	return slices.ContainsFunc(all, func(n Note) bool { return n.From <= from && to <= n.To })
@@ -135,15 +140,17 @@ func (q Queue) counts(n Note) bool {
 	return n.Claim == "" || n.Kind == CompactedTo || q.reader == nil || q.reader.trusts(n)
 }
 
+func (q Queue) noteName(n Note) string { return q.folder + noteFolder + n.name() }
+
 // AddNote creates a note.
 func (q Queue) AddNote(ctx context.Context, n Note) error {
-	return q.objects.Create(ctx, q.folder+noteFolder+n.name(), nil)
+	return q.objects.Create(ctx, q.noteName(n), nil)
 }
 
 // DeleteNotes takes notes back.
 func (q Queue) DeleteNotes(ctx context.Context, notes Notes) error {
 	for _, n := range notes {
-		if err := q.objects.Delete(ctx, q.folder+noteFolder+n.name()); err != nil {
+		if err := q.objects.Delete(ctx, q.noteName(n)); err != nil {
 			return err
 		}
 	}

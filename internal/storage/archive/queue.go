@@ -51,16 +51,27 @@ func (q Queue) locate(ctx context.Context, off message.QueueOffset) (*Segment, e
 	}
 	const examined = 16 // as a rule, the first one covers the offset
 	n := 0
+	var nearest *Segment
 	for name, err := range q.namesFrom(ctx, off) {
 		if err != nil {
 			return nil, err
 		}
-		if s, err := q.open(ctx, name); err != nil || s.covers(off) {
+		s, err := q.open(ctx, name)
+		if isReplaced(err) && objects.MayListLate(q.objects) { // a second listing could have it again
+			continue
+		}
+		if err != nil || s.covers(off) {
 			return s, err
+		}
+		if nearest == nil || s.End > nearest.End {
+			nearest = s
 		}
 		if n++; n == examined {
 			break
 		}
+	}
+	if s, err := q.locateUnlisted(ctx, off, nearest); s != nil || err != nil {
+		return s, err
 	}
 	return nil, fmt.Errorf("%s has no segment with offset %d: %w", q.describe(""), off, objects.ErrNotFound)
 }

@@ -56,10 +56,10 @@ func (g Generation) undisputedClaims(ctx context.Context, d Description) (_ clai
 		}
 		// A group that was restored itself has the time of that after its name.
 		if name, isFolder := strings.CutSuffix(o.Name, "/"); isFolder && strings.HasPrefix(name, d.Group) {
-			register := Register{g.Objects, g.Broker, name}
-			claims, err := register.commonClaims(ctx)
+			register, gone := Register{g.Objects, g.Broker, name}, make(claimSet)
+			claims, err := register.commonClaims(ctx, gone)
 			for attempt := 1; errors.Is(err, errClaimsChange) && attempt < readAttempts; attempt++ {
-				claims, err = register.commonClaims(ctx)
+				claims, err = register.commonClaims(ctx, gone)
 			}
 			if claims != nil || err != nil {
 				return claims, err
@@ -70,17 +70,20 @@ func (g Generation) undisputedClaims(ctx context.Context, d Description) (_ clai
 }
 
 // commonClaims returns the claims that each standing claim is or lists as earlier, or nil if none stands.
-func (r Register) commonClaims(ctx context.Context) (claimSet, error) {
+// It adds a claim that is withdrawn to gone, and fails. If a later listing has that claim again, it is late and is skipped.
+func (r Register) commonClaims(ctx context.Context, gone claimSet) (claimSet, error) {
 	var common claimSet
 	standing, _, err := r.List(ctx)
 	if err != nil || len(standing) == 0 {
 		return nil, err
 	}
-	for _, id := range standing {
+	var changed error
+	for _, id := range slices.DeleteFunc(standing, func(id string) bool { return gone[id] }) {
 		c, err := r.Read(ctx, id)
 		switch {
 		case errors.Is(err, objects.ErrNotFound):
-			return nil, errClaimsChange
+			gone[id], changed = true, errClaimsChange
+			continue
 		case errors.Is(err, base.ErrCorrupt): // its earlier claims are unknown, so their notes hide nothing
 			c = Claim{}
 		case err != nil:
@@ -91,6 +94,9 @@ func (r Register) commonClaims(ctx context.Context) (claimSet, error) {
 			shared[id] = common == nil || common[id]
 		}
 		common = shared
+	}
+	if common == nil || changed != nil { // a claim is withdrawn for another, which this listing lacks
+		return nil, errClaimsChange
 	}
 	return common, nil
 }

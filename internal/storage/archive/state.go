@@ -99,7 +99,8 @@ func (s State) WithEnded() State {
 // ErrNoMark says that a queue has segments, but no mark.
 var ErrNoMark = errors.New("the mark is missing")
 
-// State reads the extent of the queue, with six requests as a rule, and up to nine if it is compacted.
+// State reads the extent of the queue, with six requests as a rule, and up to nine if it is compacted. In a bucket,
+// a few more check the listings by name.
 //
 // The order matters. A note that precedes an end note is found if that end note is. A note that a
 // mark has replaced is missed only if that mark is found.
@@ -108,7 +109,7 @@ func (q Queue) State(ctx context.Context) (State, error) {
 	if err != nil {
 		return State{}, err
 	}
-	notes, err := q.notes(ctx)
+	notes, err := q.currentNotes(ctx)
 	if err != nil {
 		return State{}, err
 	}
@@ -123,6 +124,9 @@ func (q Queue) State(ctx context.Context) (State, error) {
 		}
 	}
 	last, err := q.lastSegment(ctx, noted, marked)
+	if err == nil && begun && objects.MayListLate(q.objects) {
+		last, err = q.appendedUpTo(ctx, highestOffset, last, append(restarts(mark, notes), max(noted, mark.Began)))
+	}
 	switch {
 	case err != nil:
 		return State{}, err
@@ -131,10 +135,15 @@ func (q Queue) State(ctx context.Context) (State, error) {
 	case !begun:
 		return State{}, nil
 	case last != nil && last.Start > max(noted, marked): // the writer has gone on meanwhile, maybe after a note
-		if notes, err = q.notes(ctx); err != nil {
+		if notes, err = q.currentNotes(ctx); err != nil {
 			return State{}, err
 		}
 	}
+	return q.stateOf(mark, last, noted, notes), nil
+}
+
+// stateOf returns the state of a queue with a highest mark, a last segment or nil, a highest end note, and notes.
+func (q Queue) stateOf(mark Mark, last *Segment, noted message.QueueOffset, notes Notes) State {
 	s := NewState(mark)
 	if last != nil && last.End > s.End {
 		s.End, s.Seal = last.End, last.Seal
@@ -149,21 +158,42 @@ func (q Queue) State(ctx context.Context) (State, error) {
 			s.ForeignNotes = append(s.ForeignNotes, n)
 		}
 	}
-	return s, nil
+	return s
 }
 
 // lastSegment returns the segment that ends last, or nil. That is the one with the highest start,
 // unless a former master has copied or compacted a segment in the place of one that compaction had
 // joined to its neighbours.
+//
+// A segment that is gone was either replaced after the listing, which then lacks its replacement, or is listed late.
+// It is skipped only when a second listing has it again.
 func (q Queue) lastSegment(ctx context.Context, noted, marked message.QueueOffset) (last *Segment, err error) {
+	gone := make(map[segmentName]bool)
+	for range readAttempts {
+		if last, err = q.lastListed(ctx, noted, marked, gone); !isReplaced(err) {
+			break
+		}
+	}
+	return last, err
+}
+
+// lastListed is lastSegment with one listing. It skips the segments in gone. If others are gone, it adds them and fails.
+func (q Queue) lastListed(ctx context.Context, noted, marked message.QueueOffset, gone map[segmentName]bool) (last *Segment, missed error) {
 	const examined = 4
 	n := 0
 	for name, err := range q.lastNames(ctx, noted, marked) {
 		if err != nil {
 			return nil, err
 		}
+		if gone[name] {
+			continue
+		}
 		if n == 0 || name.level > 0 {
 			s, err := q.open(ctx, name)
+			if isReplaced(err) {
+				gone[name], missed = true, err
+				continue
+			}
 			if err != nil {
 				return nil, err
 			}
@@ -175,7 +205,7 @@ func (q Queue) lastSegment(ctx context.Context, noted, marked message.QueueOffse
 			break
 		}
 	}
-	return last, nil
+	return last, missed
 }
 
 const highestOffset message.QueueOffset = 1<<63 - 1
@@ -191,7 +221,11 @@ func (q Queue) mark(ctx context.Context) (_ Mark, found bool, err error) {
 			return m, err == nil, err
 		}
 	}
-	return Mark{}, false, nil
+	return q.unlistedMark(ctx)
+}
+
+func (q Queue) markName(first message.QueueOffset) string {
+	return q.folder + markFolder + offsetName(first) + markSuffix
 }
 
 // readMark reads the mark in an object. Unless first is negative, the mark must have that First.
@@ -216,7 +250,7 @@ func (q Queue) writeMark(ctx context.Context, name string, m Mark) error {
 
 // SetMark ends the messages before m.First for good. Sweep deletes them.
 func (q Queue) SetMark(ctx context.Context, m Mark) error {
-	name := q.folder + markFolder + offsetName(m.First) + markSuffix
+	name := q.markName(m.First)
 	err := q.writeMark(ctx, name, m)
 	if errors.Is(err, objects.ErrExists) { // a former master's write may have arrived late
 		if found, readErr := q.readMark(ctx, name, m.First); readErr == nil && found.Began == m.Began && found.Last == m.Last {
@@ -230,6 +264,9 @@ func (q Queue) SetMark(ctx context.Context, m Mark) error {
 func (q Queue) Sweep(ctx context.Context, first message.QueueOffset) error {
 	if first == 0 {
 		return nil
+	}
+	if err := objects.Settle(ctx, q.objects, q.markName(first)); err != nil { // a reader without the mark would miss them
+		return err
 	}
 	if err := q.DeleteSegments(ctx, first); err != nil {
 		return err

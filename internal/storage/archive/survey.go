@@ -90,11 +90,25 @@ func Survey(ctx context.Context, place objects.Store, only Selection) (all []*Su
 			return nil, err
 		}
 	}
+	if only.Broker != "" && only.Topic != "" { // a listing may lack a new generation
+		for _, id := range only.IDs {
+			if folder := (Generation{Broker: only.Broker, Topic: only.Topic, ID: id}).Folder(); IsID(id) && !slices.Contains(folders, folder) {
+				folders = append(folders, folder)
+			}
+		}
+	}
 	var queues []*Extent
 	for _, folder := range folders {
 		g, err := surveyGeneration(ctx, place, folder)
+		exists := true
+		if err == nil && g.Damage != nil { // a listing may have a generation that is deleted
+			exists, err = hasObjects(ctx, place, folder)
+		}
 		if err != nil {
 			return nil, err
+		}
+		if !exists {
+			continue
 		}
 		all, queues = append(all, g), append(queues, g.Queues...)
 	}
@@ -173,6 +187,9 @@ func surveyGeneration(ctx context.Context, place objects.Store, folder string) (
 	}
 	g.Created, g.Follows, g.Group, g.Damage = d.Created, d.Follows, d.Group, err
 	queues, err := g.ListQueues(ctx)
+	if err == nil {
+		queues, err = g.withUnlistedQueues(ctx, queues)
+	}
 	if err != nil {
 		return nil, err
 	}
