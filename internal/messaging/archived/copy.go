@@ -56,10 +56,11 @@ func (q *queue) copyRecords(ctx context.Context, w *archive.Writer, takes func(*
 
 // write is copyRecords for records from any source. The last segment ends at *end.
 func (q *queue) write(ctx context.Context, w *archive.Writer, records iter.Seq2[archive.Record, error], segments int, flush flusher, end *message.QueueOffset) (more bool, err error) {
-	if !q.s.writers.Acquire(ctx.Done()) {
-		return false, ctx.Err()
+	permit, err := q.s.budget.acquire(ctx)
+	if err != nil {
+		return false, err
 	}
-	defer q.s.writers.Release()
+	defer permit.release()
 	q.copying.Store(true)
 	defer q.copying.Store(false)
 	for r, err := range records {
@@ -75,6 +76,7 @@ func (q *queue) write(ctx context.Context, w *archive.Writer, records iter.Seq2[
 			return err == nil, err
 		}
 	}
+	permit.shrinkTo(w.Shrink())
 	return false, flush(ctx, w, *end)
 }
 
@@ -189,11 +191,8 @@ func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueO
 	if end <= w.State().End {
 		return nil
 	}
-	// As a rule a second writer fails, because the segment's name is taken. But compaction and expiry free names.
-	if now, err := q.fetchState(ctx); err != nil {
+	if err := q.checkUnchanged(ctx, w.State()); err != nil {
 		return err
-	} else if known := w.State(); now.End != known.End || now.Mark != known.Mark {
-		return errOtherWriter
 	}
 	// The log is released up to the end of the view, so a segment must leave no gap after it.
 	base.Assert(w.State().End == q.view.Load().state.End, "a segment of %s begins at %d, not at the end of the archive", q, w.State().End)
@@ -203,13 +202,27 @@ func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueO
 	} else if err != nil {
 		return err
 	}
-	if err := q.archive.NoteEnd(ctx, end); err != nil {
+	if err := q.archive.AddEndNote(ctx, end); err != nil {
 		return err
 	}
 	q.setState(w.State())
 	q.writeInDoubt.Store(false)
 	q.compactAt = 0
 	return nil
+}
+
+// checkUnchanged fails with errOtherWriter unless the archive has the end and the mark that a writer knows. As a rule
+// a second writer fails anyway, because the segment's name is taken. But compaction and expiry free names.
+func (q *queue) checkUnchanged(ctx context.Context, known archive.State) error {
+	isKnown := func(s archive.State) bool { return s.Begun && s.End == known.End && s.Mark == known.Mark }
+	now, err := q.archive.Peek(ctx, known)
+	if err != nil || isKnown(q.completeState(now)) {
+		return err
+	}
+	if now, err = q.fetchState(ctx); err != nil || isKnown(now) {
+		return err
+	}
+	return errOtherWriter
 }
 
 // dueRecords returns a test that selects the records to copy now, or nil if none is due. Only flushed records are

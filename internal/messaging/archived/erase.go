@@ -194,13 +194,16 @@ func (p *pass) sweep(ctx context.Context, queues []*queue) {
 	if p.env.IsMaster() && (p.InUse() || len(p.deletions()) > 0) {
 		p.checkDiskUsage(ctx)
 	}
-	for _, q := range queues {
+	// Each segment leaves an end note to delete, so the sweep has to keep up with the copies.
+	_ = base.Parallel(ctx, p.queuesInPass()/2, len(queues), func(_, i int) error { // the tasks report their own errors
+		q := queues[i]
 		v := q.currentView()
 		markIsOfThisLog := v != nil && !v.diverged // the mark of another log says nothing about this one's messages
 		if markIsOfThisLog && p.mayErase() {
 			p.try(ctx, &q.swept, q.name, func() error { return q.sweep(ctx, v.state) })
 		}
-	}
+		return nil
+	})
 	p.try(ctx, p.ledger, "", func() error { return errors.Join(p.withdrawObsolete(ctx), p.deleteGenerations(ctx)) })
 }
 

@@ -27,9 +27,6 @@ const (
 	viewInterval    = time.Hour
 
 	viewsAtOnce = 8
-	// memoryOfWriter is what a copy or a compaction needs for a segment.
-	memoryOfWriter = 48 << 20
-	maxWriters     = 4
 
 	// New generations rewrite all of topics.json. The interval between two batches of them grows with the number of
 	// topics, so that the bytes written in a second do not.
@@ -125,7 +122,7 @@ func (p *pass) run(ctx context.Context) bool {
 	})
 	var more atomic.Bool
 	queues := p.prepareTopics(ctx, topics)
-	_ = base.Parallel(ctx, viewsAtOnce, len(queues), func(_, i int) error { // the tasks report their own errors
+	_ = base.Parallel(ctx, p.queuesInPass(), len(queues), func(_, i int) error { // the tasks report their own errors
 		q := queues[i]
 		p.try(ctx, q, q.name, func() error {
 			return q.step(ctx, func(ctx context.Context) error {
@@ -282,7 +279,7 @@ func (s *Store) eachQueue(ctx context.Context, name string, f func(*queue) error
 			return err
 		}
 		queues := t.storedQueues()
-		err = base.Parallel(ctx, viewsAtOnce, len(queues), func(_, i int) error { return queues[i].interruptFor(ctx, f) })
+		err = base.Parallel(ctx, s.queuesInPass(), len(queues), func(_, i int) error { return queues[i].interruptFor(ctx, f) })
 		if !errors.Is(err, errReplaced) || !s.env.MayWrite() || ctx.Err() != nil {
 			return err
 		}

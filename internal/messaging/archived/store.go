@@ -101,7 +101,7 @@ type Store struct {
 	started sync.WaitGroup
 
 	creating base.Semaphore // held while generations are created
-	writers  base.Semaphore // bounds the memory of open segments
+	budget   *copyBudget
 	searches base.Semaphore
 	listed   topicList
 	clock    lifetime.ClockWatch
@@ -117,7 +117,7 @@ func New(env Env) *Store {
 	s := &Store{
 		Store: env.Store, env: env, fs: env.Store.Options().FS, cache: archive.NewCache(env.Memory), wake: make(chan struct{}, 1),
 		creating: make(base.Semaphore, 1), claiming: make(base.Semaphore, 1), undoing: make(base.Semaphore, 1),
-		writers:  make(base.Semaphore, min(max(env.Memory/memoryOfWriter, 1), maxWriters)),
+		budget:   newCopyBudget(env.Memory),
 		searches: make(base.Semaphore, archive.ReadsAtOnce(env.Memory/2, maxSearches)), losses: losses{now: env.Now},
 	}
 	s.slaveLogs.starts, s.slaveLogs.asked = make(map[string]slaveLog), make(map[string]*queue)

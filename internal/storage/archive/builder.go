@@ -84,6 +84,13 @@ func (b *builder) closeBlock() {
 	b.size, b.rawSize, b.raw = b.size+int64(len(stored)), b.rawSize+int64(len(b.raw)), b.raw[:0]
 }
 
+// shrink closes the open block, and frees what only further records need. It returns the bytes that are left.
+func (b *builder) shrink() int64 {
+	b.closeBlock()
+	b.raw, b.compressed, b.encoder = nil, nil, nil
+	return b.size + int64(keySize*len(b.keys))
+}
+
 // hasRoom reports whether the segment stays below its limits with so many more bytes and records.
 func (b *builder) hasRoom(size, rawSize int64, records int) bool {
 	return b.size+int64(len(b.raw)+keySize*len(b.keys))+size < b.limits.Size &&

@@ -20,11 +20,16 @@ func (q Queue) notedEnd(ctx context.Context) (message.QueueOffset, error) {
 	return 0, nil
 }
 
-// NoteEnd records that segments have been written up to end.
+// NoteEnd records that segments have been written up to end, unless an end note says so.
 func (q Queue) NoteEnd(ctx context.Context, end message.QueueOffset) error {
 	if noted, err := q.notedEnd(ctx); err != nil || noted >= end {
 		return err
 	}
+	return q.AddEndNote(ctx, end)
+}
+
+// AddEndNote is NoteEnd with one request, for the writer of a new segment.
+func (q Queue) AddEndNote(ctx context.Context, end message.QueueOffset) error {
 	return q.objects.Create(ctx, q.folder+endFolder+offsetName(end), nil)
 }
 

@@ -138,6 +138,9 @@ func (w *Writer) Add(r Record) (full bool, err error) {
 	return !w.builder.hasRoom(0, 0, 0), err
 }
 
+// Shrink frees the buffers of a writer that gets no more records. It returns the bytes that the open segment takes.
+func (w *Writer) Shrink() int64 { return w.builder.shrink() }
+
 // Flush writes the open segment, which covers the offsets before end even if it has no record.
 // It fails with objects.ErrExists if another writer has continued the queue.
 func (w *Writer) Flush(ctx context.Context, end message.QueueOffset) error {

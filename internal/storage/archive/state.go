@@ -142,6 +142,28 @@ func (q Queue) State(ctx context.Context) (State, error) {
 	return q.stateOf(mark, last, noted, notes), nil
 }
 
+// Peek is State for a writer that expects a known state, in the time of two requests. It makes them side by side, and
+// checks no listing by name. So any other result than the expected one may be wrong, and State has to decide.
+func (q Queue) Peek(ctx context.Context, known State) (State, error) {
+	var (
+		noted message.QueueOffset
+		notes Notes
+		mark  Mark
+		begun bool
+		last  *Segment
+	)
+	reads := []func() error{
+		func() (err error) { noted, err = q.notedEnd(ctx); return err },
+		func() (err error) { notes, err = q.notes(ctx); return err },
+		func() (err error) { mark, begun, err = q.mark(ctx); return err },
+		func() (err error) { last, err = q.lastSegment(ctx, known.End, known.End); return err },
+	}
+	if err := base.Parallel(ctx, len(reads), len(reads), func(_, i int) error { return reads[i]() }); err != nil || !begun {
+		return State{}, err
+	}
+	return q.stateOf(mark, last, noted, notes), nil
+}
+
 // stateOf returns the state of a queue with a highest mark, a last segment or nil, a highest end note, and notes.
 func (q Queue) stateOf(mark Mark, last *Segment, noted message.QueueOffset, notes Notes) State {
 	s := NewState(mark)

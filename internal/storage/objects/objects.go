@@ -20,6 +20,9 @@ var (
 	ErrOverwrites = errors.New("two writers could overwrite each other's objects")
 )
 
+// MaxConnections bounds the requests that a bucket has in flight. Further calls wait for a connection.
+const MaxConnections = 128
+
 // A Store is a directory, or a prefix in a bucket. Its errors name the place and the object. It
 // tries again by itself what may succeed then, until the context ends or a few attempts have failed.
 // All methods may be called concurrently.

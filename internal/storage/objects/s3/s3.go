@@ -101,6 +101,8 @@ func newTransport() (*http.Transport, error) {
 		return nil, err
 	}
 	transport.ResponseHeaderTimeout = 0 // an exchange has its watchdog
+	// A connection that found no room among the idle ones would be closed, and cost a handshake for the next request.
+	transport.MaxConnsPerHost, transport.MaxIdleConnsPerHost = objects.MaxConnections, objects.MaxConnections
 	if file := os.Getenv("AWS_CA_BUNDLE"); file != "" {
 		pem, err := vfs.ReadFile(vfs.OS(), file, maxCABundle)
 		if err != nil {
