@@ -216,9 +216,9 @@ func (s *Store) close() error {
 	defer s.replication.mu.Unlock()
 	s.stop()
 	s.loops.Wait()
-	s.gate.Lock() // waits for running appends
+	s.lockAppends()
 	s.closed.Store(true)
-	s.gate.Unlock()
+	s.unlockAppends()
 	s.cleaner.Lock() // waits for a running retention pass
 	defer s.cleaner.Unlock()
 	s.dispatcher.Progress.Wake()

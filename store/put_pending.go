@@ -22,6 +22,7 @@ type recordFormat struct {
 // implements commitlog.Appender. Values are pooled: a put allocates nothing in the
 // steady state.
 type pendingRun struct {
+	store      *Store
 	format     *recordFormat
 	dispatcher *dispatch.Dispatcher
 	from       origin
@@ -64,7 +65,7 @@ const maxPooledBuffer = 1 << 20
 
 func (s *Store) newPending(from origin) *pendingRun {
 	p, tuning := pendingPool.Get().(*pendingRun), s.tuning.Load()
-	p.format, p.dispatcher, p.from = &s.format, s.dispatcher, from
+	p.store, p.format, p.dispatcher, p.from = s, &s.format, s.dispatcher, from
 	p.maxBody, p.syncs = tuning.MaxMessageSize, tuning.Flush == FlushSync
 	p.singly, p.leftOut = false, math.MaxInt
 	return p
@@ -73,7 +74,7 @@ func (s *Store) newPending(from origin) *pendingRun {
 // release returns an empty p to the pool.
 func (p *pendingRun) release() {
 	if cap(p.buf) <= maxPooledBuffer {
-		p.format, p.dispatcher = nil, nil
+		p.store, p.format, p.dispatcher = nil, nil, nil
 		pendingPool.Put(p)
 	}
 }
@@ -176,9 +177,23 @@ func (p *pendingRun) add(q *dispatch.Queue, m *message.Message, r *message.Reser
 	return nil
 }
 
+// Refusal returns why p must not be appended, or nil; the append lock is held.
+func (p *pendingRun) Refusal() error {
+	if err := p.store.takesPuts(); err != nil {
+		return err
+	}
+	if p.retired() {
+		return errRetired
+	}
+	return nil
+}
+
 // Fill leaves out the puts that the file has no room for, and writes queue offset,
 // position and store time into the records of the others; the append lock is held.
 func (p *pendingRun) Fill(at message.PhysicalOffset, storeTime, room int64) ([][]byte, error) {
+	if err := p.Refusal(); err != nil {
+		return nil, err
+	}
 	if int64(p.size()) > room {
 		n := slices.IndexFunc(p.puts, func(put pendingPut) bool { return int64(put.size) > room })
 		p.leftOut = p.puts[n].item

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -100,6 +102,30 @@ func TestPutRefusesRecordLargerThanFile(t *testing.T) {
 		}
 		s = c.reopen(s, stopKill)
 		c.verify(s)
+		mustClose(t, s)
+	})
+}
+
+// A put that waits for the flusher at the end of a file holds no lock. If the store has become a
+// follower meanwhile, even a blank record would make its log differ from the leader's.
+func TestPutThatWaitsToRollLeavesAFollowersLogAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fault := faultfs.New(memfs.New())
+		s := mustOpen(t, smallOptions(fault, newClock()).with(func(o *Options) { o.CommitLogFileSize, o.Flush = 64<<10, FlushAsync }))
+		disk := make(chan struct{})
+		fault.Inject(faultfs.Rule{Ops: faultfs.OpMapFlush, Hook: func(faultfs.Call) { <-disk }})
+		mustPut(t, s, sized(40<<10))
+		mustPut(t, s, sized(40<<10))
+		_, end := s.Range()
+		var err error
+		go func() { _, err = s.Put(context.Background(), sized(40<<10)) }()
+		synctest.Wait()
+		s.Replication().Follow()
+		close(disk)
+		synctest.Wait()
+		if got := s.Stats(); err != ErrFollower || got.EndOffset != end || got.Puts != 2 || got.PutBytes != 80<<10 {
+			t.Errorf("%v; the end moved from %d to %d, after %d puts of %d bytes", err, end, got.EndOffset, got.Puts, got.PutBytes)
+		}
 		mustClose(t, s)
 	})
 }

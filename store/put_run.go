@@ -136,8 +136,6 @@ func (s *Store) append(p *pendingRun, items []PutItem, n int) (done int) {
 	switch err := s.appendToLog(p); {
 	case err == nil:
 		p.report(items)
-		s.stats.puts.Add(int64(len(p.Items)))
-		s.stats.putBytes.Add(int64(p.size()))
 		return min(n, p.leftOut)
 	case err == errRetired:
 		return first // the new queues of a topic may be of the other kind
@@ -162,18 +160,11 @@ func (s *Store) append(p *pendingRun, items []PutItem, n int) (done int) {
 
 // appendToLog appends the first put of p, and those after it that fit into the same file.
 func (s *Store) appendToLog(p *pendingRun) error {
-	// Close takes the gate to wait for running appends.
-	s.gate.RLock()
-	defer s.gate.RUnlock()
-	switch {
-	case s.closed.Load():
-		return ErrClosed
-	case s.replication.following.Load():
-		return ErrFollower
-	case p.retired():
-		return errRetired
+	// Fill asks again under the append lock. Asking here spares a follower's copies that lock.
+	err := s.takesPuts()
+	if err != nil {
+		return err
 	}
-	var err error
 	switch size := p.puts[0].size; {
 	case p.from == correction:
 		_, _, err = s.log.AppendAtClock(size, p)
@@ -183,6 +174,29 @@ func (s *Store) appendToLog(p *pendingRun) error {
 		_, _, err = s.log.Append(size, p)
 	}
 	return err
+}
+
+// takesPuts returns an error if the store is closed or follows. That changes only under lockAppends.
+func (s *Store) takesPuts() error {
+	switch {
+	case s.closed.Load():
+		return ErrClosed
+	case s.replication.following.Load():
+		return ErrFollower
+	}
+	return nil
+}
+
+// lockAppends waits for the running append, of a put or of a follower, and keeps later ones waiting
+// until unlockAppends. A put then sees what has changed meanwhile, in pendingRun.Refusal.
+func (s *Store) lockAppends() {
+	s.copying.Lock()
+	s.log.LockAppends()
+}
+
+func (s *Store) unlockAppends() {
+	s.log.UnlockAppends()
+	s.copying.Unlock()
 }
 
 func (it *PutItem) fail(err error) { it.Result, it.Err, it.AwaitsFlush = PutResult{}, err, false }

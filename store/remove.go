@@ -175,8 +175,8 @@ func (s *Store) setRemovals(changed removals.Table) {
 // retire takes the queues of topics away from puts. For each topic that had queues, ends has a
 // position before which all its records lie.
 func (s *Store) retire(topics []string, how removal) (retired []string, ends removals.Table, err error) {
-	s.gate.Lock() // no put is between its offset and its record
-	defer s.gate.Unlock()
+	s.lockAppends() // no put is between its offset and its record
+	defer s.unlockAppends()
 	if s.closed.Load() {
 		return nil, nil, ErrClosed
 	}

@@ -181,7 +181,7 @@ func (s *Store) applyFormers(next removals.Formers) error {
 	defer s.dispatcher.Unlock()
 	var cleared []queueends.End
 	old := s.formers()
-	s.gate.Lock()
+	s.lockAppends()
 	s.setFormers(next)
 	for _, topic := range base.SortedKeys(old) {
 		was := old[topic]
@@ -198,7 +198,7 @@ func (s *Store) applyFormers(next removals.Formers) error {
 			}
 		}
 	}
-	s.gate.Unlock()
+	s.unlockAppends()
 	if len(cleared) > 0 && s.replication.following.Load() {
 		s.dispatcher.Forget()
 	}

@@ -226,6 +226,7 @@ func TestRemoveLightQueues(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.Items[0].Light = targets
+	p.endPut(0)
 	mustRemove(t, s, "%LMQ%a")
 	if err := s.appendToLog(p); !errors.Is(err, errRetired) {
 		t.Errorf("the offset of a light queue that is gone: %v", err)

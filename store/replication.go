@@ -20,7 +20,7 @@ type Replication struct {
 
 	s *Store
 
-	following atomic.Bool // changed under Store.gate
+	following atomic.Bool // changed under Store.lockAppends
 
 	mu      sync.Mutex       // serialises appending, cutting and changes of the role
 	partial []byte           // the beginning of the record that follows the log's end
@@ -49,8 +49,8 @@ func (r *Replication) Follow() {
 func (r *Replication) setFollowing(on bool) {
 	r.s.offsetsMu.Lock()
 	defer r.s.offsetsMu.Unlock()
-	r.s.gate.Lock()
-	defer r.s.gate.Unlock()
+	r.s.lockAppends()
+	defer r.s.unlockAppends()
 	r.following.Store(on)
 }
 
@@ -188,8 +188,8 @@ func (r *Replication) appendLocked(p []byte) (int, error) {
 		r.copier = s.dispatcher.NewCopier()
 	}
 	defer r.copier.Drop()
-	s.gate.RLock()
-	defer s.gate.RUnlock()
+	s.copying.Lock()
+	defer s.copying.Unlock()
 	return s.log.AppendCopy(p, s.recoveryCheck(), r.copier)
 }
 

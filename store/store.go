@@ -73,8 +73,8 @@ type Store struct {
 
 	indexFull atomic.Int64 // end time of the newest full index file that is on disk
 
-	// gate is read-locked during each append, so that Close can wait for them.
-	gate sync.RWMutex
+	// copying is held while a follower checks and appends records; see lockAppends.
+	copying sync.Mutex
 
 	// checkpointMu serialises checkpoints.
 	checkpointMu sync.Mutex
@@ -106,7 +106,7 @@ type Store struct {
 
 // stats are counters since opening.
 type stats struct {
-	puts, putBytes, damaged, writeErrors atomic.Int64
+	damaged, writeErrors atomic.Int64
 }
 
 // Stats is a snapshot of a store's counters since it was opened.
@@ -135,8 +135,9 @@ func (s *Store) Stats() Stats {
 	if s.index != nil {
 		indexFailure = s.index.Degraded()
 	}
+	puts, putBytes := s.dispatcher.Puts()
 	return Stats{
-		Puts: s.stats.puts.Load(), PutBytes: s.stats.putBytes.Load(),
+		Puts: puts, PutBytes: putBytes,
 		MinOffset: s.log.Min(), EndOffset: s.log.End(), FlushedOffset: s.log.Flushed(),
 		DispatchedTo: s.dispatcher.To(),
 		SkippedBytes: s.dispatcher.SkippedBytes(), DamagedReads: s.stats.damaged.Load(), WriteErrors: s.stats.writeErrors.Load(),

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,8 +12,11 @@ import (
 )
 
 // Appender is one put, or a run of them: it completes its records with what is only
-// known under the append lock. Both methods must be quick, and must not call the Log.
+// known under the append lock. The methods must be quick, and must not call the Log.
 type Appender interface {
+	// Refusal returns the error with which Fill would refuse the append, or nil. The log asks
+	// before it begins a file, so that an append that is refused does not move the end.
+	Refusal() error
 	// Fill returns the bytes of records for position phy and store time storeTime (ms),
 	// in any number of parts. They are at least as many as Append was told, and at most
 	// room, which is what the file can take. An error refuses the append. Fill may be
@@ -32,7 +36,7 @@ type Appender interface {
 // records can never fit into a file, base.ErrDiskFull,
 // mappedfile.ErrCreateTimeout and ErrBehind when
 // there is no room now, base.ErrReadOnly after a failed sync, base.ErrClosed,
-// and what Fill returned.
+// and what Refusal or Fill returned.
 func (l *Log) Append(size int, a Appender) (message.PhysicalOffset, int64, error) {
 	return l.append(size, a, plainly)
 }
@@ -48,6 +52,14 @@ func (l *Log) AppendQuietly(size int, a Appender) (message.PhysicalOffset, int64
 func (l *Log) AppendAtClock(size int, a Appender) (message.PhysicalOffset, int64, error) {
 	return l.append(size, a, atClock)
 }
+
+// LockAppends waits for the append that is at work, and keeps all others waiting until
+// UnlockAppends. Meanwhile the caller may change what makes an Appender refuse. Of the
+// Log it may only ask for positions.
+func (l *Log) LockAppends() { l.mu.Lock() }
+
+// UnlockAppends undoes LockAppends.
+func (l *Log) UnlockAppends() { l.mu.Unlock() }
 
 // An appendMode says which of the exported methods was called.
 type appendMode int8
@@ -114,10 +126,13 @@ func (l *Log) tryAppend(size int, a Appender, mode appendMode) (phy message.Phys
 	now := l.opts.Now()
 	l.lockedAt.Store(now)
 	if s := state(l.state.Load()); s != stateRunning {
-		return 0, 0, 0, l.stateError(s)
+		return 0, 0, 0, cmp.Or(a.Refusal(), l.stateError(s))
 	}
 	f := l.mu.file
 	if f == nil || f.Size()-f.Wrote() < int64(size)+message.BlankSize {
+		if err := a.Refusal(); err != nil {
+			return 0, 0, 0, err
+		}
 		if f, err = l.rollLocked(size); err != nil {
 			return 0, 0, 0, err
 		}

@@ -207,6 +207,8 @@ type failing struct {
 	panic string // "fill" or "appended"
 }
 
+func (f *failing) Refusal() error { return f.err }
+
 func (f *failing) Fill(phy message.PhysicalOffset, storeTime, _ int64) ([][]byte, error) {
 	if f.panic == "fill" {
 		panic("fill")
@@ -249,6 +251,22 @@ func TestPanicInAppend(t *testing.T) {
 				t.Errorf("%d records, want 2", len(got))
 			}
 		})
+	}
+}
+
+// A follower's log must not get a blank record from a put that came too late.
+func TestRefusedAppendBeginsNoFile(t *testing.T) {
+	l, _ := startLog(t, testOptions(memfs.New(), 8192))
+	appendSized(t, l, 8000, 0)
+	p := &failing{put: *newPut(t, 1, sized(200, 1)), err: errors.New("refused")}
+	if _, _, err := l.Append(200, p); err != p.err || l.End() != 8000 {
+		t.Errorf("the log ends at %d after %v", l.End(), err)
+	}
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := l.Append(200, p); err != p.err {
+		t.Errorf("a closed log returned %v, want the refusal", err)
 	}
 }
 

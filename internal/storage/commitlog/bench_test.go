@@ -26,6 +26,8 @@ func newBenchPut(tb testing.TB, body int) *benchPut {
 	return &benchPut{rec: newPut(tb, 0, m).recs}
 }
 
+func (p *benchPut) Refusal() error { return nil }
+
 func (p *benchPut) Fill(phy message.PhysicalOffset, storeTime, _ int64) ([][]byte, error) {
 	message.Patch(p.rec, p.q, phy, storeTime)
 	p.parts = append(p.parts[:0], p.rec)

@@ -72,6 +72,7 @@ func TestGolden(t *testing.T) {
 // copied is an Appender of records that exist already.
 type copied []byte
 
+func (c copied) Refusal() error                                              { return nil }
 func (c copied) Fill(message.PhysicalOffset, int64, int64) ([][]byte, error) { return [][]byte{c}, nil }
 func (c copied) Appended(message.PhysicalOffset, int64)                      {}
 

@@ -64,6 +64,8 @@ func newPut(t testing.TB, first message.QueueOffset, msgs ...*message.Message) *
 	return p
 }
 
+func (p *put) Refusal() error { return nil }
+
 func (p *put) Fill(phy message.PhysicalOffset, storeTime, _ int64) ([][]byte, error) {
 	p.fills++
 	p.enc.Patch(p.recs, p.first, phy, storeTime)

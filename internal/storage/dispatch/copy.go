@@ -32,7 +32,7 @@ func (c *Copier) Checked(v *message.View) {
 
 // Stored feeds the noted records.
 func (c *Copier) Stored() {
-	c.d.Feed(&c.w.read)
+	c.d.feed.push(&c.w.read, false)
 	c.w.read.Reset()
 }
 

@@ -55,8 +55,15 @@ func New(env Env, events Events, at Position) *Dispatcher {
 	return d
 }
 
-// Feed copies the records of an append. The log's append lock is held.
-func (d *Dispatcher) Feed(r *Run) { d.feed.push(r) }
+// Feed copies the records of an append of puts. The log's append lock is held.
+func (d *Dispatcher) Feed(r *Run) { d.feed.push(r, true) }
+
+// Puts returns the number and the bytes of all records that Feed was given.
+func (d *Dispatcher) Puts() (records, bytes int64) {
+	d.feed.mu.Lock()
+	defer d.feed.mu.Unlock()
+	return d.feed.puts, d.feed.putBytes
+}
 
 // To returns the position before which every record is in its queues; see CatchUpIndex.
 func (d *Dispatcher) To() message.PhysicalOffset { return message.PhysicalOffset(d.to.Load()) }

@@ -52,6 +52,8 @@ func newRig(t testing.TB, fileSize int64) *rig {
 	return r
 }
 
+func (r *rig) Refusal() error { return nil }
+
 func (r *rig) Fill(at message.PhysicalOffset, storeTime, _ int64) ([][]byte, error) {
 	message.Patch(r.record, message.QueueOffset(len(r.put)), at, storeTime)
 	return [][]byte{r.record}, nil

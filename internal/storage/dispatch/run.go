@@ -103,13 +103,21 @@ type feed struct {
 	_       cpu.CacheLinePad
 	mu      sync.Mutex
 	filling Run
-	_       cpu.CacheLinePad
-	taken   Run // the other buffer
-	rest    Run // the part of taken that is not dispatched yet
+	// Puts are counted here because each of them has this lock anyway. Counters of their own
+	// would be one more cache line that moves between the cores.
+	puts, putBytes int64
+
+	_     cpu.CacheLinePad
+	taken Run // the other buffer
+	rest  Run // the part of taken that is not dispatched yet
 }
 
-func (f *feed) push(r *Run) {
+func (f *feed) push(r *Run, arePuts bool) {
 	f.mu.Lock()
+	if n := len(r.Items); arePuts && n > 0 {
+		f.puts += int64(n)
+		f.putBytes += int64(r.Items[n-1].end() - r.Items[0].Physical)
+	}
 	if len(f.filling.Items) < maxFedItems && len(f.filling.Hashes) < maxFedHashes {
 		if len(f.filling.Items)%claimAhead == 0 {
 			claim(f.filling.Items, claimAhead)
