@@ -124,7 +124,7 @@ func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain
 	readers, readersErr := a.readersAmong(ctx, others)
 	// A broker of any cluster may know further groups. With a second listing, one that has just
 	// returned would neither be asked nor missed.
-	vanishedErr := notRunning(Reach{}.vanishedAmong(Absences(l)))
+	vanishedErr := notRunning(Reach{}.vanishedIn(l))
 	if err := joinDistinct(neededErr, readersErr, vanishedErr); err != nil {
 		d.Unknown = strings.Split(err.Error(), "\n")
 	}

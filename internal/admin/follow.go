@@ -30,12 +30,16 @@ func (a *Admin) Follow(ctx context.Context, topic string, f Filter, n int) iter.
 		refresh := time.NewTicker(followRefresh)
 		defer refresh.Stop()
 		for ms, err := w.begin(ctx, n); ctx.Err() == nil; ms, err = w.next(ctx, refresh.C) {
+			if Partial(err) && !yield(message.Ext{}, err) { // first, since the caller may stop at one of the messages
+				return
+			}
 			for _, m := range ms {
 				if f.covers(&m) && !yield(m, nil) {
 					return
 				}
 			}
-			if err != nil && (!yield(message.Ext{}, err) || Failed(err)) {
+			if Failed(err) {
+				yield(message.Ext{}, err)
 				return
 			}
 		}
@@ -69,7 +73,7 @@ type pulled struct {
 // begin starts the pulls and returns the last n messages before them.
 func (w *follower) begin(ctx context.Context, n int) ([]message.Ext, error) {
 	start := time.Now()
-	queues, listErr := w.a.ReadableQueues(ctx, w.topic)
+	queues, listErr := w.queues(ctx)
 	if !w.since.IsZero() {
 		return nil, errors.Join(listErr, w.resume(ctx, queues))
 	}
@@ -80,6 +84,15 @@ func (w *follower) begin(ctx context.Context, n int) ([]message.Ext, error) {
 	last, err := w.a.newest(ctx, queues, w.filter, n)
 	slices.Reverse(last)
 	return last, errors.Join(listErr, err, w.resume(ctx, queues))
+}
+
+// queues returns the queues that can be read, with an error for each broker that has vanished with others.
+func (w *follower) queues(ctx context.Context) ([]Queue, error) {
+	queues, err := w.a.ReadableQueues(ctx, w.topic)
+	if Failed(IgnoreNotFound(err)) {
+		return queues, err
+	}
+	return queues, errors.Join(err, w.a.CheckVanished(ctx, Reach{Topic: w.topic}))
 }
 
 // resume starts a pull for each of the queues that has none.
@@ -120,7 +133,7 @@ func (w *follower) next(ctx context.Context, refresh <-chan time.Time) ([]messag
 	case <-ctx.Done():
 		return nil, nil
 	case <-refresh:
-		queues, err := w.a.ReadableQueues(ctx, w.topic)
+		queues, err := w.queues(ctx)
 		return nil, passing(errors.Join(err, w.resume(ctx, queues)))
 	case p := <-w.pulls:
 		p.cursor.pulling = false

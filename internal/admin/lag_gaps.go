@@ -49,7 +49,7 @@ func (gaps Gaps) Errors() (errs []error) {
 		err := phrase.Errorf("The lag is incomplete: broker %s does not respond.", g.Broker)
 		switch g.Kind {
 		case GapVanished:
-			err = phrase.Errorf("The lag is incomplete: broker %s has vanished.", g.Broker)
+			err = marked{phrase.Errorf("The lag is incomplete: broker %s has vanished.", g.Broker), ErrMissingBroker}
 		case GapNoGroup:
 			err = phrase.Errorf("The lag is incomplete: broker %s lacks group %s, so all its messages count.", g.Broker, g.Group)
 		}

@@ -255,6 +255,30 @@ type brokenWriter struct{}
 func (brokenWriter) Write([]byte) (int, error) { return 0, errBroken }
 
 // TestQuery: the same answers as of the store, from the servers.
+func TestQueryAndReceiveNameAVanishedBroker(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		b := newBench(t)
+		s := b.serve()
+		s.must(exitOK, "send", "Orders", "--key", "k", "--body", "kept")
+		other := b.server(append([]string{"broker", "--namesrv", s.at.NameServer, "--listen", "127.0.0.1:0", "--data", "/other", "--set", "brokerName=other"}, smallSizes...)...)
+		s.must(exitOK, "topic", "create", "Orders")
+		other.stop()
+		for _, c := range []struct {
+			code  int
+			args  []string
+			shows string
+		}{
+			{exitFailed, []string{"query", "Orders", "k"}, "kept"},
+			{exitFailed, []string{"query", "Orders", "unknown"}, ""},
+			{exitOK, []string{"receive", "Orders", "--from-earliest", "-n", "1"}, "kept"},
+		} {
+			if out := s.ask(c.args...); out.code != c.code || !strings.Contains(out.stdout, c.shows) || !strings.Contains(out.stderr, "broker other is not running") {
+				t.Errorf("%v: %+v", c.args, out)
+			}
+		}
+	})
+}
+
 func TestQuery(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		b := newBench(t)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -46,6 +47,24 @@ func TestUsersGetWhatIsAllowed(t *testing.T) {
 		b.says(exitOK, "send Orders --body x --access-key shop --secret-key fresh")
 		b.says(exitOK, "user rm shop")
 		b.says(exitFound, "user list shop")
+	})
+}
+
+// A broker without topics still has users.
+func TestUsersOfAVanishedBrokerAreMissed(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		withContexts(t)
+		b := newBench(t)
+		nameServer := b.serve(guarded...).at.NameServer
+		b.says(exitOK, "context add root --access-key root --secret-key hush -n "+nameServer)
+		b.server(slices.Concat([]string{
+			"broker", "--namesrv", nameServer, "--listen", "127.0.0.1:0", "--data", "/other", "--set", "brokerName=other",
+			"--set", `innerClientAuthenticationCredentials={"accessKey":"root","secretKey":"hush"}`,
+		}, guarded, smallSizes)...).stop()
+		b.says(exitFailed, "user list", "root", "broker other is not running")
+		b.says(exitFailed, "user list alice", "broker other is not running")
+		b.says(exitFailed, "admin listUser -c DefaultCluster", "root", "broker other is not running")
+		b.says(exitOK, "topic list")
 	})
 }
 

@@ -2,11 +2,14 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 func (a *app) query() *cobra.Command {
@@ -49,6 +52,9 @@ Exits with 1 when there is none.`,
 			if err := a.printMessage(m, false); err != nil {
 				return err
 			}
+		}
+		if err == nil || admin.HasCode(err, remoting.CodeTopicNotExist) {
+			err = errors.Join(err, admin.New(c).CheckVanished(ctx, admin.Reach{Topic: args[0]}))
 		}
 		switch {
 		case err != nil:

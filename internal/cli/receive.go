@@ -80,7 +80,13 @@ still fails when --idle has passed, the exit code is 3.`,
 		defer c.Close()
 		// A consumer waits for a topic that does not exist yet; a person
 		// wants to know that they mistyped it.
-		if err := checkMayReceive(ctx, c, *group, args[0]); err != nil {
+		err = checkMayReceive(ctx, c, *group, args[0])
+		if err == nil || admin.HasCode(err, remoting.CodeTopicNotExist) {
+			if missing := admin.New(c).CheckVanished(ctx, admin.Reach{Topic: args[0]}); missing != nil {
+				a.note("messages may be missing: %v", missing)
+			}
+		}
+		if err != nil {
 			return unanswered(err)
 		}
 		a.noteWaits(ctx, c, args[0])

@@ -41,11 +41,12 @@ func (v *visit) absentTable(absent []admin.Absence) table[absentRow] {
 	return tableOf(v, "absent", rows)
 }
 
-// noteVanished says on the page which brokers have vanished with a topic, or with any if topic is
-// "". Routes drop such a broker, so that the page would otherwise look complete.
-func (v *visit) noteVanished(absent []admin.Absence, topic string) (noted bool) {
-	for _, b := range absent {
-		if b.Hides(topic) {
+// noteVanished says on the page which brokers within reach have vanished. Routes drop such a broker, so that the
+// page would otherwise look complete.
+func (v *visit) noteVanished(need admin.Need, r admin.Reach) (noted bool) {
+	vanished, _ := v.admin.Vanished(v.ctx(), r) // the page's other requests report a name server that fails
+	for _, b := range vanished {
+		if need == admin.NeedsAll || b.Hides("") {
 			v.note(phrase.Errorf("Broker %s has vanished. What it stores is missing from this page.", b.Name))
 			noted = true
 		}
@@ -57,7 +58,17 @@ func (v *visit) noteVanished(absent []admin.Absence, topic string) (noted bool) 
 func stored(parameter string, page func(*visit)) func(*visit) {
 	return func(v *visit) {
 		if topic := v.Field(parameter); v.mayList() || v.user.mayKnowTopic(topic) {
-			v.noteVanished(v.absences(), topic)
+			v.noteVanished(admin.NeedsTopics, admin.Reach{Topic: topic})
+		}
+		page(v)
+	}
+}
+
+// configured wraps a page that shows groups, which a broker without topics has too.
+func configured(page func(*visit)) func(*visit) {
+	return func(v *visit) {
+		if v.mayList() {
+			v.noteVanished(admin.NeedsAll, admin.Reach{})
 		}
 		page(v)
 	}

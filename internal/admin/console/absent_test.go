@@ -63,7 +63,8 @@ func TestVanishedBrokerIsShown(t *testing.T) {
 		for _, path := range []string{"", "brokers"} {
 			r.get(path).want(200, "critical "+finding, "broker-b vanished DefaultCluster "+addr+" was stopped 5 min OnlyThere, Orders")
 		}
-		for _, path := range strings.Fields("./ topics topic?name=Orders groups messages?topic=Orders tail?topic=Orders search?topic=Orders delayed transactions in-flight dead-letters") {
+		for _, path := range strings.Fields("./ topics topic?name=Orders groups messages?topic=Orders tail?topic=Orders search?topic=Orders delayed transactions in-flight dead-letters " +
+			"clients users group?name=billing reset?group=billing&topic=Orders") {
 			r.get(path).want(200, missing)
 		}
 		r.get("").want(200, "Lag in messages 1 incomplete")
@@ -82,6 +83,8 @@ func TestVanishedBrokerIsShown(t *testing.T) {
 		r.get("group?name=billing").want(200, "Lag in messages 1 incomplete", finding)
 		r.get("topics").want(200, "Orders 1 finding", "Mine broker-a")
 		r.get("topic?name=OnlyThere").want(404, missing)
+		r.get("topic?name=%25DLQ%25billing").want(404, missing)
+		r.get("message?topic=Orders&id=U1").want(404, missing)
 		r.get("topic?name=Mine").want(200, "!vanished")
 		r.get("brokers?lang=zh").want(200, "broker-b 已消失 DefaultCluster")
 		r.get("brokers?format=json").want(200, `"vanished":true,"gone":"stopped"`)

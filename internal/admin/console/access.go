@@ -62,6 +62,7 @@ func inRealm(code int32, page func(*visit, realm)) func(*visit) {
 			}
 		}
 		r.clusters = slices.Compact(r.clusters)
+		v.noteVanished(admin.NeedsAll, admin.Reach{Within: cmp.Or(r.Cluster, v.Field("cluster"))})
 		if len(r.brokers) == 0 {
 			err = cmp.Or(err, admin.NotFoundf("no broker of this cluster is registered"))
 		}

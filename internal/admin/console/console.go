@@ -25,6 +25,7 @@
 //     if it has code or a link. Go code makes a phrase.Phrase, which {{t .Phrase}} shows.
 //     {{t .Word}} also translates a string from a fixed set. A test fails for a text
 //     that is outside t or that zh/ lacks; a translation may reorder arguments with %[2]s.
+//   - A page that reads all brokers is wrapped in stored or configured, which name those that have vanished.
 //   - A page that changes something is wrapped in changing and calls ask.
 package console
 
@@ -117,13 +118,13 @@ func (c *Console) routes() http.Handler {
 		"GET /{$}":          (*visit).overview,
 		"GET /topics":       stored("", (*visit).topics),
 		"GET /topic":        stored("name", (*visit).topic),
-		"GET /groups":       stored("", (*visit).groups),
-		"GET /group":        (*visit).group,
-		"GET /clients":      (*visit).clients,
+		"GET /groups":       configured((*visit).groups),
+		"GET /group":        configured((*visit).group),
+		"GET /clients":      stored("", (*visit).clients),
 		"GET /messages":     stored("topic", (*visit).messages),
-		"GET /message":      (*visit).message,
+		"GET /message":      stored("topic", (*visit).message),
 		"GET /tail":         stored("topic", (*visit).tail),
-		"GET /body":         (*visit).body,
+		"GET /body":         stored("topic", (*visit).body),
 		"GET /search":       stored("topic", (*visit).searchContent),
 		"GET /delayed":      stored("topic", (*visit).delayed),
 		"GET /transactions": stored("topic", (*visit).transactions),
@@ -139,12 +140,12 @@ func (c *Console) routes() http.Handler {
 
 		"GET /send":     changing((*visit).sendForm),
 		"POST /send":    changing((*visit).askSend),
-		"GET /reset":    changing((*visit).resetForm),
+		"GET /reset":    changing(stored("topic", (*visit).resetForm)),
 		"POST /reset":   changing((*visit).askReset),
 		"POST /resend":  changing((*visit).askResend),
 		"POST /confirm": changing((*visit).confirm),
 
-		"POST /redeliver":      changing((*visit).askRedeliver),
+		"POST /redeliver":      changing(stored("topic", (*visit).askRedeliver)),
 		"POST /spread":         changing((*visit).askSpread),
 		"POST /skip":           changing((*visit).askSkip),
 		"POST /restart-queues": changing((*visit).askRestartQueues),

@@ -37,7 +37,7 @@ func (v *visit) overview() {
 	brokers, err := brokerStatus(v.ctx(), v.admin)
 	asking.Wait()
 	d["Brokers"], d["Absent"] = brokerTable(v, "brokers", brokers), v.absentTable(absent)
-	vanished := v.noteVanished(absent, "")
+	vanished := v.noteVanished(admin.NeedsTopics, admin.Reach{})
 	if !v.need(err) || !v.note(topicsErr) || !v.note(groupsErr) || !v.note(deadErr) {
 		return
 	}

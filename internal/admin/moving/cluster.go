@@ -29,10 +29,11 @@ func Cluster(ctx context.Context, a *admin.Admin) ([]Report, error) {
 	for _, b := range brokers {
 		groups[b.Name] = append(groups[b.Name], b)
 	}
-	return admin.Gather(admin.Leaders(brokers), func(leader admin.Broker) ([]Report, error) {
+	reports, err := admin.Gather(admin.Leaders(brokers), func(leader admin.Broker) ([]Report, error) {
 		report, err := askGroup(ctx, a, groups[leader.Name])
 		return []Report{report}, err
 	})
+	return reports, errors.Join(err, a.RequireAll(ctx, admin.Reach{}))
 }
 
 // askGroup asks all members for their settings, and the first for what they share.

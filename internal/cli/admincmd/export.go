@@ -48,7 +48,7 @@ func (s *session) userTables(ctx context.Context, addr string, withGroupTopics b
 	isSystem, systemErr := s.SystemTopics(ctx, addr)
 	groups, err := s.GroupConfigs(ctx, addr)
 	maps.DeleteFunc(topics.Topics, func(name string, _ remoting.TopicConfig) bool {
-		return isSystem(name) || belongsToGroup(name) && !withGroupTopics
+		return isSystem(name) || admin.IsOfGroup(name) && !withGroupTopics
 	})
 	maps.DeleteFunc(groups.Groups, func(name string, _ remoting.GroupConfig) bool { return metadata.IsBuiltInGroup(name) })
 	return userTables{topics.Topics, groups.Groups}, cmp.Or(systemErr, err)

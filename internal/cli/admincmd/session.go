@@ -14,7 +14,11 @@ import (
 )
 
 // A session is one run of a verb.
-type session struct{ *verbs.Session }
+type session struct {
+	*verbs.Session
+	// conclude is Admin.Conclude for this verb and its flags.
+	conclude func(ctx context.Context, err error) error
+}
 
 // An object is a result as --json prints it.
 type object = map[string]any
@@ -39,7 +43,7 @@ func (s *session) repeat(ctx context.Context, interval time.Duration, show func(
 		return err
 	}
 	for s.Err == nil && ctx.Err() == nil {
-		if err != nil {
+		if err = s.conclude(ctx, err); err != nil {
 			s.Note("%v", err)
 		}
 		if base.Sleep(ctx, interval) {

@@ -3,11 +3,7 @@ package admincmd
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strings"
-
-	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/admin"
 )
@@ -74,30 +70,4 @@ func (s *session) onBrokers(ctx context.Context, t target, do func(admin.Broker)
 func (s *session) onMasters(ctx context.Context, t target, do func(admin.Broker) error) error {
 	brokers, err := s.brokers(ctx, t)
 	return cmp.Or(err, admin.OnMasters(brokers, do))
-}
-
-// reachingVerbs must reach every broker of their cluster or topic, unless -b names one.
-var reachingVerbs = strings.Fields(`
-	updateTopic updateTopicList updateTopicPerm deleteTopic purgeTopic restoreTopic updateSubGroup updateSubGroupList
-	deleteSubGroup setConsumeMode resetOffsetByTime skipAccumulatedMessage cloneGroupOffset updateBrokerConfig exportMetadata
-	createUser updateUser deleteUser createAcl updateAcl deleteAcl updateAclConfig deleteAclConfig updateGlobalWhiteAddr
-	exportConfigs exportMetrics cleanExpiredCQ cleanUnusedTopic deleteExpiredCommitLog`)
-
-// checkReached fails if one of reachingVerbs has missed a broker. As in mqadmin, such a verb works
-// on the brokers that are there, so the guard comes afterwards.
-func (s *session) checkReached(ctx context.Context, cmd *cobra.Command) error {
-	if !slices.Contains(reachingVerbs, cmd.Name()) || flagValue(cmd, "brokerAddr")+flagValue(cmd, "broker") != "" {
-		return nil
-	}
-	var r admin.Reach
-	if cmd.Name() != "exportMetadata" { // its -t is a switch
-		r.Topic = flagValue(cmd, "topic")
-	}
-	if cluster := cmp.Or(flagValue(cmd, "clusterName"), flagValue(cmd, "cluster")); cluster != "" {
-		r.Brokers = []admin.Broker{{Cluster: cluster}} // the verb itself has reported a broker without a master
-	}
-	if err := s.RequireAll(ctx, r); err != nil {
-		return fmt.Errorf("%s has not reached every broker; repeat it when all are there: %w", cmd.Name(), err)
-	}
-	return nil
 }

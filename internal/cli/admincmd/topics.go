@@ -11,7 +11,6 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -71,14 +70,10 @@ type topicUse struct {
 	group string
 }
 
-func belongsToGroup(topic string) bool {
-	return strings.HasPrefix(topic, message.RetryPrefix) || strings.HasPrefix(topic, message.DLQPrefix)
-}
-
 // topicUses returns the uses of one topic or, for "", of all but retry and dead-letter topics.
 func (s *session) topicUses(ctx context.Context, only string) ([]topicUse, error) {
 	topics, listErr := s.Topics(ctx)
-	topics = slices.DeleteFunc(topics, func(t admin.Topic) bool { return t.Name != only && (only != "" || belongsToGroup(t.Name)) })
+	topics = slices.DeleteFunc(topics, func(t admin.Topic) bool { return t.Name != only && (only != "" || admin.IsOfGroup(t.Name)) })
 	if only != "" && len(topics) == 0 {
 		return nil, cmp.Or(listErr, admin.NotFoundf("topic %q does not exist", only))
 	}

@@ -63,7 +63,7 @@ func (s *session) brokerNames(ctx context.Context, clusters []string) (names []s
 			err = admin.NotFoundf("cluster %s has no brokers", cluster)
 		}
 		if err == nil {
-			err = s.RequireAll(ctx, admin.Reach{Brokers: []admin.Broker{{Cluster: cluster}}})
+			err = s.RequireAll(ctx, admin.Reach{Within: cluster})
 		}
 	}
 	return names, err

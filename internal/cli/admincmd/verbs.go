@@ -71,14 +71,14 @@ func (v verb) command(env verbs.Env) *cobra.Command {
 	act := v.define(flags{cmd, env.Now})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return env.Run(args, func(shared *verbs.Session) error {
-			ctx, s := cmd.Context(), &session{shared}
+			ctx, whole := cmd.Context(), shared.Admin // a scoped verb narrows that of the session
+			s := &session{shared, func(ctx context.Context, err error) error {
+				return whole.Conclude(ctx, needOf(cmd.Name()), reachOf(cmd), err, env.Note)
+			}}
 			if deletes(cmd) {
 				s.announce(ctx, cmd)
 			}
-			if err := act(ctx, s); err != nil || s.Err != nil {
-				return err
-			}
-			return s.checkReached(ctx, cmd)
+			return s.conclude(ctx, act(ctx, s))
 		})
 	}
 	return cmd

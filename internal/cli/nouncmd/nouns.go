@@ -101,10 +101,11 @@ func (v verb) command(n noun, env verbs.Env, where *scope) *cobra.Command {
 		}
 		return env.Run(args, func(shared *verbs.Session) error {
 			s := &session{shared, shared.Admin, *where}
-			if err := s.narrow(cmd.Context()); err != nil {
-				return err
+			err := s.narrow(cmd.Context())
+			if err == nil {
+				err = act(cmd.Context(), s)
 			}
-			return act(cmd.Context(), s)
+			return s.conclude(cmd, n.name+" "+v.word(), err)
 		})
 	}
 	allowBestEffort(cmd, env)

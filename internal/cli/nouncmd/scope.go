@@ -84,6 +84,29 @@ func (s *session) checkVanished(ctx context.Context, brokers []admin.Broker, top
 	return s.CheckVanished(ctx, s.reach(brokers, topic))
 }
 
+// needs has the commands whose result goes through the guard. The others ask it before they change
+// something, or tell of vanished brokers themselves.
+var needs = map[string]admin.Need{
+	"topic list": admin.NeedsTopics, "group list": admin.NeedsAll, "group describe": admin.NeedsAll, "user list": admin.NeedsAll,
+	"message search": admin.NeedsTopics, "message trace": admin.NeedsTopics,
+	"message get": admin.NeedsOne, "message redeliver": admin.NeedsOne, "message recall": admin.NeedsOne,
+	"deadletter list": admin.NeedsOne, "deadletter export": admin.NeedsOne, "deadletter resend": admin.NeedsOne,
+}
+
+// conclude is Admin.Conclude for a command with its scope and its --topic.
+func (s *session) conclude(cmd *cobra.Command, name string, err error) error {
+	need, ok := needs[name]
+	if !ok {
+		return err
+	}
+	r := s.reach(nil, "")
+	r.Within = *s.scope.cluster
+	if topic := cmd.Flags().Lookup("topic"); topic != nil && name != "message trace" { // any broker may have traces
+		r.Topic = topic.Value.String()
+	}
+	return s.whole.Conclude(cmd.Context(), need, r, err, s.Note)
+}
+
 // announce says where a command is about to delete. what is like `delete topic Orders`.
 func (s *session) announce(what string, brokers []admin.Broker) {
 	s.Note("about to %s in cluster %s (%s)", what, joined(clustersOf(brokers)), s.Origin())

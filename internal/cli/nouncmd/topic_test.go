@@ -1,7 +1,9 @@
 package nouncmd
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -259,6 +261,46 @@ func TestNothingChangesWhileABrokerHasVanished(t *testing.T) {
 		r.prints("topic update T --queues 4 --broker broker-a", "queues 2 4")
 		r.prints("cluster retire broker-b", "")
 		r.prints("group update G --retries 1", "updated on broker-a\n")
+	})
+}
+
+func TestNoCommandTakesAPartForTheWhole(t *testing.T) {
+	withRig(t, func(r *rig) {
+		for name := range needs {
+			if cmd, _, _ := r.root(io.Discard).Find(strings.Fields(name)); cmd.CommandPath() != "gantry "+name {
+				t.Errorf("there is no command %s", name)
+			}
+		}
+		r.prints("topic create OnlyA --broker broker-a", "")
+		r.prints("group create OnlyB --broker broker-b", "")
+		kept, lost := r.Put(r.A, 0, "kept", message.PropKeys, "a"), r.Put(r.B, 0, "lost", message.PropKeys, "b")
+		r.Must(r.B.Shutdown(r.t.Context()))
+		for _, c := range []struct{ line, shows string }{
+			{"message search a", "kept"},
+			{"message search b", ""},
+			{"message search -t T", "kept"},
+			{"message search -t T -c DefaultCluster", "kept"},
+			{"message search -t T --text lost", ""},
+			{"message search -t %DLQ%G", ""},
+			{"message trace b", ""},
+			{"message get " + lost.MsgID(), ""},
+			{"message redeliver -g G " + lost.MsgID(), ""},
+			{"deadletter list G --id " + lost.MsgID(), ""},
+			{"group list", "G"},
+			{"group describe G", "broker-a"},
+			{"group describe OnlyB", ""},
+		} {
+			out, err := r.run(c.line)
+			if !errors.Is(err, admin.ErrMissingBroker) || !strings.Contains(err.Error(), "broker-b") || errors.Is(err, admin.ErrNotFound) || !strings.Contains(out, c.shows) {
+				t.Errorf("%s: %v, with\n%s\nwant an error for broker-b, with %q", c.line, err, out, c.shows)
+			}
+		}
+		r.prints("message get "+kept.MsgID(), "kept")
+		r.noted("broker broker-b is not running")
+		r.prints("message search a --broker broker-a", "kept")
+		if _, err := r.run("message search -t OnlyA"); !errors.Is(err, admin.ErrNotFound) {
+			t.Errorf("a topic that broker-b has not had: %v", err)
+		}
 	})
 }
 
