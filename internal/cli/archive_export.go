@@ -67,7 +67,7 @@ told; the exit code is then 1.`,
 	})
 }
 
-func (a *app) rangesToExport(all []*archive.Surveyed, joined bool) ([]inspect.ArchiveRange, error) {
+func (a *app) rangesToExport(all []*archive.Surveyed, joined bool) ([]inspect.ArchivePart, error) {
 	for i := 1; i < len(all); i++ {
 		same := all[i].Broker == all[i-1].Broker && all[i].Topic == all[i-1].Topic
 		if joined && !same {
@@ -85,7 +85,7 @@ func (a *app) rangesToExport(all []*archive.Surveyed, joined bool) ([]inspect.Ar
 
 // exportArchiveTo exports to the standard output or to a file. A part of a file is of no use,
 // since this export cannot be resumed.
-func (a *app) exportArchiveTo(ctx context.Context, ranges []inspect.ArchiveRange, filter inspect.Filter, f *exportFlags) (archiveExportJSON, error) {
+func (a *app) exportArchiveTo(ctx context.Context, ranges []inspect.ArchivePart, filter inspect.Filter, f *exportFlags) (archiveExportJSON, error) {
 	if f.out == "" {
 		w := bufio.NewWriterSize(a.console, 256<<10)
 		sum, err := a.exportArchive(ctx, ranges, filter, f, w)
@@ -108,7 +108,7 @@ func (a *app) exportArchiveTo(ctx context.Context, ranges []inspect.ArchiveRange
 	return sum, file.finish()
 }
 
-func (a *app) exportArchive(ctx context.Context, ranges []inspect.ArchiveRange, filter inspect.Filter, f *exportFlags, w io.Writer) (sum archiveExportJSON, err error) {
+func (a *app) exportArchive(ctx context.Context, ranges []inspect.ArchivePart, filter inspect.Filter, f *exportFlags, w io.Writer) (sum archiveExportJSON, err error) {
 	if f.isCSV() {
 		if _, err := io.WriteString(w, msgtext.CSVHeader()); err != nil {
 			return sum, err
@@ -125,7 +125,7 @@ func (a *app) exportArchive(ctx context.Context, ranges []inspect.ArchiveRange, 
 			sum.Bytes += int64(n)
 			return err
 		},
-		Damage: func(r inspect.ArchiveRange, err error) {
+		Damage: func(r inspect.ArchivePart, err error) {
 			if sum.DamagedRanges++; sum.DamagedRanges <= maxNotes {
 				a.note("skipped: offsets %d to %d of queue %d of %s: %v", r.From, r.To-1, r.Queue.ID, r.Generation.Topic, err)
 			} else if sum.DamagedRanges == maxNotes+1 {

@@ -148,7 +148,7 @@ func (a *API) addConsumeStats(r *ops.Report, cmd *remoting.Command, to *remoting
 			BrokerOffset: int64(end), ConsumerOffset: at, PullOffset: min(max(at, a.Counters.PulledUpTo(group, name, id)), max(at, int64(end))),
 		}
 		if popped := a.Ops.Pops().InFlight(group, name, id); popped.Count > 0 {
-			o.ConsumerOffset, o.PullOffset = min(at, int64(popped.First)), max(at, int64(popped.End))
+			o.ConsumerOffset, o.PullOffset = min(at, int64(popped.From)), max(at, int64(popped.To))
 		}
 		o.ConsumerOffset, o.PullOffset = a.Ops.FirstUnpurged(name, id, o.ConsumerOffset), a.Ops.FirstUnpurged(name, id, o.PullOffset)
 		if id >= topic.ReadQueueNums && max(o.ConsumerOffset, int64(first)) >= int64(end) {

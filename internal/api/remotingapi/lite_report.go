@@ -149,7 +149,7 @@ func (a *API) addLiteOffset(info *remoting.LiteGroupInfo, queue string) {
 		lag := a.liteLag(info.Group, queue)
 		info.TotalLag, info.EarliestUnconsumed = lag.Lag, lag.EarliestUnconsumed
 		info.Offset = &remoting.ConsumeOffset{
-			BrokerOffset: int64(end), ConsumerOffset: off, PullOffset: max(off, int64(a.Ops.Pops().InFlight(info.Group, queue, 0).End)),
+			BrokerOffset: int64(end), ConsumerOffset: off, PullOffset: max(off, int64(a.Ops.Pops().InFlight(info.Group, queue, 0).To)),
 			LastTimestamp: a.Ops.TimeAt(queue, 0, message.QueueOffset(off-1)),
 		}
 	}

@@ -69,14 +69,14 @@ func (s *session) showRestored(b admin.Broker, topic string, r archivewire.Resto
 	s.showRanges("still ended", r.Expired)
 }
 
-func countOffsets(ranges []archivewire.Range) (n int64) {
+func countOffsets(ranges []archivewire.Part) (n int64) {
 	for _, r := range ranges {
 		n += r.To - r.From
 	}
 	return n
 }
 
-func (s *session) showRanges(outcome string, ranges []archivewire.Range) {
+func (s *session) showRanges(outcome string, ranges []archivewire.Part) {
 	for _, r := range ranges {
 		switch {
 		case r.From == r.To:
@@ -120,7 +120,7 @@ func giveUpArchive(f flags) action {
 }
 
 // findLacking asks until the broker has looked at every segment of the topic.
-func (s *session) findLacking(ctx context.Context, addr string, req remoting.ArchiveRequest) (ranges []archivewire.Range, err error) {
+func (s *session) findLacking(ctx context.Context, addr string, req remoting.ArchiveRequest) (ranges []archivewire.Part, err error) {
 	for round := 0; ; round++ {
 		l, err := s.GiveUpArchive(ctx, addr, req)
 		if req.DryRun { // each response has all that is known so far

@@ -19,19 +19,19 @@ import (
 // A rangeList collects the ranges of queues that are worked on at the same time.
 type rangeList struct {
 	mu     sync.Mutex
-	ranges []archivewire.Range
+	ranges []archivewire.Part
 }
 
 func (l *rangeList) add(q *queue, from, to message.QueueOffset, why string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if r := (archivewire.Range{QueueID: q.id, From: int64(from), To: int64(to), Why: why}); from < to && !slices.Contains(l.ranges, r) {
+	if r := archivewire.PartOf(q.id, int64(from), int64(to), why); from < to && !slices.Contains(l.ranges, r) {
 		l.ranges = append(l.ranges, r)
 	}
 }
 
-func (l *rangeList) sorted() []archivewire.Range {
-	base.SortFunc(l.ranges, func(a, b archivewire.Range) int {
+func (l *rangeList) sorted() []archivewire.Part {
+	base.SortFunc(l.ranges, func(a, b archivewire.Part) int {
 		return cmp.Or(cmp.Compare(a.QueueID, b.QueueID), cmp.Compare(a.From, b.From))
 	})
 	return l.ranges
@@ -155,7 +155,7 @@ func (q *queue) recreateMark(ctx context.Context, confirm bool, list *rangeList)
 func (l *rangeList) addRemark(q *queue, why string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.ranges = append(l.ranges, archivewire.Range{QueueID: q.id, Why: why})
+	l.ranges = append(l.ranges, archivewire.Part{QueueID: q.id, Why: why})
 }
 
 // findAllHoles repairs what can be repaired, and leaves the rest in q.holes. The caller holds q.work.

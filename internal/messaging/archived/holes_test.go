@@ -455,7 +455,7 @@ func TestGiveUpNamesAHoleThatWaitsForOtherQueues(t *testing.T) {
 		r.takeAway(r.objects("/1/first/"))
 		r.pass(10 * time.Second)
 		listed := must(r.GiveUp(background, "T", false, false))
-		if !slices.ContainsFunc(listed.Ranges, func(l archivewire.Range) bool { return l.QueueID == 0 }) {
+		if !slices.ContainsFunc(listed.Ranges, func(l archivewire.Part) bool { return l.QueueID == 0 }) {
 			t.Errorf("the list is %+v", listed)
 		}
 	})

@@ -371,7 +371,7 @@ func (r *rig) fork() {
 	}
 }
 
-func offsets(ranges []archivewire.Range) string {
+func offsets(ranges []archivewire.Part) string {
 	var list []string
 	for _, r := range ranges {
 		list = append(list, fmt.Sprint(r.From, "-", r.To))

@@ -177,10 +177,10 @@ func (v *inventory) addFlights() error {
 	return err
 }
 
-// A storedRange is the offsets that one queue has.
-type storedRange struct {
-	id         int32
-	first, end message.QueueOffset
+// A storedQueue is a queue with the offsets that it has.
+type storedQueue struct {
+	id int32
+	base.Range[message.QueueOffset]
 }
 
 // addQueues adds the messages in the queues, and the keyed topics. A topic of the broker's own counts
@@ -204,10 +204,10 @@ func (v *inventory) addQueues(r Report, elsewhere drainwire.Readers) {
 			}
 		}
 	}
-	stored := make(map[string][]storedRange)
+	stored := make(map[string][]storedQueue)
 	for _, q := range v.env.Store.Queues() {
 		if first, end := r.QueueRange(q.Topic, q.QueueID); first < end {
-			stored[q.Topic] = append(stored[q.Topic], storedRange{q.QueueID, first, end})
+			stored[q.Topic] = append(stored[q.Topic], storedQueue{q.QueueID, base.Range[message.QueueOffset]{From: first, To: end}})
 		}
 	}
 	v.addMissingGroups(stored, elsewhere)
@@ -232,7 +232,7 @@ func (v *inventory) addQueues(r Report, elsewhere drainwire.Readers) {
 
 // addMissingGroups adds the lag of groups that have only their offsets here. Such a group was deleted
 // without them, and only the operator knows whether it will return.
-func (v *inventory) addMissingGroups(stored map[string][]storedRange, elsewhere drainwire.Readers) {
+func (v *inventory) addMissingGroups(stored map[string][]storedQueue, elsewhere drainwire.Readers) {
 	missing := v.env.Offsets.Readers(func(group, topic string) bool {
 		_, exists := v.env.Groups.Get(group)
 		// Retries and dead letters count without a group.
@@ -270,7 +270,7 @@ func (v *inventory) waitingFor(kind drainwire.Kind, topic, group string) drainwi
 
 // addLightQueue counts a lite topic under the name of its parent. A group has no offset in a lite topic
 // before its first pop, so the groups that are subscribed to it count too.
-func (v *inventory) addLightQueue(name string, queues []storedRange, readers []string, wildcards map[string][]string) {
+func (v *inventory) addLightQueue(name string, queues []storedQueue, readers []string, wildcards map[string][]string) {
 	shown := name
 	if parent, _, ok := message.ParseLiteQueue(name); ok {
 		shown, readers = parent, slices.Concat(readers, wildcards[parent])
@@ -287,7 +287,7 @@ func (v *inventory) addLightQueue(name string, queues []storedRange, readers []s
 	}
 }
 
-func (v *inventory) addTopic(r Report, topic *remoting.TopicConfig, queues []storedRange, readers []string) {
+func (v *inventory) addTopic(r Report, topic *remoting.TopicConfig, queues []storedQueue, readers []string) {
 	name := topic.TopicName
 	all := v.unread("", name, queues)
 	switch {
@@ -322,7 +322,7 @@ func (v *inventory) addTopic(r Report, topic *remoting.TopicConfig, queues []sto
 }
 
 // addLags ignores filters, because a consumer's offset passes the messages that it does not want.
-func (v *inventory) addLags(topic string, queues []storedRange, readers []string) {
+func (v *inventory) addLags(topic string, queues []storedQueue, readers []string) {
 	for _, group := range readers {
 		item := v.waitingFor(drainwire.Lag, topic, group)
 		item.Abandoned = item.Abandoned || v.env.HasLeft(group, topic)
@@ -334,7 +334,7 @@ func (v *inventory) addLags(topic string, queues []storedRange, readers []string
 }
 
 // addRetries counts a retry topic for its group, which has no offset there before its first retry.
-func (v *inventory) addRetries(r Report, name string, queues []storedRange, readers []string) {
+func (v *inventory) addRetries(r Report, name string, queues []storedQueue, readers []string) {
 	if group, ok := v.ownerOfRetries(name); ok && len(readers) == 0 {
 		readers = []string{group}
 	}
@@ -362,19 +362,19 @@ func (v *inventory) ownerOfRetries(name string) (group string, ok bool) {
 }
 
 // unread counts the messages from a group's offsets on. Without an offset, or a group, all count.
-func (v *inventory) unread(group, topic string, queues []storedRange) (count int64) {
+func (v *inventory) unread(group, topic string, queues []storedQueue) (count int64) {
 	committed := v.env.Offsets.Queues(group, topic)
 	for _, q := range queues {
-		count += int64(max(q.end-max(q.first, message.QueueOffset(committed[q.id])), 0))
+		count += int64(max(q.To-max(q.From, message.QueueOffset(committed[q.id])), 0))
 	}
 	return count
 }
 
 // oldestUnread returns for how long the first of the messages that unread counts has waited.
-func (v *inventory) oldestUnread(r Report, group, topic string, queues []storedRange) (oldest time.Duration) {
+func (v *inventory) oldestUnread(r Report, group, topic string, queues []storedQueue) (oldest time.Duration) {
 	committed := v.env.Offsets.Queues(group, topic)
 	for _, q := range queues {
-		if at := max(q.first, message.QueueOffset(committed[q.id])); at < q.end {
+		if at := max(q.From, message.QueueOffset(committed[q.id])); at < q.To {
 			age, _ := r.AgeAt(topic, q.id, at)
 			oldest = max(oldest, time.Duration(age)*time.Millisecond)
 		}

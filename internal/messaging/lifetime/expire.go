@@ -43,7 +43,7 @@ func (k *Keeper) Run(ctx context.Context) {
 // expire purges the messages that are older than their topic's short reserve.time, up to the first one that a group
 // with keep.unread has not consumed.
 func (k *Keeper) expire(ctx context.Context) error {
-	if k.MayDelete(ctx, Range{Shared: true}) != nil {
+	if k.MayDelete(ctx, Grounds{Shared: true}) != nil {
 		return nil
 	}
 	topics := k.shortLived()
@@ -68,7 +68,7 @@ func (k *Keeper) expire(ctx context.Context) error {
 	if len(due) > 0 {
 		errs = append(errs, k.env.Administer(ctx, func() error {
 			// The search may have taken long, and the role or the clock may have changed meanwhile.
-			if err := k.MayDelete(ctx, Range{Shared: true, DueAt: now}); err != nil {
+			if err := k.MayDelete(ctx, Grounds{Shared: true, DueAt: now}); err != nil {
 				return err
 			}
 			_, err := k.env.Store.Purge(ctx, due...)

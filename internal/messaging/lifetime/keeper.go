@@ -85,9 +85,9 @@ func New(env Env) *Keeper {
 	return k
 }
 
-// A Range describes messages that are about to be deleted, by the facts that justify their deletion. MayDelete checks
-// that these are final. The zero value needs no check.
-type Range struct {
+// Grounds are the facts that justify a deletion of messages. MayDelete checks that they are final. The zero value
+// needs no check.
+type Grounds struct {
 	// Shared says that the deletion holds for all members, as one in the archive or a purge does.
 	Shared bool
 	// ReplacedTo, unless it is 0, says that records before this position replace the messages, as the copies of timers do.
@@ -98,7 +98,7 @@ type Range struct {
 	DueAt int64
 }
 
-// The reasons why a Range has to stay for now.
+// The reasons why a deletion has to wait.
 var (
 	ErrNotMaster     = errors.New("only the master deletes what the replica group shares")
 	ErrCatchingUp    = errors.New("this broker has not compared its log with its replica group yet")
@@ -107,22 +107,22 @@ var (
 	ErrNotDue        = errors.New("the messages are not old enough by a clock that can be trusted")
 )
 
-// MayDelete returns nil if a range may be deleted now, and otherwise why it has to wait. Nothing
+// MayDelete returns nil if messages may be deleted now, and otherwise why they have to stay. Nothing
 // brings deleted messages back, so whatever has ended them must be final first. MayDelete does not
 // look at holds: KeepFrom and KeptOffset say where a range has to end.
-func (k *Keeper) MayDelete(ctx context.Context, r Range) error {
+func (k *Keeper) MayDelete(ctx context.Context, g Grounds) error {
 	switch {
-	case r.Shared && !k.env.IsMaster():
+	case g.Shared && !k.env.IsMaster():
 		return ErrNotMaster
-	case r.Shared && !k.env.IsCaughtUp():
+	case g.Shared && !k.env.IsCaughtUp():
 		return ErrCatchingUp
-	case r.Shared && !k.env.KnowsInFlight(): // a group with keep.unread may need them
+	case g.Shared && !k.env.KnowsInFlight(): // a group with keep.unread may need them
 		return ErrRecovering
-	case r.DueAt != 0 && k.trustedNow() < r.DueAt:
+	case g.DueAt != 0 && k.trustedNow() < g.DueAt:
 		return ErrNotDue
-	case r.ReplacedTo != 0 && k.Replicated(ctx) < r.ReplacedTo:
+	case g.ReplacedTo != 0 && k.Replicated(ctx) < g.ReplacedTo:
 		return ErrNotReplicated
-	case r.ByChange && !k.env.ChangesReplicated(ctx):
+	case g.ByChange && !k.env.ChangesReplicated(ctx):
 		return ErrNotReplicated
 	}
 	return nil

@@ -52,8 +52,10 @@ func withRig(t *testing.T, test func(*rig)) {
 		s := must(store.Open(t.Context(), "/s", &store.Options{
 			FS: fs, Now: now, CommitLogFileSize: fileSize, ConsumeQueueFileSize: 2000, NoIndex: true, Timers: true, TimerLogFileSize: 4096,
 			Reserved: reserved, CleanInterval: -1,
-			KeepFrom:     func() message.PhysicalOffset { return r.KeepFrom() },
-			IsReplicated: func(end message.PhysicalOffset) bool { return r.MayDelete(t.Context(), Range{ReplacedTo: end}) == nil },
+			KeepFrom: func() message.PhysicalOffset { return r.KeepFrom() },
+			IsReplicated: func(end message.PhysicalOffset) bool {
+				return r.MayDelete(t.Context(), Grounds{ReplacedTo: end}) == nil
+			},
 		}))
 		defer s.Close()
 		r.Keeper = New(Env{
@@ -144,22 +146,22 @@ func TestMayDelete(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		state func(*rig)
-		r     Range // DueAt counts from the present
+		r     Grounds // DueAt counts from the present
 		want  error
 	}{
-		{"all is well", func(*rig) {}, Range{Shared: true, ReplacedTo: 50, ByChange: true, DueAt: -1}, nil},
-		{"shared, at a slave", func(r *rig) { r.slave = true }, Range{Shared: true}, ErrNotMaster},
-		{"shared, before the logs are compared", func(r *rig) { r.catchingUp = true }, Range{Shared: true}, ErrCatchingUp},
-		{"shared, before the pops are known", func(r *rig) { r.recovering = true }, Range{Shared: true}, ErrRecovering},
-		{"replaced by what the slaves have", func(r *rig) { r.replicated = 50 }, Range{ReplacedTo: 50}, nil},
-		{"replaced by what a slave lacks", func(r *rig) { r.replicated = 49 }, Range{ReplacedTo: 50}, ErrNotReplicated},
-		{"replaced, at a slave", func(r *rig) { r.slave, r.recovering, r.replicated = true, true, 0 }, Range{ReplacedTo: 50}, nil},
-		{"replaced beyond what a slave knows", func(r *rig) { r.slave = true }, Range{ReplacedTo: 5000}, ErrNotReplicated},
-		{"replaced, at a slave without its master", func(r *rig) { r.slave, r.catchingUp = true, true }, Range{ReplacedTo: 50}, ErrNotReplicated},
-		{"by a change that a slave lacks", func(r *rig) { r.changeUnsafe = true }, Range{ByChange: true}, ErrNotReplicated},
-		{"by a change, at a former master", func(r *rig) { r.slave = true }, Range{ByChange: true}, nil},
-		{"not old enough", func(*rig) {}, Range{DueAt: 1}, ErrNotDue},
-		{"old only by a jump of the clock", func(r *rig) { r.trustedNow(); r.jump(48 * time.Hour) }, Range{DueAt: hour}, ErrNotDue},
+		{"all is well", func(*rig) {}, Grounds{Shared: true, ReplacedTo: 50, ByChange: true, DueAt: -1}, nil},
+		{"shared, at a slave", func(r *rig) { r.slave = true }, Grounds{Shared: true}, ErrNotMaster},
+		{"shared, before the logs are compared", func(r *rig) { r.catchingUp = true }, Grounds{Shared: true}, ErrCatchingUp},
+		{"shared, before the pops are known", func(r *rig) { r.recovering = true }, Grounds{Shared: true}, ErrRecovering},
+		{"replaced by what the slaves have", func(r *rig) { r.replicated = 50 }, Grounds{ReplacedTo: 50}, nil},
+		{"replaced by what a slave lacks", func(r *rig) { r.replicated = 49 }, Grounds{ReplacedTo: 50}, ErrNotReplicated},
+		{"replaced, at a slave", func(r *rig) { r.slave, r.recovering, r.replicated = true, true, 0 }, Grounds{ReplacedTo: 50}, nil},
+		{"replaced beyond what a slave knows", func(r *rig) { r.slave = true }, Grounds{ReplacedTo: 5000}, ErrNotReplicated},
+		{"replaced, at a slave without its master", func(r *rig) { r.slave, r.catchingUp = true, true }, Grounds{ReplacedTo: 50}, ErrNotReplicated},
+		{"by a change that a slave lacks", func(r *rig) { r.changeUnsafe = true }, Grounds{ByChange: true}, ErrNotReplicated},
+		{"by a change, at a former master", func(r *rig) { r.slave = true }, Grounds{ByChange: true}, nil},
+		{"not old enough", func(*rig) {}, Grounds{DueAt: 1}, ErrNotDue},
+		{"old only by a jump of the clock", func(r *rig) { r.trustedNow(); r.jump(48 * time.Hour) }, Grounds{DueAt: hour}, ErrNotDue},
 	} {
 		withRig(t, func(r *rig) {
 			r.put("T", 100)

@@ -265,13 +265,13 @@ func (p *LeftOut) joinKinds(kinds []Kind) string {
 
 // GiveUp returns the messages of a topic that this master has never had. With confirm, readers
 // skip them from now on. Members that have them are not told, and serve them as the master.
-func (k *Keeper) GiveUp(topic string, confirm bool) (ranges []archivewire.Range, _ error) {
+func (k *Keeper) GiveUp(topic string, confirm bool) (ranges []archivewire.Part, _ error) {
 	p := k.LeftOut()
 	if p == nil {
 		return nil, nil
 	}
 	if kinds := k.stillWaiting(p); topic == WaitingTopic && len(kinds) > 0 {
-		ranges = append(ranges, archivewire.Range{Why: "this master has joined after messages that still waited, and does not deliver them: " + p.joinKinds(kinds)})
+		ranges = append(ranges, archivewire.Part{Why: "this master has joined after messages that still waited, and does not deliver them: " + p.joinKinds(kinds)})
 	}
 	readers := k.Readers(func(name string) bool { return parentOf(name) == topic })
 	for _, r := range k.missingOf(p, topic) {
@@ -283,7 +283,7 @@ func (k *Keeper) GiveUp(topic string, confirm bool) (ranges []archivewire.Range,
 			slices.Sort(groups)
 			why += "; not all are consumed by " + strings.Join(groups, ", ")
 		}
-		ranges = append(ranges, archivewire.Range{QueueID: r.QueueID, From: int64(r.From), To: int64(r.To), Why: why})
+		ranges = append(ranges, archivewire.PartOf(r.QueueID, int64(r.From), int64(r.To), why))
 	}
 	if !confirm {
 		return ranges, nil

@@ -134,7 +134,7 @@ func (k *Keeper) archiveRetries(ctx context.Context) {
 // lengthenRetries gives retry topics the reserve.time of their originals. Most retries are consumed
 // at once, so a topic gets an archive only when one is left behind in a closed log file.
 func (k *Keeper) lengthenRetries(ctx context.Context) error {
-	if k.MayDelete(ctx, Range{Shared: true}) != nil { // only a master that serves may change topics
+	if k.MayDelete(ctx, Grounds{Shared: true}) != nil { // only a master that serves may change topics
 		return nil
 	}
 	_, end := k.env.Store.Range()

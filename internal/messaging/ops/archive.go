@@ -47,7 +47,7 @@ func newArchive(b *Broker) *archived.Store {
 			return env.Slaves(ctx)
 		},
 		ChangesReplicated: func(ctx context.Context) bool {
-			return b.keeper.MayDelete(ctx, lifetime.Range{ByChange: true}) == nil
+			return b.keeper.MayDelete(ctx, lifetime.Grounds{ByChange: true}) == nil
 		},
 		MarkChanges: func() func(context.Context) bool {
 			if env.MarkChanges == nil {
@@ -55,7 +55,7 @@ func newArchive(b *Broker) *archived.Store {
 			}
 			return env.MarkChanges()
 		},
-		MayWrite: func() bool { return b.keeper.MayDelete(context.Background(), lifetime.Range{Shared: true}) == nil },
+		MayWrite: func() bool { return b.keeper.MayDelete(context.Background(), lifetime.Grounds{Shared: true}) == nil },
 		Readable: func(topic string, queueID int32) {
 			b.pops.Arrived(store.Arrival{Topic: topic, QueueID: queueID, TagsCode: store.AnyTags})
 		},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/reads"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
@@ -24,7 +25,7 @@ func isRemembered(q metadata.GroupQueue) bool {
 }
 
 // noteRead records that a group has read a range of a queue through a filter, which may be nil.
-func (b *Broker) noteRead(q metadata.GroupQueue, s reads.Span, filter store.Filter) {
+func (b *Broker) noteRead(q metadata.GroupQueue, s reads.Entry, filter store.Filter) {
 	if !isRemembered(q) {
 		return
 	}
@@ -39,7 +40,7 @@ func (b *Broker) noteRead(q metadata.GroupQueue, s reads.Span, filter store.Filt
 
 // notePopped implements pop.Env.Popped.
 func (b *Broker) notePopped(group, topic string, queueID int32, from, to message.QueueOffset, filter store.Filter) {
-	b.noteRead(metadata.GroupQueueOf(group, topic, queueID), reads.Span{From: from, To: to, Read: waitwire.Read{Kind: waitwire.Popped}}, filter)
+	b.noteRead(metadata.GroupQueueOf(group, topic, queueID), reads.Entry{Range: base.Range[message.QueueOffset]{From: from, To: to}, Read: waitwire.Read{Kind: waitwire.Popped}}, filter)
 }
 
 // BeginReset is called before an administrator moves a group's offset in a queue. The caller then
@@ -52,10 +53,10 @@ func (b *Broker) BeginReset(group, topic string, queueID int32) (done func(to in
 		b.referee.Forget(q)
 		b.forks.Served(q, message.QueueOffset(to))
 		if popped.Count > 0 { // some of this range were acknowledged, and the reset has dropped the others
-			b.noteRead(q, reads.Span{From: popped.First, To: popped.End, Read: waitwire.Read{Kind: waitwire.Unsure}}, nil)
+			b.noteRead(q, reads.Entry{Range: popped.Range, Read: waitwire.Read{Kind: waitwire.Unsure}}, nil)
 		}
 		if known {
-			b.noteRead(q, reads.Span{From: message.QueueOffset(from), To: message.QueueOffset(to), Read: waitwire.Read{Kind: waitwire.Reset}}, nil)
+			b.noteRead(q, reads.Entry{Range: base.Range[message.QueueOffset]{From: message.QueueOffset(from), To: message.QueueOffset(to)}, Read: waitwire.Read{Kind: waitwire.Reset}}, nil)
 		}
 	}
 }

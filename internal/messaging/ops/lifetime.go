@@ -36,7 +36,7 @@ func newKeeper(b *Broker) *lifetime.Keeper {
 		KnowsInFlight: func() bool { return b.pops.CheckStarted() == nil },
 		FirstInFlight: func(group, topic string, queueID int32) (message.QueueOffset, bool) {
 			popped := b.pops.InFlight(group, topic, queueID)
-			return popped.First, popped.Count > 0
+			return popped.From, popped.Count > 0
 		},
 		HasArchive:   func(topic string) bool { return b.queues.Covers(topic) },
 		Expired:      b.reportUnread,
@@ -56,7 +56,7 @@ func (b *Broker) Lifetime() *lifetime.Keeper { return b.keeper }
 
 // IsReplicated implements store.Options.IsReplicated.
 func (b *Broker) IsReplicated(end message.PhysicalOffset) bool {
-	return b.keeper.MayDelete(context.Background(), lifetime.Range{ReplacedTo: end}) == nil
+	return b.keeper.MayDelete(context.Background(), lifetime.Grounds{ReplacedTo: end}) == nil
 }
 
 // popHolds returns the holds of the messages in flight. A slave's tracker is always stopped, so

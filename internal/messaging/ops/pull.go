@@ -440,7 +440,7 @@ func (p *pull) get(buf *base.Buffer, limit pullLimit, end message.QueueOffset) (
 	}
 	b.env.Observer.PulledTo(req.Group, req.Topic, req.QueueID, int64(got.NextOffset))
 	if got.Status == store.Found || got.Status == store.NoMatchedMessage {
-		read := reads.Span{From: p.next, To: got.NextOffset, Consumer: req.Consumer, Read: waitwire.Read{Kind: waitwire.Pulled}}
+		read := reads.Entry{Range: base.Range[message.QueueOffset]{From: p.next, To: got.NextOffset}, Consumer: req.Consumer, Read: waitwire.Read{Kind: waitwire.Pulled}}
 		b.noteRead(p.queue(), read, p.filter)
 	}
 	for _, d := range got.Damaged {

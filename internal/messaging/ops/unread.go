@@ -150,7 +150,7 @@ func (b *Broker) unreadIn(group string, e store.Expiry) int64 {
 	committed, _ := b.env.Offsets.Query(group, e.Topic, e.QueueID)
 	next := min(max(message.QueueOffset(committed), e.From), e.To)
 	popped := b.pops.InFlight(group, e.Topic, e.QueueID)
-	inFlight := min(message.QueueOffset(popped.Count), min(popped.End, next)-max(popped.First, e.From))
+	inFlight := min(message.QueueOffset(popped.Count), min(popped.To, next)-max(popped.From, e.From))
 	return int64(e.To - next + max(inFlight, 0))
 }
 

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
@@ -31,29 +32,29 @@ func (t *Tracker) Counts() (all []Counts) {
 	return all
 }
 
-// InFlightRange describes the unacknowledged messages of a group in one queue. Their offsets lie in
-// [First, End), which has no meaning if Count is 0.
-type InFlightRange struct {
-	Count      int
-	First, End message.QueueOffset
+// Unacked counts the unacknowledged messages of a group in one queue. Their offsets lie in
+// the Range, which has no meaning if Count is 0.
+type Unacked struct {
+	Count int
+	base.Range[message.QueueOffset]
 }
 
 // InFlight returns a group's unacknowledged messages in a queue of the topic stored, which may be a
 // retry topic.
-func (t *Tracker) InFlight(group, stored string, queueID int32) InFlightRange {
+func (t *Tracker) InFlight(group, stored string, queueID int32) Unacked {
 	topic, retry := popwire.Origin(group, stored)
 	g := t.find(groupTopicKey{group, topic})
 	if g == nil {
-		return InFlightRange{}
+		return Unacked{}
 	}
 	g.Lock()
 	defer g.Unlock()
-	return g.queue(source{retry, queueID}).inFlightRange()
+	return g.queue(source{retry, queueID}).unacked()
 }
 
-func (q *queue) inFlightRange() InFlightRange {
-	f := InFlightRange{First: math.MaxInt64}
-	add := func(off message.QueueOffset) { f = InFlightRange{f.Count + 1, min(f.First, off), max(f.End, off+1)} }
+func (q *queue) unacked() Unacked {
+	f := Unacked{Range: base.Range[message.QueueOffset]{From: math.MaxInt64}}
+	add := func(off message.QueueOffset) { f.Count, f.From, f.To = f.Count+1, min(f.From, off), max(f.To, off+1) }
 	for off := range q.inFlight {
 		add(off)
 	}

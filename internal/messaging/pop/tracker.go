@@ -301,12 +301,12 @@ func (t *Tracker) Holds() (holds []lifetime.Hold) {
 
 // inFlightFrom returns the position from which the messages in flight of a queue need the log.
 func (g *groupTopic) inFlightFrom(q *queue) message.PhysicalOffset {
-	f := q.inFlightRange()
+	f := q.unacked()
 	if f.Count == 0 || g.isAbandoned(q) {
 		return lifetime.Nothing
 	}
 	first, _ := g.tracker.queueRange(q.topic, q.id)
-	at, err := g.tracker.env.Store.PhysicalOffsetOf(q.topic, q.id, max(f.First, first))
+	at, err := g.tracker.env.Store.PhysicalOffsetOf(q.topic, q.id, max(f.From, first))
 	if err != nil {
 		return g.checkPointsFrom(q)
 	}

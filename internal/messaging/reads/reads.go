@@ -2,7 +2,7 @@
 // consumer offset alone does not tell whether a message before it was delivered, skipped by a filter,
 // or never read.
 //
-// Consecutive reads by one consumer with one filter are one span, so a healthy group needs one for
+// Consecutive reads by one consumer with one filter are one entry, so a healthy group needs one for
 // each queue. The history is in memory and bounded. It knows what it has forgotten, so that no
 // answer claims more than is known.
 package reads
@@ -14,36 +14,37 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/message"
 )
 
 const (
-	maxSpans = 32      // of one queue and group
-	maxBytes = 8 << 20 // of all
-	// Estimates of the memory of a queue and of a span, besides their texts.
-	queueCost, spanCost = 192, 192
-	// maxText bounds the texts of a span. With longer ones it says only that the range was read.
+	maxEntries = 32      // of one queue and group
+	maxBytes   = 8 << 20 // of all
+	// Estimates of the memory of a queue and of an entry, besides their texts.
+	queueCost, entryCost = 192, 192
+	// maxText bounds the texts of an entry. With longer ones it says only that the range was read.
 	maxText = 2 << 10
 )
 
-// A Span is a range of offsets that a group has passed in one way.
-type Span struct {
-	From, To message.QueueOffset // To is not included
-	Consumer netip.AddrPort      // of a pull
+// An Entry says in which way a group has passed a range of offsets.
+type Entry struct {
+	base.Range[message.QueueOffset]
+	Consumer netip.AddrPort // of a pull
 	waitwire.Read
 }
 
-func (s *Span) texts() int { return len(s.Expression) + len(s.OwnTags) + len(s.ClientID) }
+func (e *Entry) texts() int { return len(e.Expression) + len(e.OwnTags) + len(e.ClientID) }
 
-// continues reports whether s can be merged into last.
-func (s *Span) continues(last *Span) bool {
-	return last.From <= s.From && s.From <= last.To && s.Kind == last.Kind && s.Consumer == last.Consumer &&
-		s.Expression == last.Expression && s.ExpressionType == last.ExpressionType
+// continues reports whether e can be merged into last.
+func (e *Entry) continues(last *Entry) bool {
+	return last.From <= e.From && e.From <= last.To && e.Kind == last.Kind && e.Consumer == last.Consumer &&
+		e.Expression == last.Expression && e.ExpressionType == last.ExpressionType
 }
 
-// History holds the spans of a broker. Its methods may be called concurrently.
+// History holds the entries of a broker. Its methods may be called concurrently.
 type History struct {
 	now func() int64
 	// identify returns the id and the tags of the member of a group at an address.
@@ -57,8 +58,8 @@ type History struct {
 
 type queue struct {
 	sync.Mutex
-	spans    []Span              // the oldest first
-	forgotTo message.QueueOffset // spans before this offset may have been dropped
+	entries  []Entry             // the oldest first
+	forgotTo message.QueueOffset // entries before this offset may have been dropped
 	bytes    int
 }
 
@@ -67,21 +68,21 @@ func New(now func() int64, identify func(q metadata.GroupQueue, consumer netip.A
 	return &History{now: now, identify: identify, since: now(), queues: make(map[metadata.GroupQueue]*queue)}
 }
 
-// Add records a span. Its ClientID and OwnTags are filled in here, and only for a new span.
-func (h *History) Add(key metadata.GroupQueue, s Span) {
-	if s.To <= s.From {
+// Add records an entry. Its ClientID and OwnTags are filled in here, and only for a new entry.
+func (h *History) Add(key metadata.GroupQueue, e Entry) {
+	if e.To <= e.From {
 		return
 	}
-	if len(s.Expression) > maxText {
-		s = Span{From: s.From, To: s.To, Read: waitwire.Read{Kind: waitwire.Unsure}}
+	if len(e.Expression) > maxText {
+		e = Entry{Range: e.Range, Read: waitwire.Read{Kind: waitwire.Unsure}}
 	}
-	if h.extend(key, &s) {
+	if h.extend(key, &e) {
 		return
 	}
-	if s.Consumer.IsValid() {
-		s.ClientID, s.OwnTags = h.identify(key, s.Consumer)
+	if e.Consumer.IsValid() {
+		e.ClientID, e.OwnTags = h.identify(key, e.Consumer)
 	}
-	s.Expression, s.ExpressionType = strings.Clone(s.Expression), strings.Clone(s.ExpressionType) // they may be parts of a request
+	e.Expression, e.ExpressionType = strings.Clone(e.Expression), strings.Clone(e.ExpressionType) // they may be parts of a request
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	q := h.queues[key]
@@ -90,13 +91,13 @@ func (h *History) Add(key metadata.GroupQueue, s Span) {
 		h.queues[metadata.GroupQueueOf(strings.Clone(key.Group), strings.Clone(key.Topic), key.ID)] = q
 		h.charge(q, queueCost+len(key.Group)+len(key.Topic))
 	}
-	if len(q.spans) == maxSpans {
-		q.forgotTo = max(q.forgotTo, q.spans[0].To)
-		h.charge(q, -spanCost-q.spans[0].texts())
-		q.spans = slices.Delete(q.spans, 0, 1)
+	if len(q.entries) == maxEntries {
+		q.forgotTo = max(q.forgotTo, q.entries[0].To)
+		h.charge(q, -entryCost-q.entries[0].texts())
+		q.entries = slices.Delete(q.entries, 0, 1)
 	}
-	q.spans = append(q.spans, s)
-	h.charge(q, spanCost+s.texts())
+	q.entries = append(q.entries, e)
+	h.charge(q, entryCost+e.texts())
 	for other, dropped := range h.queues { // in no particular order
 		if h.bytes <= maxBytes {
 			break
@@ -112,8 +113,8 @@ func (h *History) charge(q *queue, n int) {
 	h.bytes += n
 }
 
-// extend merges s into the last span of its queue, if it can.
-func (h *History) extend(key metadata.GroupQueue, s *Span) bool {
+// extend merges e into the last entry of its queue, if it can.
+func (h *History) extend(key metadata.GroupQueue, e *Entry) bool {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	q := h.queues[key]
@@ -122,11 +123,11 @@ func (h *History) extend(key metadata.GroupQueue, s *Span) bool {
 	}
 	q.Lock()
 	defer q.Unlock()
-	last := &q.spans[len(q.spans)-1]
-	if !s.continues(last) {
+	last := &q.entries[len(q.entries)-1]
+	if !e.continues(last) {
 		return false
 	}
-	last.To = max(last.To, s.To)
+	last.To = max(last.To, e.To)
 	return true
 }
 
@@ -144,9 +145,9 @@ func (h *History) Of(key metadata.GroupQueue, offset message.QueueOffset) waitwi
 	if offset < q.forgotTo {
 		known.CompleteSince = 0
 	}
-	for _, s := range slices.Backward(q.spans) {
-		if s.From <= offset && offset < s.To {
-			known.Events = append(known.Events, s.Read)
+	for _, e := range slices.Backward(q.entries) {
+		if e.From <= offset && offset < e.To {
+			known.Events = append(known.Events, e.Read)
 		}
 	}
 	return known

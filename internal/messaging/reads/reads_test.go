@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/message"
@@ -15,8 +16,8 @@ func newHistory() *History {
 	return New(func() int64 { now++; return now }, func(_ metadata.GroupQueue, a netip.AddrPort) (string, string) { return fmt.Sprint("c", a.Port()), "" })
 }
 
-func pull(from, to message.QueueOffset, port uint16, expression string) Span {
-	return Span{from, to, netip.AddrPortFrom(netip.IPv6Loopback(), port), waitwire.Read{Kind: waitwire.Pulled, Expression: expression}}
+func pull(from, to message.QueueOffset, port uint16, expression string) Entry {
+	return Entry{base.Range[message.QueueOffset]{From: from, To: to}, netip.AddrPortFrom(netip.IPv6Loopback(), port), waitwire.Read{Kind: waitwire.Pulled, Expression: expression}}
 }
 
 func want(t *testing.T, h *History, q metadata.GroupQueue, offset message.QueueOffset, want string) {
@@ -31,7 +32,7 @@ func want(t *testing.T, h *History, q metadata.GroupQueue, offset message.QueueO
 	}
 }
 
-func TestSpans(t *testing.T) {
+func TestEntries(t *testing.T) {
 	h, q := newHistory(), metadata.GroupQueueOf("G", "T", 0)
 	for i := range message.QueueOffset(1000) {
 		h.Add(q, pull(10+i, 11+i, 1, "a"))
@@ -53,7 +54,7 @@ func TestSpans(t *testing.T) {
 
 func TestWhatIsForgottenIsNotClaimed(t *testing.T) {
 	h, q := newHistory(), metadata.GroupQueueOf("G", "T", 0)
-	for i := range message.QueueOffset(maxSpans + 1) {
+	for i := range message.QueueOffset(maxEntries + 1) {
 		h.Add(q, pull(i, i+1, uint16(i), ""))
 	}
 	want(t, h, q, 0, "0")

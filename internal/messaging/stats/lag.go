@@ -108,7 +108,7 @@ func (m *LagMeter) Measure(group, topic string) (lags []QueueLag) {
 		at := max(message.QueueOffset(committed[id]), first)
 		pulled := min(max(at, message.QueueOffset(m.Counters.PulledUpTo(group, topic, id))), end)
 		if popped := m.Ops.Pops().InFlight(group, topic, id); popped.Count > 0 {
-			pulled, q.Given = max(at, popped.End), Backlog{int64(popped.Count), popped.First}
+			pulled, q.Given = max(at, popped.To), Backlog{int64(popped.Count), popped.From}
 		} else {
 			q.Given = m.between(topic, id, at, pulled, filter, byTag)
 		}

@@ -2,12 +2,18 @@
 // the archive. RocketMQ has no such requests.
 package archivewire
 
-// A Range is the offsets of a queue from one to before another.
-type Range struct {
-	QueueID int32  `json:"queueId"`
-	From    int64  `json:"from"`
-	To      int64  `json:"to"`
-	Why     string `json:"why,omitempty"`
+import "github.com/gantrymq/gantry/internal/base"
+
+// A Part is a range of offsets in one queue of a topic.
+type Part struct {
+	QueueID int32 `json:"queueId"`
+	base.Range[int64]
+	Why string `json:"why,omitempty"`
+}
+
+// PartOf returns the offsets of a queue from one to before another.
+func PartOf(queueID int32, from, to int64, why string) Part {
+	return Part{queueID, base.Range[int64]{From: from, To: to}, why}
 }
 
 // Restored is the response to 60301 GANTRY_RESTORE_TOPIC.
@@ -15,15 +21,15 @@ type Restored struct {
 	// DeletedTimestamp is the time of the deletion that is undone, or 0 if the topic exists.
 	DeletedTimestamp int64 `json:"deletedTimestamp,omitempty"`
 	// Back can be read again. Gaps had not been archived. Expired stay ended, because they are too old.
-	Back    []Range `json:"back"`
-	Gaps    []Range `json:"gaps"`
-	Expired []Range `json:"expired"`
+	Back    []Part `json:"back"`
+	Gaps    []Part `json:"gaps"`
+	Expired []Part `json:"expired"`
 }
 
-// Lacking is the response to 60302 GANTRY_GIVE_UP_ARCHIVE. A range without offsets stands for a
+// Lacking is the response to 60302 GANTRY_GIVE_UP_ARCHIVE. A part without offsets stands for a
 // missing object that has no messages.
 type Lacking struct {
-	Ranges []Range `json:"ranges"`
+	Ranges []Part `json:"ranges"`
 	// Complete is false while the broker has not looked at every segment. The next request goes on.
 	Complete bool `json:"complete"`
 }

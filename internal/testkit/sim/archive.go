@@ -31,7 +31,7 @@ func (n *nemesis) nameOwner() {
 }
 
 // lacking returns what the archive of a topic lacks, and gives it up unless dryRun is set.
-func (g *group) lacking(topic string, dryRun bool) (ranges []archivewire.Range) {
+func (g *group) lacking(topic string, dryRun bool) (ranges []archivewire.Part) {
 	req := remoting.ArchiveRequest{Topic: topic, DryRun: dryRun}
 	g.eventually(tools, func() error {
 		var l archivewire.Lacking
@@ -60,7 +60,7 @@ func (g *group) giveUpFor(e model.Excuse, topic string) {
 	}
 }
 
-func (g *group) excuse(e model.Excuse, topic string, ranges []archivewire.Range) {
+func (g *group) excuse(e model.Excuse, topic string, ranges []archivewire.Part) {
 	for _, r := range ranges {
 		g.ledger.GiveUp(e, topic, int(r.QueueID), r.From, r.To)
 	}
@@ -71,7 +71,7 @@ func (g *group) acceptLostKeys() {
 	if !g.hasLost || !g.works("compaction") || !g.plan.archives() {
 		return
 	}
-	if slices.ContainsFunc(g.lacking(keyedTopic.name, true), func(r archivewire.Range) bool { return strings.Contains(r.Why, archive.ErrOvertaken.Error()) }) {
+	if slices.ContainsFunc(g.lacking(keyedTopic.name, true), func(r archivewire.Part) bool { return strings.Contains(r.Why, archive.ErrOvertaken.Error()) }) {
 		g.ledger.ArchiveMayLack(keyedTopic.name, func(*model.Message) bool { return true })
 		g.giveUpFor(model.OvertakenKeys, keyedTopic.name)
 	}

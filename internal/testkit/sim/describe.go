@@ -20,8 +20,8 @@ func describeAll[T any](all []T, describe func(T) string) string {
 	return cmp.Or(strings.Join(namesOf(all, describe), ", "), "nothing")
 }
 
-func describeRanges(ranges []archivewire.Range) string {
-	return describeAll(ranges, func(r archivewire.Range) string {
+func describeRanges(ranges []archivewire.Part) string {
+	return describeAll(ranges, func(r archivewire.Part) string {
 		return fmt.Sprintf("the offsets from %d to before %d of queue %d", r.From, r.To, r.QueueID) + inBrackets(r.Why)
 	})
 }

@@ -128,7 +128,7 @@ func (c catalog) extentsNotIn(other catalog) (list []queueExtent) {
 		for _, id := range base.SortedKeys(t.Queues) {
 			for _, e := range t.Queues[id].Extents {
 				for _, rest := range e.without(named[e.Name]) {
-					list = append(list, queueExtent{rest, queueKey{name, t.IDs, id}, t.Compacts})
+					list = append(list, queueExtent{rest, queueKey{base.Queue{Topic: name, ID: id}, t.IDs}, t.Compacts})
 				}
 			}
 		}

@@ -47,8 +47,8 @@ type archiveUploader struct {
 
 // A queueKey names a queue in one state of its topic's archive.id.
 type queueKey struct {
-	topic, ids string
-	id         int32
+	base.Queue
+	ids string
 }
 
 // follow continues from head, the newest restore point. If another writer has added head, pruning may
@@ -163,7 +163,7 @@ type catalogUpdate struct {
 }
 
 func (d *catalogUpdate) queue(h archive.Holding, held archive.HeldQueue) catalogQueue {
-	key := queueKey{h.Topic, h.IDs, held.ID}
+	key := queueKey{base.Queue{Topic: h.Topic, ID: held.ID}, h.IDs}
 	inPoint := held.InLog
 	if d.pointStart > int64(d.logStart) {
 		inPoint += message.QueueOffset(sort.Search(int(held.LogEnd-held.InLog), func(i int) bool {
@@ -227,7 +227,7 @@ func (d *catalogUpdate) apply(r result, old []extent, compacts bool, end message
 			d.paused = make(map[queueKey]time.Time)
 		}
 		d.paused[r.queueKey] = time.Now().Add(uploadRetryDelay)
-		d.failures = append(d.failures, fmt.Errorf("topic %s, queue %d: %w", r.topic, r.id, r.err))
+		d.failures = append(d.failures, fmt.Errorf("topic %s, queue %d: %w", r.Topic, r.ID, r.err))
 		return old
 	case compacts:
 		return r.extents
@@ -240,7 +240,7 @@ func (d *catalogUpdate) apply(r result, old []extent, compacts bool, end message
 // position returns where the log has the first message of a range. After an error it is 0.
 func (s archiveSnapshot) position(q queueKey, of offsets) int64 {
 	for off := of.From; off < of.To; off++ {
-		if at, err := s.store.PhysicalOffsetOf(q.topic, q.id, off); !errors.Is(err, store.ErrNotFound) {
+		if at, err := s.store.PhysicalOffsetOf(q.Topic, q.ID, off); !errors.Is(err, store.ErrNotFound) {
 			return int64(at)
 		}
 	}
@@ -248,5 +248,5 @@ func (s archiveSnapshot) position(q queueKey, of offsets) int64 {
 }
 
 func (s archiveSnapshot) hasJavaLog(q queueKey) bool {
-	return hasEntries(s.store.Options().FS, filepath.Join(s.store.Dir(), javaCompactionDir, q.topic, fmt.Sprint(q.id)))
+	return hasEntries(s.store.Options().FS, filepath.Join(s.store.Dir(), javaCompactionDir, q.Topic, fmt.Sprint(q.ID)))
 }

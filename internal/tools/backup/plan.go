@@ -19,21 +19,21 @@ var ErrNotCovered = errors.New("the back-up does not cover that moment")
 type plan struct {
 	base  *Point // has the tables
 	time  int64  // of the restored moment
-	spans []span
+	parts []logPart
 	holes []string // the lost manifests in whose place an earlier one is used
 }
 
-// A span is a part of the log, and the restore point from which it is read.
-type span struct {
-	point    *Point
-	from, to int64
+// A logPart is a part of the log, and the restore point from which it is read.
+type logPart struct {
+	point *Point
+	base.Range[int64]
 }
 
 func planOf(c *Point) *plan {
-	return &plan{base: c, time: c.Moment(), spans: []span{{c, c.LogStart, c.LogEnd}}}
+	return &plan{base: c, time: c.Moment(), parts: []logPart{{c, base.Range[int64]{From: c.LogStart, To: c.LogEnd}}}}
 }
 
-func (p *plan) logEnd() int64 { return p.spans[len(p.spans)-1].to }
+func (p *plan) logEnd() int64 { return p.parts[len(p.parts)-1].To }
 
 func (b *Backup) plan(ctx context.Context, o RestoreOptions) (*plan, error) {
 	switch {
@@ -112,7 +112,7 @@ func (b *Backup) extend(ctx context.Context, p *plan, from int64, c *Point) (lat
 		to = c.LogEnd
 	}
 	if to > from {
-		p.spans = append(p.spans, span{c, from, to})
+		p.parts = append(p.parts, logPart{c, base.Range[int64]{From: from, To: to}})
 	}
 	return later, err
 }

@@ -145,7 +145,7 @@ type restore struct {
 }
 
 // shape returns that of the last restore point that is read. The first may be of a store without files.
-func (r *restore) shape() Shape { return r.plan.spans[len(r.plan.spans)-1].point.Shape }
+func (r *restore) shape() Shape { return r.plan.parts[len(r.plan.parts)-1].point.Shape }
 
 func (r *restore) files() logFiles {
 	return logFiles{r.fs, []string{filepath.Join(r.dir, logDir)}, r.shape().LogFileSize}

@@ -96,7 +96,7 @@ func (w *generationWriter) writeQueue(ctx context.Context, id int32) error {
 		return w.spoil() // a run that went on after the hole would not name it
 	}
 	for _, e := range within(extents, state.End, to) {
-		if err := w.salvageExtent(ctx, w.Tables, queueExtent{e, queueKey{w.generation.Topic, w.topic.IDs, id}, w.topic.Compacts}, take, lost); err != nil {
+		if err := w.salvageExtent(ctx, w.Tables, queueExtent{e, queueKey{base.Queue{Topic: w.generation.Topic, ID: id}, w.topic.IDs}, w.topic.Compacts}, take, lost); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/tools/repair"
@@ -159,7 +160,7 @@ func (b *Backup) logWithHoles(ctx context.Context, c *Point) *holedLog {
 	l := &holedLog{pointLog: &pointLog{point: c}}
 	l.read = func(p Piece) ([]byte, error) {
 		content, hole, err := b.readWithHole(ctx, c, p)
-		if hole.from < hole.to {
+		if hole.From < hole.To {
 			l.holes = append(l.holes, hole)
 		}
 		return content, err
@@ -168,7 +169,7 @@ func (b *Backup) logWithHoles(ctx context.Context, c *Point) *holedLog {
 }
 
 func (l *holedLog) hasHole(from, to int64) bool {
-	return slices.ContainsFunc(l.holes, func(h logHole) bool { return h.from < to && from < h.to })
+	return slices.ContainsFunc(l.holes, func(h logHole) bool { return h.From < to && from < h.To })
 }
 
 // readWithHole reads a block or a piece of c. The hole at its end is filled with zeros, and is empty as a rule.
@@ -177,6 +178,6 @@ func (b *Backup) readWithHole(ctx context.Context, c *Point, p Piece) ([]byte, l
 	if err != nil && !isDamage(err) {
 		return nil, logHole{}, err
 	}
-	hole := logHole{p.From + int64(len(content)), p.To, err}
-	return append(content, make([]byte, hole.to-hole.from)...), hole, nil
+	hole := logHole{base.Range[int64]{From: p.From + int64(len(content)), To: p.To}, err}
+	return append(content, make([]byte, hole.To-hole.From)...), hole, nil
 }

@@ -16,8 +16,8 @@ import (
 
 // A logHole is a range of the log that the back-up has lost. The restore writes zeros there.
 type logHole struct {
-	from, to int64
-	cause    error
+	base.Range[int64]
+	cause error
 }
 
 // writeLog writes the files of the commit log. It keeps the blocks that an interrupted run has written.
@@ -65,8 +65,8 @@ func (w *logFileWriter) fill(ctx context.Context) error {
 	if err := cmp.Or(w.file.Truncate(min(w.LogEnd-w.start, size)), w.file.Truncate(size)); err != nil {
 		return err
 	}
-	for _, s := range w.plan.spans {
-		pieces := s.point.pieces(max(s.from, w.start), min(s.to, w.start+size))
+	for _, s := range w.plan.parts {
+		pieces := s.point.pieces(max(s.From, w.start), min(s.To, w.start+size))
 		if err := base.Parallel(ctx, w.workers, len(pieces), func(_, i int) error { return w.writePiece(ctx, s, pieces[i]) }); err != nil {
 			return err
 		}
@@ -74,9 +74,9 @@ func (w *logFileWriter) fill(ctx context.Context) error {
 	return w.file.Sync()
 }
 
-// writePiece writes the part of a block or a piece that is in a span.
-func (w *logFileWriter) writePiece(ctx context.Context, s span, p Piece) error {
-	used := Piece{max(p.From, s.from), min(p.To, s.to), p.Frame}
+// writePiece writes the part of a block or a piece that is in s.
+func (w *logFileWriter) writePiece(ctx context.Context, s logPart, p Piece) error {
+	used := Piece{max(p.From, s.From), min(p.To, s.To), p.Frame}
 	defer w.progress(used.To - used.From)
 	if noted := w.journal.get(used); noted != "" && w.existed {
 		content := make([]byte, used.To-used.From)
@@ -88,7 +88,7 @@ func (w *logFileWriter) writePiece(ctx context.Context, s span, p Piece) error {
 	if err != nil {
 		return err
 	}
-	content, hole.from, hole.to = content[used.From-p.From:used.To-p.From], max(hole.from, used.From), used.To
+	content, hole.From, hole.To = content[used.From-p.From:used.To-p.From], max(hole.From, used.From), used.To
 	data := content
 	if !w.existed {
 		data = content[:logwalk.TrimZeros(content)]
@@ -96,7 +96,7 @@ func (w *logFileWriter) writePiece(ctx context.Context, s span, p Piece) error {
 	if _, err := w.file.WriteAt(data, used.From-w.start); err != nil {
 		return err
 	}
-	if hole.from >= hole.to {
+	if hole.From >= hole.To {
 		return w.journal.note(used, journalChecksum(content))
 	}
 	w.mu.Lock()
@@ -111,12 +111,12 @@ func journalChecksum(content []byte) string {
 
 // nameLogHoles names each run of adjacent holes once.
 func (r *restore) nameLogHoles() {
-	base.SortFunc(r.logHoles, func(a, b logHole) int { return cmp.Compare(a.from, b.from) })
+	base.SortFunc(r.logHoles, func(a, b logHole) int { return cmp.Compare(a.From, b.From) })
 	for i := 0; i < len(r.logHoles); {
 		h := r.logHoles[i]
-		for i++; i < len(r.logHoles) && r.logHoles[i].from == h.to; i++ {
-			h.to = r.logHoles[i].to
+		for i++; i < len(r.logHoles) && r.logHoles[i].From == h.To; i++ {
+			h.To = r.logHoles[i].To
 		}
-		r.noteHole(fmt.Sprintf("the messages in the commit log from position %d to %d are lost: %v", h.from, h.to, h.cause))
+		r.noteHole(fmt.Sprintf("the messages in the commit log from position %d to %d are lost: %v", h.From, h.To, h.cause))
 	}
 }

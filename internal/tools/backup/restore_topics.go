@@ -35,10 +35,10 @@ type laterTopics struct {
 
 // followTopics adapts the tables to the records that are later than they.
 func (r *restore) followTopics(ctx context.Context) error {
-	if len(r.plan.spans) == 1 {
+	if len(r.plan.parts) == 1 {
 		return nil
 	}
-	later := r.plan.spans[len(r.plan.spans)-1].point
+	later := r.plan.parts[len(r.plan.parts)-1].point
 	var theirs removals.Content
 	if err := r.parseTable(ctx, later, statefile.Removals.Name, &theirs); err != nil {
 		return err

@@ -130,9 +130,9 @@ func (b *Backup) salvageExtent(ctx context.Context, c *Point, e queueExtent, tak
 // replacements returns the extents of a later restore point that have a gap of the extent e of c.
 // A compaction queue has none: in a later state it may lack the value that a key had at c.
 func replacements(c *Point, e queueExtent, gap offsets, later *Point, cat catalog) []extent {
-	t := cat.Topics[e.topic]
+	t := cat.Topics[e.Topic]
 	if later.Since != c.Since || e.compacts || t.Compacts || !(catalogTopic{IDs: e.ids}).precedes(t.IDs) {
 		return nil
 	}
-	return slices.DeleteFunc(within(t.Queues[e.id].Extents, gap.From, gap.To), func(other extent) bool { return other.Name == e.Name })
+	return slices.DeleteFunc(within(t.Queues[e.ID].Extents, gap.From, gap.To), func(other extent) bool { return other.Name == e.Name })
 }

@@ -111,7 +111,7 @@ func (j *job) takeResults(n int) (byQueue map[queueKey][]result, finished bool) 
 
 // uploadGaps uploads what an ordinary queue lacks. It goes on after damage in the archive, and then returns that.
 func (j *job) uploadGaps(ctx context.Context, t task) error {
-	src, err := t.lineage.Open(ctx, t.id)
+	src, err := t.lineage.Open(ctx, t.ID)
 	if err != nil {
 		return err
 	}
@@ -135,17 +135,17 @@ func (j *job) uploadGaps(ctx context.Context, t task) error {
 // A mix of two states could lack a key, or have a deleted one.
 func (j *job) uploadWhole(ctx context.Context, t task) error {
 	for range readAttempts {
-		before, err := t.lineage.Listing(ctx, t.id)
+		before, err := t.lineage.Listing(ctx, t.ID)
 		if err != nil {
 			return err
 		}
 		var extents []extent
-		src, failure := t.lineage.Open(ctx, t.id)
+		src, failure := t.lineage.Open(ctx, t.ID)
 		if failure == nil {
 			w := extentWriter{job: j, from: src.First, closed: func(s extent) { extents = append(extents, s) }}
 			failure = w.write(ctx, src, src.End, func(g archive.Gap) error { return g.Err })
 		}
-		after, err := t.lineage.Listing(ctx, t.id)
+		after, err := t.lineage.Listing(ctx, t.ID)
 		if err != nil {
 			return err
 		}

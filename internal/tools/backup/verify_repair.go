@@ -270,7 +270,7 @@ func (v *verifier) awaitReplacement(c *Point, e queueExtent, gap offsets) error 
 	if len(catalogQueue{Extents: replacements(c, e, gap, head.Point, head.catalog)}.gaps(gap.From, gap.To)) == 0 {
 		return nil
 	}
-	hasEnded := head.catalog.Topics[e.topic].Queues[e.id].First > gap.From
+	hasEnded := head.catalog.Topics[e.Topic].Queues[e.ID].First > gap.From
 	if (e.compacts || hasEnded) && !head.has(part{Frame: Frame{Object: e.Name}, offsets: gap}) {
 		return errNoSource
 	}

@@ -9,6 +9,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/message"
 )
@@ -19,18 +20,18 @@ const (
 	maxArchiveSpan   = 4 << 20
 )
 
-// An ArchiveRange is a range of offsets in a queue of an archive.
-type ArchiveRange struct {
+// An ArchivePart is a range of offsets in a queue of an archive.
+type ArchivePart struct {
 	Generation *archive.Surveyed
 	Queue      *archive.Extent
-	From, To   message.QueueOffset
+	base.Range[message.QueueOffset]
 }
 
 // WholeGenerations returns all that the generations have.
-func WholeGenerations(generations []*archive.Surveyed) (ranges []ArchiveRange) {
+func WholeGenerations(generations []*archive.Surveyed) (ranges []ArchivePart) {
 	for _, g := range generations {
 		for _, q := range g.Queues {
-			ranges = append(ranges, ArchiveRange{g, q, q.From(), q.End})
+			ranges = append(ranges, ArchivePart{g, q, base.Range[message.QueueOffset]{From: q.From(), To: q.End}})
 		}
 	}
 	return ranges
@@ -38,7 +39,7 @@ func WholeGenerations(generations []*archive.Surveyed) (ranges []ArchiveRange) {
 
 // JoinedGenerations returns what a broker serves of these generations of one topic, which are
 // given newest first. Each offset comes from one of them.
-func JoinedGenerations(generations []*archive.Surveyed) (ranges []ArchiveRange) {
+func JoinedGenerations(generations []*archive.Surveyed) (ranges []ArchivePart) {
 	histories := make(map[int32]archive.History)
 	all := WholeGenerations(generations)
 	for _, r := range slices.Backward(all) {
@@ -47,7 +48,7 @@ func JoinedGenerations(generations []*archive.Surveyed) (ranges []ArchiveRange) 
 	for _, r := range all {
 		for _, p := range histories[r.Queue.ID] {
 			if p.Queue == r.Queue.Queue {
-				ranges = append(ranges, ArchiveRange{r.Generation, r.Queue, p.From, p.To})
+				ranges = append(ranges, ArchivePart{r.Generation, r.Queue, base.Range[message.QueueOffset]{From: p.From, To: p.To}})
 			}
 		}
 	}
@@ -58,13 +59,13 @@ func JoinedGenerations(generations []*archive.Surveyed) (ranges []ArchiveRange) 
 type ArchiveScan struct {
 	Filter   Filter
 	Take     func(*message.View) error
-	Damage   func(ArchiveRange, error) // offsets that are skipped
-	Progress func(done, total int64)   // in offsets
+	Damage   func(ArchivePart, error) // offsets that are skipped
+	Progress func(done, total int64)  // in offsets
 }
 
 // ScanArchive passes the messages that fit a filter to o.Take. It merges the queues by store time
 // and position, which is the order of the log that they came from.
-func ScanArchive(ctx context.Context, ranges []ArchiveRange, o ArchiveScan) (res ScanResult, err error) {
+func ScanArchive(ctx context.Context, ranges []ArchivePart, o ArchiveScan) (res ScanResult, err error) {
 	var done, total int64
 	var next archiveCursors
 	span := min(archiveReadAhead/int64(max(len(ranges), 1)), maxArchiveSpan)
@@ -74,7 +75,7 @@ func ScanArchive(ctx context.Context, ranges []ArchiveRange, o ArchiveScan) (res
 		var stop func()
 		c.pull, stop = iter.Pull(c.read(ctx, r, span, &o.Filter, func(g archive.Gap) error {
 			res.Damaged++
-			o.Damage(ArchiveRange{r.Generation, r.Queue, g.From, g.To}, g.Err)
+			o.Damage(ArchivePart{r.Generation, r.Queue, base.Range[message.QueueOffset]{From: g.From, To: g.To}}, g.Err)
 			return nil
 		}))
 		defer stop()
@@ -121,7 +122,7 @@ func (c *archiveCursor) advance() bool {
 }
 
 // read moves the cursor through the range, and yields at each record.
-func (c *archiveCursor) read(ctx context.Context, r ArchiveRange, span int64, f *Filter, gap func(archive.Gap) error) iter.Seq[struct{}] {
+func (c *archiveCursor) read(ctx context.Context, r ArchivePart, span int64, f *Filter, gap func(archive.Gap) error) iter.Seq[struct{}] {
 	return func(yield func(struct{}) bool) {
 		before := r.From
 		c.err = r.Queue.Read(ctx, archive.Reading{

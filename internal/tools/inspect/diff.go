@@ -265,8 +265,8 @@ func (s *Store) itemAround(ctx context.Context, phy int64) (what string, blank b
 
 // RangeSum is the checksum of a range of the log.
 type RangeSum struct {
-	From, To int64
-	CRC      uint32 // CRC-32 (IEEE)
+	base.Range[int64]
+	CRC uint32 // CRC-32 (IEEE)
 }
 
 // sumRange is the length of the ranges of Sums.
@@ -300,7 +300,7 @@ func (s *Store) Sums(ctx context.Context, report func(RangeSum) error) error {
 		if r.bad != nil {
 			return r.bad
 		}
-		if err := report(RangeSum{from, to, crc}); err != nil {
+		if err := report(RangeSum{base.Range[int64]{From: from, To: to}, crc}); err != nil {
 			return err
 		}
 		from = to

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -52,14 +53,14 @@ func (r *repairer) reclaim(q queueName, u derive.Unit) error {
 		return nil
 	}
 	v, _, err := r.log.ReadRecord(u.Physical, nil, message.CheckOptions{})
-	if err != nil || v.Size != u.Size || len(v.TopicBytes()) != len(q.topic) || !v.SysFlag.Queued() || isPlaceholder(&v) || v.HasLightQueues() {
+	if err != nil || v.Size != u.Size || len(v.TopicBytes()) != len(q.Topic) || !v.SysFlag.Queued() || isPlaceholder(&v) || v.HasLightQueues() {
 		return nil
 	}
-	stated, off := queueName{q.kind, v.Topic(), v.QueueID}, derive.UnitOf(&v, r.delays, r.isBatch).Base
+	stated, off := nameOf(q.kind, v.Topic(), v.QueueID), derive.UnitOf(&v, r.delays, r.isBatch).Base
 	if stated == q || r.old[stated].has(off, u.Physical) {
 		return nil
 	}
-	return r.correct(q, u, fmt.Sprintf("the record said %s/%d offset %d", stated.topic, stated.id, off))
+	return r.correct(q, u, fmt.Sprintf("the record said %s/%d offset %d", stated.Topic, stated.ID, off))
 }
 
 // correct writes q and the offset of u into u's record in the new log. The topic
@@ -73,8 +74,8 @@ func (r *repairer) correct(q queueName, u derive.Unit, reason string) error {
 	if v.SysFlag&message.InnerBatch == 0 {
 		message.Patch(rec, u.Base, u.Physical, v.StoreTimestamp)
 	}
-	binary.BigEndian.PutUint32(rec[posQueueID:], uint32(q.id))
-	copy(v.TopicBytes(), q.topic)
+	binary.BigEndian.PutUint32(rec[posQueueID:], uint32(q.ID))
+	copy(v.TopicBytes(), q.Topic)
 	if v.HasPropertyCRC() {
 		message.SealCRC(rec)
 	}
@@ -96,9 +97,9 @@ func (r *repairer) coverDropped(ctx context.Context, dropped []derive.Unit) erro
 		if r.isLost(u) {
 			continue // several queues have refused the record
 		}
-		d := damagedRange{from: int64(u.Physical), to: int64(u.End()), time: u.StoreTime}
+		d := damagedRange{Range: base.Range[int64]{From: int64(u.Physical), To: int64(u.End())}, time: u.StoreTime}
 		r.ranges = slices.Insert(r.ranges, r.rangeFrom(u.Physical), d)
-		f := r.fileOf(d.from)
+		f := r.fileOf(d.From)
 		if src := r.open(f.path); src != nil {
 			err := r.quarantine(ctx, f, src, d)
 			if src.Close(); err != nil {
@@ -106,13 +107,13 @@ func (r *repairer) coverDropped(ctx context.Context, dropped []derive.Unit) erro
 			}
 		}
 		err := r.out.write(f.rel, r.fileSize, func(out vfs.File) error {
-			return cmp.Or(clearRange(ctx, out, d.from-f.start, d.to-f.start), r.cover(out, d.from, d.to, d.time))
+			return cmp.Or(clearRange(ctx, out, d.From-f.start, d.To-f.start), r.cover(out, d.From, d.To, d.time))
 		})
 		if err != nil {
 			return err
 		}
-		e := f.event("misplaced", d.from, d.to, "the record contradicts the other records of its queue: some field of its head is damaged")
-		e.EventMessage = r.remains(d.from)
+		e := f.event("misplaced", d.From, d.To, "the record contradicts the other records of its queue: some field of its head is damaged")
+		e.EventMessage = r.remains(d.From)
 		r.sum.Misplaced++
 		r.note(e)
 	}

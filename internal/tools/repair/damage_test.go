@@ -215,7 +215,7 @@ func (d *damager) predict(policy store.DamagePolicy) Prediction {
 		if q.Batch {
 			kind = consumequeue.Batch
 		}
-		ends[queueName{kind, q.Topic, q.QueueID}] = int64(q.MaxOffset)
+		ends[nameOf(kind, q.Topic, q.QueueID)] = int64(q.MaxOffset)
 	}
 	d.must(s.Close())
 	// All files, not only those that may have been touched.

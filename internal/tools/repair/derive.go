@@ -148,7 +148,7 @@ func (d *derivation) state(topic string, id int32, batch bool) (*queueState, err
 	if q != nil || d.topic != "" && topic != d.topic || consumequeue.CheckTopic(topic) != nil {
 		return q, nil
 	}
-	name := queueName{consumequeue.Simple, topic, id}
+	name := nameOf(consumequeue.Simple, topic, id)
 	if batch {
 		name.kind = consumequeue.Batch
 	}

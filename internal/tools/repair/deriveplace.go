@@ -34,7 +34,7 @@ func (d *derivation) putOwn(v *message.View, u derive.Unit) (err error) {
 		}
 	}
 	if q == nil {
-		d.drop(queueName{topic: v.Topic(), id: v.QueueID}, u)
+		d.drop(nameOf(consumequeue.Simple, v.Topic(), v.QueueID), u)
 		return nil
 	}
 	if q.held == nil && u.Base == max(q.end, 0) {
@@ -265,7 +265,7 @@ func (q *queueState) carry(from, to message.QueueOffset) error {
 // such unit of a batch queue. rest gets the slot behind them in each simple queue.
 func (d *derivation) carryExpired(ctx context.Context, rest func(*queueState, message.QueueOffset)) error {
 	for _, n := range d.oldNames {
-		q, err := d.state(n.topic, n.id, n.kind == consumequeue.Batch && d.isBatch(n.topic))
+		q, err := d.state(n.Topic, n.ID, n.kind == consumequeue.Batch && d.isBatch(n.Topic))
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}

@@ -44,7 +44,7 @@ func NewDeriver(ctx context.Context, o DeriverOptions) (*Deriver, error) {
 		s.old, s.oldNames = nil, nil
 	}
 	d := &derivation{job: j, shape: s, logMin: o.LogMin, logFileSize: o.LogFileSize, end: o.LogMin}
-	d.drop = func(q queueName, u derive.Unit) { o.Misplaced(q.topic, q.id, u) }
+	d.drop = func(q queueName, u derive.Unit) { o.Misplaced(q.Topic, q.ID, u) }
 	if err := d.begin(ctx, o.Out, true, !o.Store.NoIndex); err != nil {
 		d.discard()
 		return nil, err

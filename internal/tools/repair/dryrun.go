@@ -119,7 +119,7 @@ func predict(ctx context.Context, dir string, o store.Options) (p Prediction, er
 		if q.Batch {
 			kind = consumequeue.Batch
 		}
-		ends[queueName{kind, q.Topic, q.QueueID}] = int64(q.MaxOffset)
+		ends[nameOf(kind, q.Topic, q.QueueID)] = int64(q.MaxOffset)
 	}
 	if err := s.Close(); err != nil {
 		return p, err
@@ -258,10 +258,10 @@ func (c *comparison) queueFile(rel, name string, kind consumequeue.Kind) error {
 	if _, ok := mappedfile.ParseFileName(parts[3]); !ok || err != nil {
 		return nil
 	}
-	n := queueName{kind, parts[1], int32(id)}
+	n := nameOf(kind, parts[1], int32(id))
 	q := c.queues[n]
 	if q == nil {
-		q = &QueueChange{Topic: n.topic, QueueID: n.id}
+		q = &QueueChange{Topic: n.Topic, QueueID: n.ID}
 		c.queues[n] = q
 	}
 	files := [2]*logwalk.File{{}, {}} // a missing file reads as zeros

@@ -97,7 +97,7 @@ func clearRange(ctx context.Context, f vfs.File, from, to int64) error {
 // does not fit into room bytes. It leaves either none of them or enough for a
 // filler.
 func placeholder(q queueName, u derive.Unit, room int64) []byte {
-	m := message.Message{Topic: q.topic, QueueID: q.id, Flag: fillerFlag, BornTimestamp: u.StoreTime}
+	m := message.Message{Topic: q.Topic, QueueID: q.ID, Flag: fillerFlag, BornTimestamp: u.StoreTime}
 	var batch message.Properties
 	if u.Count > 1 {
 		m.SysFlag = message.InnerBatch | message.NeedUnwrap

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -61,7 +62,7 @@ func TestPlaceholders(t *testing.T) {
 		for _, count := range []int16{1, 3} {
 			fits := false
 			for room := int64(80); room < 900; room++ {
-				rec := placeholder(queueName{topic: topic, id: 3}, derive.Unit{Base: 77, Count: count, Physical: 5000, StoreTime: 1_700_000_000_000}, room)
+				rec := placeholder(nameOf(consumequeue.Simple, topic, 3), derive.Unit{Base: 77, Count: count, Physical: 5000, StoreTime: 1_700_000_000_000}, room)
 				if rec == nil {
 					if fits {
 						t.Fatalf("%s: %d bytes are not enough, less were", topic, room)
@@ -109,7 +110,7 @@ func TestClearRange(t *testing.T) {
 	if err := writeFillers(f, 0, 0, 1000, 5, fillerTopic); err != nil {
 		t.Fatal(err)
 	}
-	rec := placeholder(queueName{topic: "T"}, derive.Unit{Count: 2, Physical: 1000}, 400)
+	rec := placeholder(nameOf(consumequeue.Simple, "T", 0), derive.Unit{Count: 2, Physical: 1000}, 400)
 	if _, err := f.WriteAt(rec, 1000); err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package repair
 import (
 	"cmp"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/message"
@@ -11,22 +12,25 @@ import (
 // queueDirs are the folders of queues, by kind.
 var queueDirs = [2]string{consumequeue.Simple: derive.QueueDir, consumequeue.Batch: derive.BatchQueueDir}
 
-// queueName identifies a queue.
+// A queueName is a queue with its kind, which says in which directory it is.
 type queueName struct {
-	kind  consumequeue.Kind
-	topic string
-	id    int32
+	kind consumequeue.Kind
+	base.Queue
+}
+
+func nameOf(kind consumequeue.Kind, topic string, id int32) queueName {
+	return queueName{kind, base.Queue{Topic: topic, ID: id}}
 }
 
 // compareNames orders queues by kind, topic and id.
 func compareNames(a, b queueName) int {
-	return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id))
+	return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.ID, b.ID))
 }
 
 // message returns the subject of an event about count offsets of the queue. count
 // is 0 for a single record.
 func (n queueName) message(from, count message.QueueOffset) *EventMessage {
-	return &EventMessage{Topic: n.topic, QueueID: n.id, QueueOffset: int64(from), Count: int64(count)}
+	return &EventMessage{Topic: n.Topic, QueueID: n.ID, QueueOffset: int64(from), Count: int64(count)}
 }
 
 // oldQueue is a consume queue of the source, sound or not. Only the old queues

@@ -27,10 +27,10 @@ const maxRanges = 2_000_000
 // damagedRange is a part of the log without a valid record. It ends at a valid
 // record or at the end of its file.
 type damagedRange struct {
-	from, to int64 // positions in the log
-	time     int64 // store time of the record before it, ms; 0: unknown
-	loose    int64 // end of its placeholders for messages of unknown position
-	reason   string
+	base.Range[int64]       // positions in the log
+	time              int64 // store time of the record before it, ms; 0: unknown
+	loose             int64 // end of its placeholders for messages of unknown position
+	reason            string
 }
 
 // walked is the result of copying one log file. Positions are in the log.
@@ -90,7 +90,7 @@ func (r *repairer) copyLogFile(ctx context.Context, f *logFile, dst vfs.File, pr
 	if err := f.walk(ctx, src, dst, r.fileSize, progress); err != nil {
 		return err
 	}
-	return r.quarantine(ctx, f, src, append(f.ranges, damagedRange{from: f.end, to: f.dataEnd})...)
+	return r.quarantine(ctx, f, src, append(f.ranges, damagedRange{Range: base.Range[int64]{From: f.end, To: f.dataEnd}})...)
 }
 
 // walk copies the valid records of src to the same places in dst, and fills in
@@ -120,7 +120,7 @@ func (f *logFile) walk(ctx context.Context, src *logwalk.File, dst io.WriterAt, 
 			f.staleBefore = w.History.StaleBefore
 			_, err = out.Write(f.take(&w.View, it.Reason == nil))
 		case logwalk.Damage:
-			f.ranges = append(f.ranges, damagedRange{from: it.From, to: it.To, time: f.lastTime, reason: it.Why()})
+			f.ranges = append(f.ranges, damagedRange{Range: base.Range[int64]{From: it.From, To: it.To}, time: f.lastTime, reason: it.Why()})
 			err = out.Flush()
 			out.Reset(io.NewOffsetWriter(sparse{dst}, it.To-f.start))
 		case logwalk.Blank:
@@ -184,7 +184,7 @@ func (w *walked) take(v *message.View, sealed bool) []byte {
 func (r *repairer) quarantine(ctx context.Context, f *logFile, src *logwalk.File, ranges ...damagedRange) (err error) {
 	kept := &outFile{dir: r.out, rel: quarantineDir + "/" + mappedfile.FileName(f.start) + ".damaged"}
 	for _, d := range ranges {
-		if err = copyRange(ctx, kept, src, d.from-f.start, d.to-f.start); err != nil {
+		if err = copyRange(ctx, kept, src, d.From-f.start, d.To-f.start); err != nil {
 			break
 		}
 	}
@@ -200,7 +200,7 @@ func (r *repairer) quarantine(ctx context.Context, f *logFile, src *logwalk.File
 func (r *repairer) lastLive() int {
 	last, staleBefore := -1, int64(0)
 	for i, f := range r.files {
-		ledInto := last >= 0 && r.files[last].end == f.start && (len(f.ranges) == 0 || f.ranges[0].from > f.start)
+		ledInto := last >= 0 && r.files[last].end == f.start && (len(f.ranges) == 0 || f.ranges[0].From > f.start)
 		switch {
 		case f.records > 0 && (ledInto || f.timesFall || f.newest >= staleBefore):
 			last, staleBefore = i, f.staleBefore
@@ -226,7 +226,7 @@ func (r *repairer) joinLog() error {
 	}
 	for i, f := range r.files[:last+1] {
 		if fileEnd := f.start + r.fileSize; i < last && f.end < fileEnd {
-			f.ranges = append(f.ranges, damagedRange{from: f.end, to: fileEnd, time: f.lastTime, reason: cmp.Or(f.reason, "zeros up to the end of the file")})
+			f.ranges = append(f.ranges, damagedRange{Range: base.Range[int64]{From: f.end, To: fileEnd}, time: f.lastTime, reason: cmp.Or(f.reason, "zeros up to the end of the file")})
 		} else if f.dataEnd > f.end {
 			r.sum.TailBytes += f.dataEnd - f.end
 			r.noteTail(f, f.end, f.dataEnd, f.reason)
@@ -266,13 +266,13 @@ func (r *repairer) coverFile(f *logFile, time int64) error {
 	}
 	return r.out.write(f.rel, r.fileSize, func(out vfs.File) error {
 		for _, d := range f.ranges {
-			e := f.event("damage", d.from, d.to, cmp.Or(d.reason, "zeros: pages that never reached the disk"))
-			e.EventMessage = r.remains(d.from)
+			e := f.event("damage", d.From, d.To, cmp.Or(d.reason, "zeros: pages that never reached the disk"))
+			e.EventMessage = r.remains(d.From)
 			r.note(e)
 			r.sum.DamagedBytes += e.Length
 			d.time, d.reason = cmp.Or(d.time, time), ""
 			r.ranges = append(r.ranges, d)
-			if err := r.cover(out, d.from, d.to, d.time); err != nil {
+			if err := r.cover(out, d.From, d.To, d.time); err != nil {
 				return fmt.Errorf("cover the damage in %s: %w", f.rel, err)
 			}
 		}
@@ -294,11 +294,11 @@ func (r *repairer) cover(out vfs.File, from, to, time int64) error {
 
 // rangeFrom returns the index of the first damaged range that ends behind pos.
 func (r *repairer) rangeFrom(pos message.PhysicalOffset) int {
-	return sort.Search(len(r.ranges), func(i int) bool { return r.ranges[i].to > int64(pos) })
+	return sort.Search(len(r.ranges), func(i int) bool { return r.ranges[i].To > int64(pos) })
 }
 
 // isLost reports whether a unit points into a damaged range.
 func (r *repairer) isLost(u derive.Unit) bool {
 	i := r.rangeFrom(u.Physical)
-	return u.Valid() && i < len(r.ranges) && r.ranges[i].from <= int64(u.Physical)
+	return u.Valid() && i < len(r.ranges) && r.ranges[i].From <= int64(u.Physical)
 }

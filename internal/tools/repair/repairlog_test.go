@@ -49,11 +49,11 @@ func FuzzLogWalk(f *testing.F) {
 		}
 		last := int64(0)
 		for _, d := range r.ranges {
-			if d.from < last || d.to-d.from < minFiller || d.to > r.end {
+			if d.From < last || d.To-d.From < minFiller || d.To > r.end {
 				t.Fatalf("range %+v behind %d, end %d", d, last, r.end)
 			}
-			last = d.to
-			if err := writeFillers(got, 0, d.from, d.to, d.time, fillerTopic); err != nil {
+			last = d.To
+			if err := writeFillers(got, 0, d.From, d.To, d.time, fillerTopic); err != nil {
 				t.Fatal(err)
 			}
 		}

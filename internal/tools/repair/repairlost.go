@@ -104,7 +104,7 @@ func (l *losses) before(q *queueState) {
 func (l *losses) behind(q *queueState, from message.QueueOffset) {
 	to := q.old.skip(from, l.isLost)
 	otherwise := "gap"
-	if interpreted(q.topic) {
+	if interpreted(q.Topic) {
 		otherwise = "nothing" // these offsets will be reused
 	}
 	for slot := from; slot < to; slot++ {
@@ -117,10 +117,10 @@ func (l *losses) behind(q *queueState, from message.QueueOffset) {
 // placeholder in either mode. otherwise is what its offset becomes without one.
 func (l *losses) known(q *queueState, u derive.Unit, always bool, otherwise string) {
 	p := lostPlace{Unit: u, q: q}
-	if l.lost == LostGap && !always || interpreted(q.topic) {
+	if l.lost == LostGap && !always || interpreted(q.Topic) {
 		l.report(&p, otherwise)
 	}
-	if !p.reported || q.topic == message.HalfTopic { // a commit record points at the half message
+	if !p.reported || q.Topic == message.HalfTopic { // a commit record points at the half message
 		l.places = append(l.places, p)
 	}
 }
@@ -128,7 +128,7 @@ func (l *losses) known(q *queueState, u derive.Unit, always bool, otherwise stri
 // unknown handles missing offsets [from, to) without old units. Their messages
 // lay between the positions lo and hi.
 func (l *losses) unknown(q *queueState, from, to message.QueueOffset, lo, hi message.PhysicalOffset) {
-	placeable := l.lost == LostPlaceholder && !interpreted(q.topic) && q.kind == consumequeue.Simple
+	placeable := l.lost == LostPlaceholder && !interpreted(q.Topic) && q.kind == consumequeue.Simple
 	if from < to && !(placeable && l.findRoom(q, from, to, lo, hi)) {
 		l.note(Event{Type: "lost", CommitLogOffset: -1, Became: q.withoutRecord(from), EventMessage: q.message(from, to-from)})
 	}
@@ -151,10 +151,10 @@ func (l *losses) findRoom(q *queueState, from, to message.QueueOffset, lo, hi me
 		return false
 	}
 	var found []lostPlace
-	for i := l.rangeFrom(lo); i < len(l.ranges) && l.ranges[i].from < int64(hi); i++ {
+	for i := l.rangeFrom(lo); i < len(l.ranges) && l.ranges[i].From < int64(hi); i++ {
 		d := &l.ranges[i]
-		u.Physical = max(lo, message.PhysicalOffset(max(d.from, d.loose)))
-		for u.Base < to && u.End()+minFiller <= min(hi, message.PhysicalOffset(d.to)) {
+		u.Physical = max(lo, message.PhysicalOffset(max(d.From, d.loose)))
+		for u.Base < to && u.End()+minFiller <= min(hi, message.PhysicalOffset(d.To)) {
 			found = append(found, lostPlace{Unit: u, q: q, loose: true})
 			u.Base, u.Physical = u.Next(), u.End()
 		}
@@ -227,10 +227,10 @@ func (l *losses) write(ctx context.Context) error {
 	base.SortStableFunc(l.places, func(a, b lostPlace) int { return cmp.Compare(a.Physical, b.Physical) })
 	for rest := l.places; len(rest) > 0; {
 		d := l.ranges[l.rangeFrom(rest[0].Physical)]
-		n := sort.Search(len(rest), func(i int) bool { return int64(rest[i].Physical) >= d.to })
-		f := l.fileOf(d.from)
+		n := sort.Search(len(rest), func(i int) bool { return int64(rest[i].Physical) >= d.To })
+		f := l.fileOf(d.From)
 		err := l.out.write(f.rel, l.fileSize, func(out vfs.File) error {
-			if err := clearRange(ctx, out, d.from-f.start, d.to-f.start); err != nil {
+			if err := clearRange(ctx, out, d.From-f.start, d.To-f.start); err != nil {
 				return err
 			}
 			return l.writeRange(out, f.start, d, rest[:n])
@@ -245,8 +245,8 @@ func (l *losses) write(ctx context.Context) error {
 
 // writeRange fills one zeroed range of the file that begins at start.
 func (l *losses) writeRange(out vfs.File, start int64, d damagedRange, places []lostPlace) error {
-	pos, limit := d.from, d.to
-	endsFile := d.to == start+l.fileSize
+	pos, limit := d.From, d.To
+	endsFile := d.To == start+l.fileSize
 	if endsFile {
 		limit -= message.BlankSize
 	}
@@ -280,14 +280,14 @@ func (l *losses) writeRange(out vfs.File, start int64, d damagedRange, places []
 		}
 		pos = at + size
 	}
-	return l.cover(out, pos, d.to, d.time)
+	return l.cover(out, pos, d.To, d.time)
 }
 
 // writeOne writes the record of one lost message and returns its size, or 0 if it
 // needs more than room bytes or its queue refuses it.
 func (l *losses) writeOne(out vfs.File, start int64, p *lostPlace, room int64) (int64, error) {
 	at := int64(p.Physical)
-	if p.q.topic == message.HalfTopic { // it becomes a filler of that topic, without a unit
+	if p.q.Topic == message.HalfTopic { // it becomes a filler of that topic, without a unit
 		if room < minFiller+int64(len(message.HalfTopic)) || room > maxFiller {
 			return 0, nil
 		}

@@ -52,7 +52,7 @@ func (j *job) readShape(ctx context.Context, log *commitlog.Log) (s *shape, err 
 	for kind, dir := range queueDirs {
 		for _, q := range consumequeue.ListRaw(filepath.Join(j.dir, dir), consumequeue.Kind(kind), list) {
 			if len(q.Files) > 0 {
-				s.old[queueName{q.Kind, q.Topic, q.ID}] = &oldQueue{q, &s.reader}
+				s.old[nameOf(q.Kind, q.Topic, q.ID)] = &oldQueue{q, &s.reader}
 				s.light = s.light || message.IsLight(q.Topic)
 				files[dir] = append(files[dir], q.Files)
 			}
