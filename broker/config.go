@@ -196,7 +196,7 @@ func (c Config) withDefaults() Config {
 			c.TransactionCheckInterval = cmp.Or(c.TransactionCheckInterval, d.TransactionCheckInterval)
 			return c
 		}
-		// Earlier releases started such a literal; it keeps its address.
+		// A literal that names its broker keeps its address, also if that is zero.
 		d.BindAddress, d.ListenPort = c.BindAddress, c.ListenPort
 	}
 	given, filled := reflect.ValueOf(c), reflect.ValueOf(&d).Elem()

@@ -82,7 +82,7 @@ func (c *Control) passwordOf(stored user, configured string) string {
 		// The servers sign with this one, and would otherwise refuse each other.
 		c.env.Log.Warn("the stored password of the servers' user is replaced by that in innerClientAuthenticationCredentials", "user", stored.Name)
 	case isVariable(stored.Password):
-		// Earlier releases stored the name of the variable, which anybody can guess.
+		// The name of a variable is a password that anybody can guess.
 		c.env.Log.Warn("a stored password was the name of a variable; it is replaced by the configured one", "user", stored.Name)
 	default:
 		c.env.Log.Info("a user keeps its stored password, not the configured one; updateUser changes it", "user", stored.Name)

@@ -16,7 +16,7 @@ import (
 var ErrNotNow = errors.New("it cannot be stopped now")
 
 // A Verdict says whether a server can be stopped. It rests on RocketMQ's own requests alone, so it
-// is also there for the earlier release that an upgrade replaces, and for Java's servers.
+// is there for every server that an upgrade replaces, Java's too.
 type Verdict struct {
 	CanStop bool          `json:"canStop"`
 	Reason  phrase.Phrase `json:"reason"`

@@ -26,7 +26,7 @@ func (g *Consumers) KindOf(c remoting.Connection) phrase.Phrase {
 	if kind, told := grpcKinds[c.Library.Kind]; told {
 		return kind
 	}
-	if IsGRPC(c) && g.Type == remoting.ConsumeActively { // behind a proxy of an earlier release
+	if g.isUntoldSimpleConsumer(c) {
 		return grpcKinds[remoting.KindSimpleConsumer]
 	}
 	if kind, known := consumerKinds[g.Type]; known {

@@ -83,18 +83,6 @@ func (a *Admin) masterToDrain(ctx context.Context, name string) (Broker, Listing
 	return all[i], l, err
 }
 
-func cannotDrain(name string) error {
-	return fmt.Errorf(`broker %s is RocketMQ or an earlier Gantry, which cannot drain; "gantry admin wipeWritePerm -b %s" keeps producers away until it restarts`, name, ShellWord(name))
-}
-
-// ofDrain returns the error of a request about a master's drain.
-func ofDrain(master Broker, err error) error {
-	if ownreq.IsUnknown(err) {
-		return cannotDrain(master.Name)
-	}
-	return err
-}
-
 // setDrain returns when the slaves that a send would wait for have the mode too.
 func (a *Admin) setDrain(ctx context.Context, name string, mode drainwire.Mode) error {
 	master, _, err := a.everywhere().masterToDrain(ctx, name)

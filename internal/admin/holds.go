@@ -43,8 +43,8 @@ var holdTexts = map[lifetime.Kind]struct{ name, wayOut phrase.Phrase }{
 		phrase.Of("It is lifted when the group has consumed the messages. Start its consumers, move it on with a seek, give it keep.unread=false, or delete it.")},
 }
 
-// Holds returns what keeps a broker's commit log, the oldest first. Only a FullRuntime has them; a Java
-// broker and earlier releases tell of none.
+// Holds returns what keeps a broker's commit log, the oldest first. Only a FullRuntime has them, and
+// not that of every broker.
 func (r Runtime) Holds() ([]Hold, error) {
 	var told []lifetime.Hold
 	if err := r.Decode(ownfield.Holds, &told); err != nil {

@@ -22,7 +22,7 @@ type Listing struct {
 	Addr    string
 	Release string             // of the name server; see Server
 	Brokers []Broker           // those that are registered, ordered as Admin.Brokers
-	Roster  *rosterwire.Roster // nil: the name server is Java's, or an earlier Gantry
+	Roster  *rosterwire.Roster // nil: the name server keeps none, as Java's
 	// Additions are the fields that ownfield.WantsOwn asks for. Only Listings asks for them.
 	Additions remoting.Fields
 }
@@ -129,15 +129,6 @@ func Absences(listings ...Listing) []Absence {
 		best = append(best, same[max(slices.IndexFunc(same, func(b Absence) bool { return !b.isUnseen() }), 0)])
 	}
 	return best
-}
-
-// HasRetiredMember reports whether a name server has retired a member of a broker within a time.
-func HasRetiredMember(listings []Listing, broker string, within time.Duration) bool {
-	return slices.ContainsFunc(listings, func(l Listing) bool {
-		return l.Roster != nil && slices.ContainsFunc(l.Roster.Brokers, func(b rosterwire.Broker) bool {
-			return b.Name == broker && b.RetiredAt > 0 && l.Roster.Age(b.RetiredAt) <= within
-		})
-	})
 }
 
 // Retire says that a broker which has stopped will not return, so that nobody misses it any more.

@@ -103,7 +103,7 @@ func (a *Admin) principalsAt(ctx context.Context, addr string) (map[string]princ
 	return all, err
 }
 
-// nilIfEmpty makes the lists of two brokers comparable. Java's brokers and earlier releases omit an empty one.
+// nilIfEmpty makes the lists of two brokers comparable. A broker may omit an empty one, as Java's does.
 func nilIfEmpty(list []string) []string { return append([]string(nil), list...) }
 
 // A userModel is a user or an account as the first broker has it that has it.

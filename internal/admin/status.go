@@ -311,13 +311,3 @@ func MissesSlave(config map[string]string, slaves int, stopped bool) bool {
 func IsSyncMaster(config map[string]string) bool {
 	return config["brokerRole"] == "SYNC_MASTER" && !hasControllers(config) && !strings.EqualFold(config["enableDLegerCommitLog"], "true")
 }
-
-// worksWithoutRetired reports whether a master has had a slave retired, and its sends wait for none.
-// Without controllers it misses that slave until its next start.
-func (s Server) worksWithoutRetired(listings []Listing) bool {
-	inSync, _ := strconv.Atoi(s.config["inSyncReplicas"])
-	least, _ := strconv.Atoi(s.config["minInSyncReplicas"])
-	waits := max(inSync, least) > 1 || IsSyncMaster(s.config) && inSync != 1
-	running := time.Since(time.UnixMilli(int64(s.runtime.Number("bootTimestamp"))))
-	return !waits && HasRetiredMember(listings, s.Name, running)
-}

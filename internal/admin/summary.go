@@ -22,7 +22,7 @@ func IsGantry(config map[string]string) bool {
 }
 
 // askSummary sends a request of package summarywire. ok is false if the caller has to use RocketMQ's
-// requests: the broker is Java's or an earlier Gantry, or the user may not read the whole cluster.
+// requests: the broker does not know the request, or the user may not read the whole cluster.
 // Java's brokers are not sent the request, since they log an unknown code as an error.
 func askSummary[In, T any](ctx context.Context, a *Admin, addr string, r *ownreq.Request[In, []T], in In) (list []T, ok bool, err error) {
 	config, err := a.Config(ctx, addr, remoting.ReqGetBrokerConfig)

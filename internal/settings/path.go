@@ -86,8 +86,8 @@ const rootVariable = "${" + RootDir + "}"
 // expand replaces the variable that begins dir, the value of the setting name,
 // and refuses variables whose meaning is not certain, and unintended escapes.
 //
-// RocketMQ and earlier releases of Gantry replace nothing. A directory that they
-// have made under the literal name holds data, and stays in use.
+// RocketMQ replaces nothing. A directory that a server
+// has made under the literal name holds data, and stays in use.
 func (src *Source) expand(name, dir, root string) (string, error) {
 	escaped := strings.ContainsAny(dir, "\t\n\f\r")
 	if !escaped && !placeholder.MatchString(dir) {

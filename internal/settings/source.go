@@ -152,7 +152,7 @@ func (src *Source) warn(name, warning string) {
 func (src *Source) origin(name string) string { return cmp.Or(src.origins[name], src.File) }
 
 // UnusedOverride returns an override that nothing has taken, or "". Old
-// spellings do not count: earlier releases accepted them.
+// spellings do not count, so a command line that has one keeps working.
 func (src *Source) UnusedOverride() string {
 	for _, name := range src.Overrides {
 		if !src.used[name] && renamed[name] == "" {

@@ -57,7 +57,6 @@ func (e *exam) judgeMembers(master *server, slaves int, f Finding) bool {
 	})
 	needed := max(master.number("inSyncReplicas", 1), master.number("minInSyncReplicas", 1))
 	works := float64(slaves+1) >= needed && !(slaves == 0 && master.waitsForSlave())
-	// Without controllers, a master of an earlier release misses a retired slave until its next start.
 	accepted := works && (len(gone) > 0 || e.hasRetiredReplica(master) && float64(slaves+1) >= master.number("totalReplicas", 1))
 	stopped := master.runtime[0][ownfield.ReplicationStopped] == "true" && master.runtime[1][ownfield.ReplicationStopped] == "true"
 	// Java's broker does not tell that it has lost a slave, but a SYNC_MASTER is meant to have one.
@@ -106,7 +105,8 @@ func (e *exam) goneReplicas(master *server) []admin.AbsentMember {
 	})
 }
 
-// hasRetiredReplica reports whether a replica of a master was retired since that has started.
+// hasRetiredReplica reports whether a replica of a master was retired since that has started. Such a master
+// may still count the replica as missing; see admin.HasRetiredMember.
 func (e *exam) hasRetiredReplica(master *server) bool {
 	return admin.HasRetiredMember(e.listings, master.Name, e.since(master.started()))
 }

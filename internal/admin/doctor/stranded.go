@@ -52,8 +52,8 @@ func (g *group) readsRetries(name string) bool {
 	return len(g.members) == 0 || slices.Contains(g.popped, topic) || g.pops() && g.subscriptions[topic].Topic != ""
 }
 
-// unreadRetries returns the queues of a retry topic in which messages wait. Brokers of Java and of
-// earlier releases leave them out of the group's progress; their age is then that of the newest.
+// unreadRetries returns the queues of a retry topic in which messages wait. A broker may leave them
+// out of the group's progress, as Java's does; their age is then that of the newest.
 func (e *exam) unreadRetries(g *group, name string) ([]*queue, error) {
 	queues := only(g.queues, func(q *queue) bool { return q.Topic == name })
 	for _, q := range e.queuesOf(name) {

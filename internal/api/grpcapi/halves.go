@@ -65,7 +65,7 @@ func (h *halves) remove(topic, id string) {
 }
 
 // findTransaction returns the broker and the half message that a transaction id names. The id of a
-// check carries both, and so do those that earlier versions put into receipts.
+// check carries both. Any other id is looked up.
 func (s *Server) findTransaction(ctx context.Context, topic, id string) (broker string, o Outcome, err error) {
 	broker, o, unknown := parseTransactionID(id, topic)
 	if unknown == nil || isBadLabel(id) || len(id) > message.MaxPropertiesSize {

@@ -17,7 +17,7 @@ func (c *Client) nameSender(m *message.Message) {
 }
 
 // orSender returns the sender of a half message if it has a stream at this server, and otherwise c.
-// A Java broker or an earlier release asks any producer of the topic.
+// A broker may ask any producer of the topic, as Java's does.
 func (c *Client) orSender(half *message.Message) *Client {
 	id, _ := half.Properties.Get(transaction.PropSender)
 	cs := &c.server.clients

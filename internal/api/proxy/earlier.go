@@ -53,3 +53,7 @@ func (b remote) renewEach(ctx context.Context, held grpcapi.Held, d time.Duratio
 	}
 	return renewed, nil
 }
+
+// errWouldInherit says that a broker cannot be told the address of a relayed client.
+var errWouldInherit = errors.New("it has access control and would judge clients by the relay's address; " +
+	"give an earlier Gantry --proxy-protocol optional and --proxy-from, or upgrade a Java broker to 5.1.4")

@@ -146,7 +146,7 @@ func (c *Cluster) awaitRoute(ctx context.Context, topic string, brokers []string
 	}
 }
 
-// CreateOrderedGroup implements grpcapi.Broker. A Java broker or an earlier release declines. An
+// CreateOrderedGroup implements grpcapi.Broker. A broker that does not know the request declines. An
 // administrator's request would not do in its place, for the reasons given at createBySend.
 func (b remote) CreateOrderedGroup(ctx context.Context, name string) (*remoting.GroupConfig, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookUpTimeout) // a silent broker leaves time for the call

@@ -22,9 +22,6 @@ const (
 	maxUnwritten = 128 << 20
 )
 
-var errWouldInherit = errors.New("it has access control and would judge clients by the relay's address; " +
-	"give an earlier Gantry --proxy-protocol optional and --proxy-from, or upgrade a Java broker to 5.1.4")
-
 // An upstream is a connection to a broker on behalf of one client.
 type upstream struct {
 	addr       string

@@ -15,10 +15,10 @@ import (
 // Raft takes entries with equal index and term to be equal. That does not hold if the same
 // members have founded their group twice, so each founding has a random id, which every
 // request carries. A leader whose state has no id proposes one. So a new group gets its id
-// with its first change, and a group of an earlier release gets one during the upgrade.
+// with its first change, and a group that has none gets one from its next leader.
 //
-// The id is stored as a key of the map, because members of earlier releases keep nothing
-// else in their snapshots:
+// The id is stored as a key of the map, because a member's snapshot need not keep
+// anything else:
 //
 //	<foundingPrefix><the revision that the id was added to>-<random text>
 const foundingPrefix = "\x00founding "

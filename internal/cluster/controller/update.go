@@ -94,7 +94,7 @@ func (s *Server) announce(old, g *group) {
 // notify sends NOTIFY_BROKER_ROLE_CHANGED to the live brokers of a group. It only saves
 // time: a broker that misses it learns its role from its next GET_REPLICA_INFO.
 //
-// The request goes to the broker's address, where Java and earlier releases expect it. That may be
+// The request goes to the broker's address, where RocketMQ expects it. That may be
 // out of reach, so Gantry's brokers also get it over the connection of their heartbeats.
 func (s *Server) notify(g *group) {
 	req := remoting.NewRequest(remoting.ReqNotifyBrokerRoleChanged, g.masterInfo())

@@ -62,7 +62,7 @@ func (q *queue) check(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	// A crash, a restore or an earlier release leaves a queue without these notes. A full disk must not stop a purge.
+	// A queue may lack these notes, as after a crash or a restore. A full disk must not stop a purge.
 	if err := errors.Join(q.completeNotes(ctx, v.state), q.rewritePurgeNote(ctx, v)); err != nil && !q.s.noteIfFull(err) {
 		return err
 	}

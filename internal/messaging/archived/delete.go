@@ -16,8 +16,8 @@ import (
 )
 
 // A deletion is a deleted topic whose generation is still in the archive. It can be undone until it is due;
-// beginDeletions then sets Begun, and deleteGenerations deletes the objects and the entry. An earlier release has
-// noted only Topic and ID.
+// beginDeletions then sets Begun, and deleteGenerations deletes the objects and the entry. An entry without
+// Config has only Topic and ID.
 type deletion struct {
 	Topic string `json:"topic"`
 	ID    string `json:"id"`
@@ -163,7 +163,7 @@ func (s *Store) deleteGenerations(ctx context.Context) error {
 	}))
 }
 
-// isDeletionDue reports whether advanceDeletion has to decide on a deletion now. An entry of an earlier release cannot
+// isDeletionDue reports whether advanceDeletion has to decide on a deletion now. An entry without Config cannot
 // be undone, and is due at once. A generation stays while a later topic of that name reads it as an old one, which
 // happens if a tool has repeated its id.
 func (s *Store) isDeletionDue(d deletion) bool {

@@ -52,14 +52,12 @@ func (s *Store) isOfMissedRun(m archive.Mark) (is bool) {
 	return is || m.Writer == s.writer()
 }
 
-// hasForeignMark reports whether the mark of a generation is of a writer that this group does not know. Release 0.1.0
-// puts no claim into a mark, so such a mark is foreign if it has risen since this group has seen it.
+// hasForeignMark reports whether the mark of a generation is of a writer that this group does not know.
 func (q *queue) hasForeignMark(g archive.Generation, state archive.State) bool {
 	if state.Claim != "" {
 		return !q.s.ledger.Has(state.Claim)
 	}
-	accounted, wasSeen := q.accountedMark(g)
-	return q.s.env.IsShared && wasSeen && state.Kept > accounted
+	return q.isUnclaimedMarkForeign(g, state)
 }
 
 // accountedMark returns the highest mark in a generation that needs no report.

@@ -25,7 +25,7 @@ func (s *Store) generationOf(topic, id string) archive.Generation {
 // hasCreated reports whether this group has created a generation, and so may change it. A restored broker also reads
 // generations of its original, which still needs them.
 //
-// A description of a restore or of an earlier release names no group. In a shared archive, the generation is then of the
+// A description may name no group, as that of a restore. In a shared archive, the generation is then of the
 // group that has adopted it (see chooseGroup). Nobody else can use one within the store's directory.
 func (s *Store) hasCreated(ctx context.Context, g archive.Generation) (bool, error) {
 	d, err := g.Describe(ctx)

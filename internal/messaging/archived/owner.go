@@ -253,8 +253,8 @@ func (s *Store) groupRegister(ctx context.Context) (_ archive.Register, isNew bo
 	return s.registerOf(name), isNew, nil
 }
 
-// chooseGroup returns the name of the group for a directory whose ledger has none. That may be a copy, or of an
-// earlier release. The name comes from its generations, so that all directories which share a generation see each
+// chooseGroup returns the name of the group for a directory whose ledger has none. That may be a copy of
+// another. The name comes from its generations, so that all directories which share a generation see each
 // other's claims.
 func (s *Store) chooseGroup(ctx context.Context, restoredAt int64) (group string, isNew bool, _ error) {
 	var all, unnamed []archive.Generation

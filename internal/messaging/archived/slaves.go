@@ -30,7 +30,7 @@ type slaveLog struct {
 }
 
 // FirstOffsets says where a slave's log begins in the queues in which its master wants offsets.
-// Earlier releases tell none.
+// A slave need not tell any.
 type FirstOffsets map[string]message.QueueOffset
 
 // wantedKey names a queue in FirstOffsets. The generation tells its topic from a later one of that name.

@@ -233,8 +233,7 @@ func (q *queue) readNewestState(ctx context.Context, v *view, firstInLog message
 			return q.explain(err)
 		}
 	}
-	// An earlier release wrote no begin note and no group. It began each queue before its first message left the log.
-	hasLostItsObjects := err == nil && (noted || d.Group == "" && firstInLog > 0 && !q.wasRestored(d))
+	hasLostItsObjects := err == nil && (noted || q.hasBegunWithoutNote(d, firstInLog))
 	if hasLostItsObjects {
 		v.absent = q.archive.ErrAbsent()
 	}

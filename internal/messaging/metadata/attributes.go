@@ -21,7 +21,7 @@ type attribute struct {
 	min, max   int64
 	// check, if set, decides instead of oneOf, min and max.
 	check func(value string) error
-	// lacking says why a value that another program or an earlier release has stored may have no
+	// lacking says why a value that was stored without these checks may have no
 	// effect, or returns "". It may be nil.
 	lacking func(value string) string
 }

@@ -14,7 +14,7 @@ const (
 	drainTopic      = SelfTestTopic
 	attrDrainSince  = "drain.since" // ms since 1970
 	attrDrainForced = "drain.forced"
-	// attrDrainClosed repeats attrDrainSince. An earlier release leaves it behind when it ends a drain.
+	// attrDrainClosed repeats attrDrainSince. It counts only then, since it may be left from another drain.
 	attrDrainClosed = "drain.closed"
 )
 

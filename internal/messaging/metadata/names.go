@@ -39,7 +39,7 @@ const (
 	// MaxQueueNums bounds the queues of a stored topic, and so queue ids.
 	MaxQueueNums = 1 << 17
 	// MaxNewQueueNums bounds the queues that an administrator gives a topic. With more, the list of
-	// their offsets can outgrow a frame, and the name servers of earlier releases refuse the topic.
+	// their offsets can outgrow a frame, and a name server may refuse the topic.
 	MaxNewQueueNums = 1 << 16
 	MaxTopics       = 1 << 18
 	MaxGroups       = 1 << 18

@@ -10,7 +10,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
-	"github.com/gantrymq/gantry/message"
 )
 
 // OpenOffsets reads consumerOffset.json in dir, the directory config of a store. Without that
@@ -59,13 +58,8 @@ func OpenLightOffsets(fsys vfs.FS, dir string, logger *slog.Logger) (*Offsets, e
 		return o, nil
 	}
 	if o.file.missing || isNewer(&plainFile, plain, &o.file, light) {
-		// Earlier releases took only the ordinary groups over into the plain file.
-		for p, queues := range light.pairs {
-			if _, ok := plain.pairs[p]; !ok && message.IsLight(p.group) {
-				if err := plain.set(p, queues); err != nil {
-					return nil, fmt.Errorf("%s with %s: %w", o.file.Path, plainFile.Path, err)
-				}
-			}
+		if err := plain.addLightGroups(light); err != nil {
+			return nil, fmt.Errorf("%s with %s: %w", o.file.Path, plainFile.Path, err)
 		}
 		o.use(plain)
 		o.file.logger.Info("offsets are taken over into the file of a broker with light queues", "file", o.file.Path, "from", plainFile.Path)
@@ -91,8 +85,8 @@ func isNewer(plainFile *file, plain offsetsContent, lightFile *file, light offse
 	return p.ModTime >= l.ModTime
 }
 
-// retirePlainOffsets renames the plain file and its backup. A broker without LMQs, or an earlier
-// release, would otherwise prefer their outdated offsets.
+// retirePlainOffsets renames the plain file and its backup. A broker without LMQs
+// would otherwise prefer their outdated offsets.
 func retirePlainOffsets(fsys vfs.FS, dir string) error {
 	for _, suffix := range []string{".bak", ""} {
 		err := fsys.Rename(filepath.Join(dir, statefile.Offsets.Name+suffix), filepath.Join(dir, statefile.ReplacedOffsets.Name+suffix))

@@ -16,7 +16,7 @@ const maxWithdrawn = 100_000
 // Withdraw takes deleted topics out of the routes, and waits at most Env.Patience for that. A name
 // server keeps a topic that a registration lacks, and a tool removes only the names that it knows.
 //
-// Java's name server and earlier releases forget the topic for the whole cluster, until the brokers
+// A name server may forget the topic for the whole cluster, as Java's does, until the brokers
 // that still have it register again. So call Withdraw only for topics whose routes no client needs.
 func (r *Registrar) Withdraw(ctx context.Context, topics []string) {
 	if !r.started.Load() || len(topics) == 0 {

@@ -1,5 +1,5 @@
 // Package remark names the remarks of responses that a peer compares, where the protocol
-// has no code for a case. They are part of the protocol: older releases and Java brokers
+// has no code for a case. They are part of the protocol: all peers, Java brokers too,
 // use the same bytes. The text of a Go error may be reworded; these texts may not.
 package remark
 

@@ -69,7 +69,7 @@ type Roster struct {
 	Now     int64    `json:"timestamp"`
 	Brokers []Broker `json:"brokers"`
 	// Began is when the name server last started without a roster. A broker that has been down since
-	// then is missing from it. It is 0 for a roster of an earlier release.
+	// then is missing from it. It is 0 if that time is unknown.
 	Began int64 `json:"beganTimestamp,omitempty"`
 	// Problem says why brokers may be missing from the roster, now or after a restart.
 	Problem string `json:"problem,omitempty"`

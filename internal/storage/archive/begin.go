@@ -23,8 +23,8 @@ func (q Queue) Begin(ctx context.Context, m Mark) error {
 	return q.NoteBegun(ctx, m)
 }
 
-// NoteBegun creates the begin note of a queue that has a mark, unless there is one. A crash or an
-// earlier release leaves a queue without it.
+// NoteBegun creates the begin note of a queue that has a mark, unless there is one. A queue may
+// lack it, as after a crash.
 func (q Queue) NoteBegun(ctx context.Context, m Mark) error {
 	if noted, err := q.HasBegun(ctx); noted || err != nil {
 		return err

@@ -33,7 +33,7 @@ type Claim struct {
 	Time    int64  `json:"time"` // ms
 	// Earlier has the ids of the group's earlier claims.
 	Earlier []string `json:"earlier"`
-	// Uncontrolled says that no controller has elected the master. An earlier release never says so.
+	// Uncontrolled says that no controller has elected the master. Its absence proves nothing.
 	Uncontrolled bool `json:"uncontrolled,omitempty"`
 }
 

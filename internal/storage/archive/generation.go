@@ -47,8 +47,8 @@ type Description struct {
 	Format  int    `json:"format"`
 	Topic   string `json:"topic"`
 	Created int64  `json:"created"` // ms
-	// Group names the replica group whose broker has created the generation. It is empty if a
-	// restore or an earlier release has.
+	// Group names the replica group whose broker has created the generation. It may be empty,
+	// as it is if a restore has.
 	Group string `json:"group,omitempty"`
 	// Follows is the id of the generation that has the offsets before this one's, if that is known.
 	Follows string `json:"follows,omitempty"`

@@ -143,7 +143,7 @@ func (q Queue) LastCompacted(ctx context.Context, s State) (last Seal, err error
 	if last != (Seal{}) {
 		return last, nil
 	}
-	for name, err := range q.namesFrom(ctx, highestOffset) { // earlier releases have written no note
+	for name, err := range q.namesFrom(ctx, highestOffset) { // without a note, the segments tell
 		if err != nil {
 			return Seal{}, err
 		}

@@ -22,7 +22,7 @@ type claimSet map[string]bool
 type Restore struct {
 	// RestoredAt is the time in ms, or 0 for a store that was not restored.
 	RestoredAt int64 `json:"restoredAt"`
-	// KnownClaims are those that the back-up knew. A back-up of an earlier release has none.
+	// KnownClaims are those that the back-up knew. It may have known none.
 	KnownClaims []string `json:"claims,omitempty"`
 }
 

@@ -41,12 +41,6 @@ func (g *Surveyed) ReadsOlder() bool {
 	})
 }
 
-// MayHideAbsence reports whether a queue of the generation could be absent without a trace. An
-// earlier release named no group and wrote no begin notes.
-func (g *Surveyed) MayHideAbsence() bool {
-	return g.Damage == nil && g.Group == "" && !slices.ContainsFunc(g.Queues, func(e *Extent) bool { return e.noted })
-}
-
 // An Extent is a queue with the names of its segments.
 type Extent struct {
 	Queue

@@ -16,7 +16,7 @@ import (
 // RocketMQ, that is the folder with the topic's name.
 //
 // Where names ignore case, Orders and orders would share one. Claim refuses the second,
-// but the log can still have both: from an earlier release, a master, or a copied store.
+// but the log can still have both: from a master, from a copied store, or from before that check.
 // The second then gets a folder with an escaped name, which it keeps on any file system.
 type TopicFolders struct {
 	ignoresCase bool // set while the first table is opened

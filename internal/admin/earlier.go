@@ -1,0 +1,51 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
+	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// This file has what the servers of earlier releases need.
+
+func cannotDrain(name string) error {
+	return fmt.Errorf(`broker %s is RocketMQ or an earlier Gantry, which cannot drain; "gantry admin wipeWritePerm -b %s" keeps producers away until it restarts`, name, ShellWord(name))
+}
+
+// ofDrain returns the error of a request about a master's drain.
+func ofDrain(master Broker, err error) error {
+	if ownreq.IsUnknown(err) {
+		return cannotDrain(master.Name)
+	}
+	return err
+}
+
+// isUntoldSimpleConsumer recognises a simple consumer behind a proxy of an earlier release, which tells no kinds.
+func (g *Consumers) isUntoldSimpleConsumer(c remoting.Connection) bool {
+	return IsGRPC(c) && g.Type == remoting.ConsumeActively
+}
+
+// worksWithoutRetired reports whether a master has had a slave retired, and its sends wait for none.
+// Without controllers, a master of an earlier release misses that slave until its next start.
+func (s Server) worksWithoutRetired(listings []Listing) bool {
+	inSync, _ := strconv.Atoi(s.config["inSyncReplicas"])
+	least, _ := strconv.Atoi(s.config["minInSyncReplicas"])
+	waits := max(inSync, least) > 1 || IsSyncMaster(s.config) && inSync != 1
+	running := time.Since(time.UnixMilli(int64(s.runtime.Number("bootTimestamp"))))
+	return !waits && HasRetiredMember(listings, s.Name, running)
+}
+
+// HasRetiredMember reports whether a name server has retired a member of a broker within a time. A
+// master that has started before then may be one that still misses the member.
+func HasRetiredMember(listings []Listing, broker string, within time.Duration) bool {
+	return slices.ContainsFunc(listings, func(l Listing) bool {
+		return l.Roster != nil && slices.ContainsFunc(l.Roster.Brokers, func(b rosterwire.Broker) bool {
+			return b.Name == broker && b.RetiredAt > 0 && l.Roster.Age(b.RetiredAt) <= within
+		})
+	})
+}
