@@ -41,7 +41,7 @@ type Policy struct {
 // PolicyOf reads the retention attributes of a topic at a broker whose fileReservedTime is
 // reserved. A negative time is for ever.
 //
-// Java brokers and early releases stored reserve.time and ignored it. Honouring such a value could
+// A broker may have stored reserve.time and ignored it, as Java's do. Honouring such a value could
 // delete messages at an upgrade, so it counts only if it keeps them for longer.
 func PolicyOf(topic *remoting.TopicConfig, reserved time.Duration) Policy {
 	ofBroker := Hours(reserved)

@@ -26,7 +26,7 @@ const (
 
 // topicFlagReserveTime is the bit of a topic's system flag that puts its reserve.time into effect.
 //
-// Java brokers and early releases stored that attribute and ignored it. Honouring such a value
+// A broker may have stored that attribute and ignored it, as Java's do. Honouring such a value
 // would delete messages at an upgrade, so only an update that sets the attribute sets the bit.
 // The bit is saved and replicated with the attribute, and those programs clear it with an update.
 const topicFlagReserveTime = 1 << 16
