@@ -38,6 +38,7 @@ var turnover atomic.Int64
 type region struct {
 	since  int64                       // turnover when the region was made
 	ahead  atomic.Uint64               // a bit for each chunk that was read ahead
+	filled atomic.Uint64               // a bit for each chunk that fillShared has read
 	cached [regionChunks]atomic.Uint64 // a bit for each page that mincore has found
 }
 
@@ -90,11 +91,14 @@ func (m *mapping) isCached(off, n int64) bool {
 			return true // nearly every hot read
 		}
 	}
-	return m.visitChunks(off, n)
+	return m.visitChunks(off, n, aheadPerUsed)
 }
 
-// visitChunks is isCached in any case. It credits the bytes in chunks that were read ahead.
-func (m *mapping) visitChunks(off, n int64) bool {
+// IsCached implements the function of that name. Unlike a read, it earns no reading ahead.
+func (m *mapping) IsCached(off, n int64) bool { return m.visitChunks(off, n, 0) }
+
+// visitChunks is isCached in any case. Each byte in a chunk that was read ahead earns credit.
+func (m *mapping) visitChunks(off, n, credit int64) bool {
 	all := true
 	for end := off + n; off < end; {
 		chunk := uint64(off >> chunkShift)
@@ -102,7 +106,7 @@ func (m *mapping) visitChunks(off, n int64) bool {
 		first, last := uint64(off>>pageShift)%chunkPages, uint64((to-1)>>pageShift)%chunkPages
 		r := m.regionOf(chunk)
 		if r.ahead.Load()>>(chunk%regionChunks)&1 != 0 {
-			m.disk.earn(aheadPerUsed * (to - off))
+			m.disk.earn(credit * (to - off))
 		}
 		all = all && m.hasPages(r, chunk, (2<<last-1)&^(1<<first-1))
 		off = to

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"math"
+	"math/bits"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -24,6 +25,8 @@ const (
 
 	aheadChunks  = 4  // how far reading ahead reaches
 	creditChunks = 16 // bounds what is wasted when the readers change
+	// A miss in a chunk that has sharedPages cached reads all of it; see fillShared.
+	sharedPages = 8
 	// adviceStep is the least that Linux reads for one advice, whatever the device.
 	adviceStep = 128 << 10
 )
@@ -49,6 +52,7 @@ func (m *mapping) readCold(p []byte, off int64) bool {
 	}
 	m.expireLater()
 	if !m.disk.exact.Load() {
+		m.fillShared(f, off, int64(len(p)))
 		m.disk.earn(int64(len(p)) / missedPerTrial)
 		m.readAhead(f, uint64((off+int64(len(p))-1)>>chunkShift))
 	}
@@ -67,10 +71,30 @@ func (m *mapping) readAhead(f *osFile, first uint64) {
 			continue
 		}
 		m.disk.credit.Add(-size)
-		turnover.Add(size)
-		for at := int64(0); at < size; at += adviceStep {
-			fadvise(f, int64(chunk)*size+at, adviceStep, unix.FADV_WILLNEED)
-		}
+		adviseChunk(f, chunk)
+	}
+}
+
+// fillShared starts to read the whole chunk of a missed record, if several of its neighbours have
+// been read lately. A group that replays thousands of queues uses every byte of the log, but in no
+// order and too slowly to earn credit. The page cache itself remembers the neighbours. If it is too
+// small to keep a chunk until they are read, it does not keep sharedPages either, and reads stay exact.
+func (m *mapping) fillShared(f *osFile, off, n int64) {
+	chunk := uint64(off >> chunkShift)
+	r, bit := m.regionOf(chunk), uint64(1)<<(chunk%regionChunks)
+	// The previous record of a lone reader must not count as several.
+	least := sharedPages * int(1+n>>(pageShift+1))
+	cached := bits.OnesCount64(r.cached[chunk%regionChunks].Load())
+	if cached >= least && cached < chunkPages && r.filled.Or(bit)&bit == 0 {
+		adviseChunk(f, chunk)
+	}
+}
+
+func adviseChunk(f *osFile, chunk uint64) {
+	size := int64(1) << chunkShift
+	turnover.Add(size)
+	for at := int64(0); at < size; at += adviceStep {
+		fadvise(f, int64(chunk)*size+at, adviceStep, unix.FADV_WILLNEED)
 	}
 }
 

@@ -163,3 +163,15 @@ func TestFileReadOfPartlyCachedBytes(t *testing.T) {
 		}
 	}
 }
+
+// A group that replays thousands of queues reads the records of a chunk in any order.
+func TestSharedChunkIsReadWhole(t *testing.T) {
+	for _, advice := range []Advice{Random, NoReadAhead} {
+		m, content := coldMapping(t, 1, false)
+		must(t, m.Advise(0, int64(len(content)), advice))
+		readEvery(t, m, content[:2*(sharedPages+1)<<pageShift], 2<<pageShift, 100)
+		if filled := m.regionOf(0).filled.Load() != 0; filled != (advice == Random) {
+			t.Errorf("advice %d: the chunk was read whole: %v", advice, filled)
+		}
+	}
+}

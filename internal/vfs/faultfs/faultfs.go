@@ -18,6 +18,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -237,6 +238,11 @@ func (f *FS) Inject(r Rule) *Injection {
 // err: the short form of Inject.
 func (f *FS) Fail(ops Op, name string, err error) *Injection {
 	return f.Inject(Rule{Ops: ops, Name: name, Err: err})
+}
+
+// SlowReads makes each read of a file or a mapping take d, as on a disk without a page cache.
+func (f *FS) SlowReads(d time.Duration) *Injection {
+	return f.Inject(Rule{Ops: OpRead | OpMapRead, Hook: func(Call) { time.Sleep(d) }})
 }
 
 // Clear removes all rules.

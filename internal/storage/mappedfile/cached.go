@@ -1,0 +1,13 @@
+package mappedfile
+
+import "github.com/gantrymq/gantry/internal/vfs"
+
+// IsCached reports whether the bytes of a range that the file has are known to be in memory.
+func (f *File) IsCached(off, n int64) bool {
+	v, err := f.acquire()
+	if err != nil {
+		return false
+	}
+	defer v.unpin()
+	return v.mapping != nil && vfs.IsCached(v.mapping, off, max(min(n, v.length-off), 0))
+}
