@@ -56,6 +56,7 @@ func (l *Log) copyFile(f *mappedfile.File, from int64, dir string) error {
 func (l *Log) Cut(end message.PhysicalOffset, storeTime int64, dir string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	defer l.ahead.Forget() // before an append can put other records at the same positions
 	if end <= l.Min() {
 		end = 0
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
+	"github.com/gantrymq/gantry/internal/storage/readahead"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -31,6 +32,7 @@ type Log struct {
 	pool  *mappedfile.TransientPool // nil: appends go to the files
 	files *mappedfile.Queue
 	size  int64 // of a file
+	ahead *readahead.Reader
 
 	// state, end and storeTime are written under the append lock.
 	state atomic.Int32
@@ -99,6 +101,7 @@ func Open(opts Options) (*Log, Report, error) {
 		quit:        make(chan struct{}),
 	}
 	l.unproven.Store(-1)
+	l.ahead = l.newAhead()
 	files := mappedfile.Options{
 		FS:              opts.FS,
 		Dirs:            opts.Dirs,
@@ -315,6 +318,7 @@ func (l *Log) Close() error {
 	}
 	close(l.quit)
 	l.loops.Wait()
+	l.ahead.Close()
 	var err error
 	if was == stateRunning {
 		err = l.flush(0)

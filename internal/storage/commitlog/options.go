@@ -73,6 +73,9 @@ type Options struct {
 	PoolSize                               int
 	CommitInterval, CommitThoroughInterval time.Duration
 
+	// AheadMemory is the bytes for records that are read ahead. It is kept between 4 and 64 MiB.
+	AheadMemory int64
+
 	// See mappedfile.Options.
 	Warm, LockMemory, RandomAccess bool
 	// Allocator configures the goroutine that makes files ahead of need;

@@ -68,6 +68,12 @@ func (l *Log) Read(phy message.PhysicalOffset, dst []byte) error {
 // outside [Min, Confirmed) and is a *base.CorruptError when no valid record
 // begins there. Nothing is allocated by a size that is merely claimed.
 func (l *Log) ReadRecord(phy message.PhysicalOffset, buf []byte, check message.CheckOptions) (message.View, []byte, error) {
+	if rec := l.ahead.Take(phy); rec != nil {
+		var view message.View
+		if buf, ok := l.useAhead(&view, rec, phy, buf, check); ok {
+			return view, buf, nil
+		}
+	}
 	buf = slices.Grow(buf[:0], logwalk.FrameSize)[:logwalk.FrameSize]
 	f, it, err := l.frame(phy, message.MinRecordSize, buf)
 	if err != nil {
@@ -97,6 +103,11 @@ func (l *Log) ReadRecord(phy message.PhysicalOffset, buf []byte, check message.C
 // ReadSized is ReadRecord into v for a record that is expected to have size bytes. If it
 // has, and buf has room for them, one read is enough.
 func (l *Log) ReadSized(v *message.View, phy message.PhysicalOffset, size int, buf []byte, check message.CheckOptions) (err error) {
+	if rec := l.ahead.Take(phy); rec != nil {
+		if _, ok := l.useAhead(v, rec, phy, buf, check); ok {
+			return nil
+		}
+	}
 	if 0 < size && size <= cap(buf) {
 		f, err := l.find(phy, size)
 		if err == nil && l.readAt(f, buf[:size], phy) == nil && logwalk.Check(v, buf[:size], int64(phy), check) == nil {

@@ -20,6 +20,7 @@ func (l *Log) Replace(at message.PhysicalOffset, record []byte) error {
 	if err != nil {
 		return err
 	}
+	defer l.ahead.Forget()
 	spoiled := slices.Clone(record)
 	spoiled[posCRCByte] ^= 1
 	for _, step := range []struct {
@@ -47,6 +48,7 @@ func (l *Log) Rewrite(at message.PhysicalOffset, data []byte) error {
 	if err != nil {
 		return err
 	}
+	defer l.ahead.Forget()
 	if _, err := f.WriteAt(data, int64(at)-f.Start()); err != nil {
 		return err
 	}
