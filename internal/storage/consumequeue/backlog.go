@@ -24,6 +24,7 @@ var blockSeed = maphash.MakeSeed()
 type blockKey struct {
 	queue    *Queue
 	first    int64  // slot
+	end      int64  // slot; a block ends early with its file or the written units
 	changing uint64 // Queue.changing before the block was read
 }
 
@@ -40,28 +41,30 @@ type block struct {
 }
 
 // read fills dst from slot on, up to the end of a block. It returns 0 if the caller has
-// to read the queue itself, which then also meets any error.
-func (b *backlog) read(q *Queue, slot int64, dst []Unit) int {
-	key := blockKey{q, slot - slot%blockUnits, q.changing.Load()}
-	if key.changing&1 != 0 || key.first < q.min.Load() || key.first+blockUnits > q.written.Load() {
+// to read the queue itself, which then also meets any error. With ahead, a missing block is read
+// at once. Only then is a short block read, which the next units of its queue may outdate.
+func (b *backlog) read(q *Queue, slot int64, dst []Unit, ahead bool) int {
+	key := blockKey{queue: q, changing: q.changing.Load()}
+	written, low := q.written.Load(), q.min.Load()
+	if key.changing&1 != 0 || slot < low || slot >= written {
 		return 0
 	}
-	if key.first%q.t.perFile+blockUnits > q.t.perFile { // a read ends with its file
-		return 0
-	}
+	file, aligned := slot-slot%q.t.perFile, slot-slot%blockUnits
+	key.first, key.end = max(aligned, file, low), min(aligned+blockUnits, file+q.t.perFile, written)
+	count := int(key.end - key.first)
 	set := &b.sets[maphash.Comparable(blockSeed, key)%uint64(len(b.sets))]
-	units, again := set.visit(key, nil)
-	if !again { // random reads, and more consumers than blocks, read no block
-		return 0
-	}
+	units, again := set.visit(key, nil, count == blockUnits)
 	if units == nil {
-		units = new([blockUnits * UnitSize]byte)
-		if n, err := q.read(key.first, units[:]); err != nil || n < blockUnits || q.changing.Load() != key.changing {
+		if !again && !ahead { // random reads, and more consumers than blocks, read no block
 			return 0
 		}
-		set.visit(key, units)
+		units = new([blockUnits * UnitSize]byte)
+		if n, err := q.read(key.first, units[:count*UnitSize]); err != nil || n < count || q.changing.Load() != key.changing {
+			return 0
+		}
+		set.visit(key, units, true)
 	}
-	rest := units[(slot-key.first)*UnitSize:]
+	rest := units[(slot-key.first)*UnitSize : count*UnitSize]
 	dst = dst[:min(len(dst), len(rest)/UnitSize)]
 	for i := range dst {
 		dst[i] = decodeUnit(rest[i*UnitSize:])
@@ -69,9 +72,9 @@ func (b *backlog) read(q *Queue, slot int64, dst []Unit) int {
 	return len(dst)
 }
 
-// visit notes key, with its units unless they are nil. It returns the units that the set
-// has for key, and whether key was noted before.
-func (s *blockSet) visit(key blockKey, units *[blockUnits * UnitSize]byte) (_ *[blockUnits * UnitSize]byte, again bool) {
+// visit returns the units that the set has for key, and whether key was noted before. If notes
+// is set, it notes key, with its units unless they are nil.
+func (s *blockSet) visit(key blockKey, units *[blockUnits * UnitSize]byte, notes bool) (_ *[blockUnits * UnitSize]byte, again bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.blocks {
@@ -80,6 +83,8 @@ func (s *blockSet) visit(key blockKey, units *[blockUnits * UnitSize]byte) (_ *[
 			return b.units, true
 		}
 	}
-	s.blocks[s.oldest], s.oldest = block{key, units}, (s.oldest+1)%blockWays
+	if notes {
+		s.blocks[s.oldest], s.oldest = block{key, units}, (s.oldest+1)%blockWays
+	}
 	return units, false
 }

@@ -23,6 +23,8 @@ type Cursor struct {
 	Next  message.QueueOffset
 	// Cached allows units that an earlier cursor has read from the file.
 	Cached bool
+	// Ahead makes a Cached cursor read whole blocks at once, for the cursors that will follow it.
+	Ahead bool
 
 	units  [64]Unit
 	batch  []BatchUnit
@@ -50,6 +52,16 @@ func (c *Cursor) Read() (p Place, ok bool, err error) {
 	return p, true, nil
 }
 
+// MoveTo makes the next Read begin at an offset. It keeps the units that it has if they include that.
+func (c *Cursor) MoveTo(off message.QueueOffset) {
+	if skipped := off - c.Next; c.Queue.Kind() == Simple && skipped >= 0 && skipped < message.QueueOffset(c.n-c.at) {
+		c.at += int(skipped)
+	} else {
+		c.at = c.n
+	}
+	c.Next = off
+}
+
 func (c *Cursor) fill() (err error) {
 	want := len(c.units)
 	if c.single {
@@ -64,7 +76,7 @@ func (c *Cursor) fill() (err error) {
 		return err
 	}
 	if c.Cached {
-		if c.n = c.Queue.t.backlog.read(c.Queue, int64(c.Next), c.units[:]); c.n > 0 {
+		if c.n = c.Queue.t.backlog.read(c.Queue, int64(c.Next), c.units[:], c.Ahead); c.n > 0 {
 			return nil
 		}
 	}
