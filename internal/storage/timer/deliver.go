@@ -1,7 +1,6 @@
 package timer
 
 import (
-	"container/heap"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +30,7 @@ func (s *schedule) deliver(ctx context.Context) (next int64, err error) {
 		}
 		switch {
 		case !o.ready():
+			s.scoutBatch() // overdue slots would otherwise be read one after the other
 			err = s.fill(o)
 		case next > s.horizon:
 			s.deliveredTo = min(s.horizon, o.time+s.env.Precision)
@@ -85,6 +85,7 @@ func (s *schedule) finish(ctx context.Context, o *openSlot) (finished bool, err 
 			}
 		}
 	case !s.isSlave:
+		s.nameNextEntries(o)
 		if err := s.deliverOrRoll(ctx, e); err != nil {
 			return false, err
 		}
@@ -93,7 +94,7 @@ func (s *schedule) finish(ctx context.Context, o *openSlot) (finished bool, err 
 	default:
 		return false, nil
 	}
-	heap.Pop(&o.entries)
+	o.pop()
 	o.begun = true
 	s.uncount(e)
 	return true, nil
@@ -216,7 +217,8 @@ func (s *schedule) moveRestOfSlot() (closed bool, err error) {
 		return false, err
 	}
 	s.moveTo(o.time + s.env.Precision)
-	for ; len(o.entries) > 0; heap.Pop(&o.entries) {
+	for ; len(o.entries) > 0; o.pop() {
+		s.nameNextEntries(o)
 		e := o.entries[0]
 		s.uncount(e)
 		if err := s.moveEntry(o, e); err != nil {

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/storage/readahead"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -44,6 +45,8 @@ type Env struct {
 	FS  vfs.FS
 	Dir string // of the store
 	Log Log
+	// Ahead is told of the records that Log.Read will be asked for.
+	Ahead *readahead.Reader
 
 	Precision   int64 // the length of a slot, in ms
 	RollSlots   int64 // a timer that is at least this many slots ahead is rolled

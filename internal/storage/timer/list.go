@@ -46,10 +46,8 @@ func (s *schedule) list(ctx context.Context, topic string, visit func(*message.E
 	if err != nil {
 		return err
 	}
-	return s.walkPending(ctx, func(u Unit) error {
-		if u.Cancels() || topic != "" && u.TopicHash != hash {
-			return nil
-		}
+	wanted := func(u Unit) bool { return !u.Cancels() && (topic == "" || u.TopicHash == hash) }
+	return s.walkRecords(ctx, wanted, func(u Unit) error {
 		r, ok, err := s.read(u.Physical)
 		if !ok {
 			return err
@@ -64,12 +62,8 @@ func (s *schedule) list(ctx context.Context, topic string, visit func(*message.E
 // pendingCancellations returns those for one topic, or all if topic is empty.
 func (s *schedule) pendingCancellations(ctx context.Context, topic string) (cancellations, error) {
 	cancelled, hash := make(cancellations), message.JavaHash(topic)
-	return cancelled, s.walkPending(ctx, func(u Unit) error {
-		if !u.Cancels() || topic != "" && u.TopicHash != hash {
-			return nil
-		}
-		return s.addCancellation(cancelled, u)
-	})
+	wanted := func(u Unit) bool { return u.Cancels() && (topic == "" || u.TopicHash == hash) }
+	return cancelled, s.walkRecords(ctx, wanted, func(u Unit) error { return s.addCancellation(cancelled, u) })
 }
 
 // walkPending visits the units of all slots from the read time on, oldest first.

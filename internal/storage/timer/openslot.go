@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/readahead"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -18,13 +19,15 @@ const maxEntries = 1 << 18
 // entry is a timer of an open slot: the fields of its unit and its record that delivery
 // needs.
 type entry struct {
-	due            int64
-	at             message.PhysicalOffset
-	id, target     digest // for matching delivery or roll records, and cancellations
-	written        int64
-	topicHash      int32
-	rolls, cancels bool
+	due             int64
+	at              message.PhysicalOffset
+	id, target      digest // for matching delivery or roll records, and cancellations
+	written         int64
+	topicHash, size int32
+	rolls, cancels  bool
 }
+
+func (e entry) span() readahead.Span { return readahead.Span{At: e.at, Size: e.size} }
 
 // entries is a heap ordered by due time, then by position in the commit log.
 type entries []entry
@@ -61,6 +64,7 @@ type openSlot struct {
 	cancelled cancellations
 	cancelsTo int64 // cancelled includes the cancellations of later slots up to this time
 	entries   entries
+	named     int  // how many of the first entries have been named to Env.Ahead
 	begun     bool // at least one entry has been finished
 	// unseen is the sum of the CRCs of the units that the first walk has not reached yet.
 	// If it is not 0 after the walk, the timer log has been damaged since it was loaded.
@@ -78,6 +82,12 @@ func (s *schedule) open(slot int64) *openSlot {
 // ready reports whether enough of the slot is loaded to deliver its first entry.
 func (o *openSlot) ready() bool {
 	return o.unwalked < 0 && (len(o.runs) == 0 || len(o.entries) >= maxEntries)
+}
+
+// pop removes the first entry.
+func (o *openSlot) pop() {
+	heap.Pop(&o.entries)
+	o.named = max(o.named-1, 0)
 }
 
 // extend adds a unit that was scheduled after the slot was opened. It ignores units of
@@ -100,29 +110,33 @@ func (s *schedule) fill(o *openSlot) error {
 	if o.unwalked < 0 {
 		oldest := o.runs[len(o.runs)-1]
 		o.runs = o.runs[:len(o.runs)-1]
-		_, err := s.walkRun(oldest, func(u Unit) error { return s.makeEntry(o, u) })
-		return err
+		timers, _, err := s.collect(oldest, func(u Unit) bool { return !isFinalCancellation(u) })
+		if err != nil {
+			return err
+		}
+		return s.visitRecords(timers, func(u Unit) error { return s.makeEntry(o, u) })
 	}
 	next := run{o.unwalked, batchSize}
 	o.runs = append(o.runs, next)
-	var err error
-	o.unwalked, err = s.walkRun(next, func(u Unit) error {
+	cancels, unwalked, err := s.collect(next, func(u Unit) bool {
 		o.unseen -= unitSum(s.units.lastRead[:])
-		return s.noteCancellation(o, u)
+		return isFinalCancellation(u)
 	})
-	if err == nil && o.unwalked < 0 && o.unseen != 0 {
+	if err != nil {
+		return err
+	}
+	o.unwalked = unwalked
+	if o.unwalked < 0 && o.unseen != 0 {
 		return base.Corruptf(LogDir, next.last, "the units for time %d have changed", o.time)
 	}
-	return err
+	return s.noteCancellations(o, cancels)
 }
 
-// noteCancellation adds u to the cancellations of o if u is a cancellation in its final
-// slot and has not been copied forward.
-func (s *schedule) noteCancellation(o *openSlot, u Unit) error {
-	if !u.Cancels() || u.rolls() || u.Physical < s.wheel.copiedTo {
-		return nil
-	}
-	return s.addCancellation(o.cancelled, u)
+// isFinalCancellation reports whether u is a cancellation in its final slot.
+func isFinalCancellation(u Unit) bool { return u.Cancels() && !u.rolls() }
+
+func (s *schedule) noteCancellations(o *openSlot, units []Unit) error {
+	return s.visitRecords(units, func(u Unit) error { return s.addCancellation(o.cancelled, u) })
 }
 
 // cancelUpTo adds to o the cancellations of the later slots, up to the slot of the time
@@ -130,8 +144,11 @@ func (s *schedule) noteCancellation(o *openSlot, u Unit) error {
 // got under the coarser precision, while its cancellation gets a later one.
 func (s *schedule) cancelUpTo(o *openSlot, due int64) error {
 	for step := s.env.Precision; o.cancelsTo < SlotOf(due, step); o.cancelsTo += step {
-		chain := run{s.wheel.last(o.cancelsTo + step), math.MaxInt}
-		if _, err := s.walkRun(chain, func(u Unit) error { return s.noteCancellation(o, u) }); err != nil {
+		cancels, _, err := s.collect(run{s.wheel.last(o.cancelsTo + step), math.MaxInt}, isFinalCancellation)
+		if err == nil {
+			err = s.noteCancellations(o, cancels)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -150,28 +167,25 @@ func (s *schedule) addCancellation(c cancellations, u Unit) error {
 	return err
 }
 
-// walkRun visits the units of a run, which the chain's end may cut short. It returns
-// the position of the unit before them, or -1.
-func (s *schedule) walkRun(r run, visit func(Unit) error) (int64, error) {
+// collect walks a run, which the chain's end may cut short. It returns the units that wanted
+// chooses and that have not been copied forward, and the position of the unit before the run, or -1.
+func (s *schedule) collect(r run, wanted func(Unit) bool) (units []Unit, before int64, err error) {
 	pos := r.last
 	for i := 0; i < r.n && pos >= 0; i++ {
 		u, err := s.units.unit(pos)
-		if err == nil {
-			err = visit(u)
-		}
 		if err != nil {
-			return 0, err
+			return nil, 0, err
+		}
+		if wanted(u) && u.Physical >= s.wheel.copiedTo {
+			units = append(units, u)
 		}
 		pos = u.Prev
 	}
-	return pos, nil
+	return units, pos, nil
 }
 
 func (s *schedule) makeEntry(o *openSlot, u Unit) error {
-	if u.Cancels() && !u.rolls() || u.Physical < s.wheel.copiedTo {
-		return nil
-	}
-	e := entry{at: u.Physical, written: u.Written, topicHash: u.TopicHash, rolls: u.rolls(), cancels: u.Cancels()}
+	e := entry{at: u.Physical, size: u.Size, written: u.Written, topicHash: u.TopicHash, rolls: u.rolls(), cancels: u.Cancels()}
 	r, ok, err := s.read(u.Physical)
 	if !ok {
 		s.uncount(e)

@@ -104,21 +104,15 @@ func (s *schedule) copyForward(ctx context.Context, r Range) (bool, error) {
 // cancelled timers are copied, because a slave would keep its log for them until they are due.
 func (s *schedule) imminentCancellations(ctx context.Context) (cancellations, error) {
 	imminent, until := make(cancellations), max(s.env.Now(), s.wheel.readTime)+skipGrace
-	return imminent, s.walkPending(ctx, func(u Unit) error {
-		if !u.Cancels() || u.rolls() || u.Due() > until {
-			return nil
-		}
-		return s.addCancellation(imminent, u)
-	})
+	wanted := func(u Unit) bool { return isFinalCancellation(u) && u.Due() <= until }
+	return imminent, s.walkRecords(ctx, wanted, func(u Unit) error { return s.addCancellation(imminent, u) })
 }
 
 // rollBefore rolls either the pending cancellations or the pending timers before a position. It leaves
 // out the timers that ending cancels.
 func (s *schedule) rollBefore(ctx context.Context, to message.PhysicalOffset, cancels bool, ending cancellations) error {
-	return s.walkPending(ctx, func(u Unit) error {
-		if u.Physical >= to || u.Cancels() != cancels {
-			return nil
-		}
+	wanted := func(u Unit) bool { return u.Physical < to && u.Cancels() == cancels }
+	return s.walkRecords(ctx, wanted, func(u Unit) error {
 		if len(s.unmatched.byTimer) > 0 || len(ending) > 0 {
 			r, ok, err := s.read(u.Physical)
 			if !ok {

@@ -101,8 +101,9 @@ func (s *schedule) findFinished(ctx context.Context) (finished []entry, pendingF
 		return nil, 0, err
 	}
 	used := make(map[digest]int32)
-	err = s.walkPending(ctx, func(u Unit) (err error) {
-		if u.Physical >= pendingFrom {
+	wanted := func(u Unit) bool { return u.Physical < pendingFrom }
+	err = s.walkRecords(ctx, wanted, func(u Unit) (err error) {
+		if !wanted(u) {
 			return nil
 		}
 		// A record that cannot be read counts as pending. Its loss is reported when it is due.

@@ -33,6 +33,11 @@ type saver struct {
 	metricsAt int64      // the read time when statefile.TimerMetrics was last written
 	// keepsTooMuch says that last.keepFrom still counts originals that have been copied forward.
 	keepsTooMuch bool
+	// marked is the end of the timer log and schedule.next when markNewest last succeeded.
+	marked struct {
+		end  int64
+		next message.QueueOffset
+	}
 }
 
 // saveWhenDue starts a save if something has changed, at most once per tick.
@@ -103,17 +108,25 @@ func (s *schedule) scanFrom() message.PhysicalOffset {
 // errors: at worst a Java broker repeats timers, and delivery reports the error when it
 // reads the record.
 func (s *schedule) markNewest() {
+	if s.saver.marked.end == s.units.end() && s.saver.marked.next == s.next {
+		return // on a cold disk its reads would delay timers at every save
+	}
 	last, err := s.units.unit(s.units.end() - UnitSize)
 	if err != nil { // with an empty log Java follows the checkpoint
 		return
 	}
 	at, _ := s.env.Log.Positions(s.next-1, s.positions[:0:1])
-	if len(at) == 0 || at[0] == last.Physical {
+	if len(at) == 0 {
 		return
 	}
-	if v, _, err := s.env.Log.Read(at[0], nil); err == nil {
+	if at[0] != last.Physical {
+		v, _, err := s.env.Log.Read(at[0], nil)
+		if err != nil {
+			return
+		}
 		s.units.append(Unit{Prev: -1, Magic: magicUnit, Written: s.wheel.readTime - s.env.Precision, Physical: at[0], Size: v.Size})
 	}
+	s.saver.marked.end, s.saver.marked.next = s.units.end(), s.next
 }
 
 // snapshot collects what has changed since the last save. No save may be running.

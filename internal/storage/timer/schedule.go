@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/gantrymq/gantry/internal/storage/readahead"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -21,8 +22,10 @@ type schedule struct {
 	wheel     *wheel
 	next      message.QueueOffset // the next record of the timer topic to schedule
 	positions [batchSize]message.PhysicalOffset
+	spans     [batchSize]readahead.Span // of positions
 
 	current, ahead *openSlot // the slot of the read time and the next one; nil until needed
+	scout          scout
 
 	// horizon is the time up to which timers may be delivered: every record that was
 	// appended before it has been scheduled. Delivering beyond it could miss a
@@ -95,10 +98,17 @@ func (s *schedule) readQueue(ctx context.Context, limit message.PhysicalOffset, 
 	if err != nil {
 		return false, err
 	}
-	var r record
+	spans, named := s.spans[:0], 0
 	for _, at := range positions {
+		spans = append(spans, readahead.Span{At: at})
+	}
+	var r record
+	for i, at := range positions {
 		if at >= limit {
 			return false, nil
+		}
+		if i == named {
+			named += s.env.Ahead.Next(readahead.Due, spans[i:])
 		}
 		var ok bool
 		if at < 0 {
@@ -150,6 +160,7 @@ func (s *schedule) add(r *record) {
 	}
 	pos, raw := s.units.append(u)
 	s.wheel.add(pos, u, raw)
+	s.scout.noteAdded(u)
 	for _, o := range []*openSlot{s.current, s.ahead} {
 		if o != nil {
 			o.extend(pos, u, r)
@@ -227,9 +238,10 @@ func (s *schedule) step(ctx context.Context) (next int64, err error) {
 	if next, err = s.deliver(ctx); err != nil {
 		return 0, err
 	}
+	unscouted := s.scoutBatch()
 	unread, err := s.readAhead()
 	switch {
-	case unscheduled || unread || next == atOnce:
+	case unscheduled || unscouted || unread || next == atOnce:
 		return atOnce, err
 	case s.isSlave || s.mark.time != 0: // the horizon waits for the log, not for the clock
 		return onRecord, err

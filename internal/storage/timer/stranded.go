@@ -54,8 +54,11 @@ func (s *schedule) findStranded(ctx context.Context, before message.PhysicalOffs
 		return nil, err
 	}
 	found, bytes := &Stranded{ReadTo: s.unmatched.readTo}, 0
-	err = s.walkPending(ctx, func(u Unit) error {
-		if u.Physical >= before || len(found.Records) == maxStranded || bytes >= maxStrandedBytes {
+	wanted := func(u Unit) bool {
+		return u.Physical < before && len(found.Records) < maxStranded && bytes < maxStrandedBytes
+	}
+	err = s.walkRecords(ctx, wanted, func(u Unit) error {
+		if !wanted(u) {
 			return nil
 		}
 		r, ok, err := s.read(u.Physical)

@@ -23,6 +23,7 @@ type unitLog struct {
 	written  int64  // the end of the files
 	tail     []byte // the units after written, not yet in the files
 	lastRead [UnitSize]byte
+	block    unitBlock
 }
 
 func openUnitLog(env *Env, end int64) (*unitLog, error) {
@@ -118,7 +119,7 @@ func (l *unitLog) ReadAt(p []byte, pos int64) (n int, err error) {
 
 // unit reads the unit at a position.
 func (l *unitLog) unit(pos int64) (Unit, error) {
-	n, err := l.ReadAt(l.lastRead[:], pos)
+	n, err := l.readUnit(pos)
 	return checkUnit(l.lastRead[:n], pos, err)
 }
 
