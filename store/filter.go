@@ -41,6 +41,9 @@ func (f *tagFilter) MatchUnit(code message.TagsCode) bool {
 	return code == AnyTags || slices.Contains(f.hashes, code)
 }
 
+// PreviewUnit implements unitPreviewer.
+func (f *tagFilter) PreviewUnit(code message.TagsCode) bool { return f.MatchUnit(code) }
+
 // MatchRecord compares the record's tag.
 func (f *tagFilter) MatchRecord(v *message.View) bool {
 	tags, ok := v.GetProp(message.PropTags)

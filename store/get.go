@@ -264,6 +264,7 @@ func (s *Store) scanQueue(q *consumequeue.Queue, offset message.QueueOffset, opt
 	r := consumequeue.Cursor{Queue: q, Next: offset, Cached: true}
 	next := offset
 	var view message.View // one for all records: it escapes to the filter
+	ahead := newGetAhead(offset, res.MaxOffset)
 loop:
 	for range max(maxExamined, limits.max) {
 		p, ok, err := r.Read()
@@ -286,6 +287,9 @@ loop:
 			break loop
 		default:
 			err = s.readUnit(&view, p.Unit, sink.room(int(p.Size)))
+			if ahead.isSlow(p, s.log.Ahead()) {
+				s.readQueueOn(&ahead, q, opts.Filter, limits, count+p.Count, used+int(p.Size))
+			}
 			switch {
 			case err == nil && !s.isPurgedRecord(&view, p.Physical) && (opts.Filter == nil || opts.Filter.MatchRecord(&view)):
 				rec := view.Record()

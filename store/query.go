@@ -69,7 +69,7 @@ func (s *Store) query(ctx context.Context, topic, key string, opts QueryOptions,
 	seen := make(map[message.PhysicalOffset]bool)
 	found := 0
 	s.dispatcher.CatchUpIndex()
-	for c, err := range s.index.Lookup(opts.IndexHash(topic, key), opts.From, to) {
+	for c, err := range s.candidates(opts.IndexHash(topic, key), to, &opts) {
 		if err != nil {
 			damage = append(damage, err)
 			continue

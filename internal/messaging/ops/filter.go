@@ -81,6 +81,9 @@ func (f tagFilter) MatchUnit(code message.TagsCode) bool {
 	return f.batches || code == store.AnyTags || f.sub.MatchHash(code)
 }
 
+// PreviewUnit lets the store read ahead only the records that match.
+func (f tagFilter) PreviewUnit(code message.TagsCode) bool { return f.MatchUnit(code) }
+
 func (f tagFilter) MatchRecord(v *message.View) bool {
 	tags, _ := v.GetProp(message.PropTags)
 	return f.sub.MatchTags(string(tags)) || anyItem(v, func(p message.Properties) bool {

@@ -4,6 +4,7 @@
 package delay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
+	"github.com/gantrymq/gantry/internal/storage/readahead"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
@@ -32,6 +34,7 @@ type Env struct {
 	Now       func() int64 // ms
 	LogEnd    func() message.PhysicalOffset
 	Read      func(message.PhysicalOffset) (message.Ext, error)
+	Ahead     *readahead.Reader // is told of the records that Read will be asked for
 	StoreTime func(message.PhysicalOffset) (int64, error)
 	Put       func(context.Context, *message.Message) error
 	Search    func(Search) Trace
@@ -57,6 +60,7 @@ type Scheduler struct {
 	// During Run only its goroutine uses these.
 	doubts   map[int]*doubt         // by level
 	seen     map[int]sighting       // by level
+	named    map[int]named          // by level
 	latest   sighting               // at the highest time that the clock has shown
 	startEnd message.PhysicalOffset // the end of the log at the start
 }
@@ -81,6 +85,7 @@ func (d *Scheduler) Notify() {
 
 // Run delivers until ctx ends.
 func (d *Scheduler) Run(ctx context.Context) {
+	d.named = make(map[int]named)
 	alarm := time.NewTimer(0)
 	defer alarm.Stop()
 	for {
@@ -129,15 +134,17 @@ func (d *Scheduler) deliverLevel(ctx context.Context, level int) (time.Duration,
 		return -1, nil
 	}
 	off := d.next(level, q)
+	units := consumequeue.Cursor{Queue: q, Next: off, Cached: true}
 	for ; off < q.Max(); off++ {
 		if ctx.Err() != nil {
 			return -1, ctx.Err()
 		}
-		u, err := q.PlaceAt(off)
-		if err != nil {
-			return -1, err
+		u, ok, err := units.Read()
+		if !ok {
+			return -1, cmp.Or(err, base.ErrNotFound)
 		}
 		if u.Valid() {
+			d.readAhead(level, q, u)
 			if wait := d.wait(level, q, u); wait > 0 {
 				d.set(level, off)
 				return time.Duration(wait) * time.Millisecond, nil
