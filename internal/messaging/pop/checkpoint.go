@@ -49,6 +49,8 @@ type checkPoint struct {
 
 	due   int64 // of the next attempt to redeliver: visibleAt, or later after a failure
 	index int   // in groupTopic.open
+	// readAheadFor is the value of due for which the messages were named to the store.
+	readAheadFor int64
 	// copied marks a message that was copied to the retry topic but whose ack could not be written.
 	// The next attempt to redeliver writes only the ack.
 	copied map[message.QueueOffset]bool

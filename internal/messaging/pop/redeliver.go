@@ -70,6 +70,7 @@ func (g *groupTopic) onAlarm() {
 // for a pop is postponed, so it does not block the others; only its first failure is logged.
 func (g *groupTopic) redeliverDue(now int64) {
 	for i := 0; i < maxRedeliveries && len(g.open) > 0 && g.open[0].due <= now; i++ {
+		g.readAhead(now)
 		k := g.open[0]
 		if err := g.redeliver(k); k.numUnacked > 0 {
 			if err != nil && k.due == k.visibleAt() && !errors.Is(err, errNotYet) {

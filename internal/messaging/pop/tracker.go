@@ -30,6 +30,7 @@ type Store interface {
 	PutAside(m *message.Message) (store.PutResult, error)
 	Get(topic string, queueID int32, offset message.QueueOffset, opts store.GetOptions) (store.GetResult, error)
 	AppendRecords(dst []byte, topic string, queueID int32, offset message.QueueOffset, opts store.GetOptions) ([]byte, store.GetResult, error)
+	ReadQueueAhead(topic string, queueID int32, offsets []message.QueueOffset) int
 	TopicQueues(topic string) []store.QueueInfo
 	QueueRange(topic string, queueID int32) (first, end message.QueueOffset, err error)
 	PhysicalOffsetOf(topic string, queueID int32, off message.QueueOffset) (message.PhysicalOffset, error)

@@ -70,11 +70,12 @@ func (t *table) checkAll(ctx context.Context) {
 		}
 	}
 	t.mu.Unlock()
-	for _, h := range due {
+	copies := t.newCopyReader(due)
+	for i, h := range due {
 		if ctx.Err() != nil {
 			return
 		}
-		if err := t.check(ctx, h); err != nil && ctx.Err() == nil {
+		if err := t.check(ctx, h, func() { copies.readFrom(i) }); err != nil && ctx.Err() == nil {
 			t.env.Log.Warn("cannot check a transaction", "queueOffset", h.first, "err", err)
 		}
 	}
@@ -104,10 +105,12 @@ func (t *table) copyOldForward(ctx context.Context) {
 	}
 	t.mu.Unlock()
 	old = append(old, t.nearExpiry()...)
-	for _, h := range old {
+	copies := t.newCopyReader(old)
+	for i, h := range old {
 		if ctx.Err() != nil {
 			return
 		}
+		copies.readFrom(i)
 		if err := t.copyForward(ctx, h); err != nil {
 			t.env.Log.Warn("cannot move an open transaction to the end of its queue", "queueOffset", h.first, "err", err)
 		}
@@ -157,6 +160,30 @@ func (t *table) copyForward(ctx context.Context, h *half) error {
 	return err
 }
 
+// A copyReader has the store read the latest copies of a list of half messages, many at once.
+type copyReader struct {
+	store *store.Store
+	at    []message.PhysicalOffset
+	named int // how many of at the store has been told of
+}
+
+func (t *table) newCopyReader(list []*half) *copyReader {
+	r := &copyReader{store: t.env.Store, at: make([]message.PhysicalOffset, len(list))}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i, h := range list {
+		r.at[i] = h.physical
+	}
+	return r
+}
+
+// readFrom is called before half message i of the list is read.
+func (r *copyReader) readFrom(i int) {
+	if i >= r.named {
+		r.named = i + r.store.ReadAhead(r.at[i:])
+	}
+}
+
 // latestCopy reads the latest copy of a claimed half message.
 func (t *table) latestCopy(h *half) (message.Ext, error) {
 	if err := t.env.MakeReadable(h.physical); err != nil {
@@ -178,7 +205,8 @@ func (t *table) countIfLost(err error) bool {
 // check asks a producer for the outcome of h, or discards h once it has used up its checks. While
 // there is no producer to ask, h waits up to maxAbsence without using up checks. A
 // restored h is first looked up in the log, and just ended if it was already committed.
-func (t *table) check(ctx context.Context, h *half) error {
+// beforeRead is called if h has to be read.
+func (t *table) check(ctx context.Context, h *half, beforeRead func()) error {
 	if !t.claim(h) {
 		return nil
 	}
@@ -190,6 +218,7 @@ func (t *table) check(ctx context.Context, h *half) error {
 	if !present && (!h.restored || h.searched) && waited < maxAbsence {
 		return nil
 	}
+	beforeRead()
 	m, err := t.latestCopy(h)
 	if err != nil {
 		if gone = t.countIfLost(err); gone {

@@ -405,3 +405,34 @@ func TestClockThatJumpsAheadGivesUpNoTransaction(t *testing.T) {
 		r.wantVisible("T", "m")
 	})
 }
+
+func TestColdChecksOverlapTheirReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const halves = 200
+		disk := faultfs.New(memfs.New())
+		r := startRig(t, func(o *options) { o.FS, o.master = disk, false })
+		r.producer.Store(true)
+		for i := range halves {
+			r.begin(strings.Repeat("m", 1+i))
+			must(r.env.Store.Put(t.Context(), &message.Message{Topic: "Filler", Body: make([]byte, 36<<10)}))
+		}
+		time.Sleep(time.Minute)
+		defer disk.SlowReads(100 * time.Millisecond).Remove()
+		began := time.Now()
+		r.table.checkAll(t.Context())
+		if took := time.Since(began); len(r.checks) != halves || took > time.Second {
+			t.Fatalf("%d checks after %v", len(r.checks), took)
+		}
+		for i := range halves {
+			if c := <-r.checks; len(c.Message.Body) != 1+i {
+				t.Fatalf("check %d is for half message %d", i, len(c.Message.Body)-1)
+			}
+		}
+
+		began = time.Now()
+		r.want(r.Restore(), nil)
+		if took := time.Since(began); r.Stats().Open != halves || took > 5*time.Second {
+			t.Errorf("%d transactions were restored after %v", r.Stats().Open, took)
+		}
+	})
+}
