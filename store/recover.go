@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/base/memlimit"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/dispatch"
@@ -171,6 +172,7 @@ func (s *Store) recover(ctx context.Context) error {
 	if err := s.replay(ctx, plan, tail.End); err != nil {
 		return err
 	}
+	plan.notes = nil // the timers and the checkpoint may need their memory
 	if !s.recovery.CleanStop && !s.opts.ReadOnly && (plan.ext == nil || plan.queuesDiffer) {
 		s.queues.MarkUnsynced() // the units that replay has found may be in the page cache only
 	}
@@ -189,7 +191,8 @@ func (s *Store) recover(ctx context.Context) error {
 	}
 	s.cleaner = s.newCleaner()
 	s.reportRecovery()
-	if s.checkpointOwed = s.checkpointStillHolds(plan, index) && s.checkpointIsSlow(plan); s.checkpointOwed {
+	s.checkpointOwed = s.checkpointStillHolds(plan, index) && s.checkpointIsSlow(plan) && !s.replayFailedToWrite()
+	if s.checkpointOwed {
 		return s.writeFlushedTime()
 	}
 	return s.writeCheckpoint(ctx, false)
@@ -203,6 +206,13 @@ const (
 
 func (s *Store) checkpointIsSlow(plan recoveryPlan) bool {
 	return s.log.End()-plan.replayFrom >= slowCheckpointLog || s.queues.Simple.Unsynced() >= slowCheckpointQueues
+}
+
+// replayFailedToWrite reports whether replay has gone on after a failed write or sync, as it does
+// for the index. Only the checkpoint turns such a failure into an error of Open. Without it, a large
+// store would start read-only or with failing key queries where a small one is refused.
+func (s *Store) replayFailedToWrite() bool {
+	return s.failure() != nil || s.index != nil && s.index.Degraded() != nil
 }
 
 // checkpointStillHolds reports whether recovery has only repeated what followed the checkpoint of a
@@ -228,8 +238,12 @@ func (s *Store) withdrawFingerprint() error {
 	return s.checkpoint.Save(v, &ext)
 }
 
-// The notes for replay take this share of the memory, and at most so many bytes.
-const notesShare, maxNotes = 32, 128 << 20
+// notesLimit returns the bytes that the notes for replay may take. They are on the heap, so
+// the runtime's limit counts as well as the container's.
+func notesLimit() int64 {
+	const share, most = 32, 128 << 20
+	return min(memlimit.Find(0).Bytes/share, most)
+}
 
 // findTail checks the log up to its end. The same pass fills plan.notes or, if all of
 // the log has to be compared with the queues, plan.tally or plan.lite.
@@ -242,7 +256,7 @@ func (s *Store) findTail(ctx context.Context, plan *recoveryPlan) (commitlog.Tai
 	switch {
 	case plan.ext != nil:
 		if !s.recovery.CleanStop {
-			plan.notes = dispatch.NewNotes(s.dispatchEnv(), !s.opts.NoIndex, min(s.memory/notesShare, maxNotes), &opts)
+			plan.notes = dispatch.NewNotes(s.dispatchEnv(), !s.opts.NoIndex, notesLimit(), &opts)
 		}
 	case s.opts.LightQueues:
 		plan.lite = newLastLiteRecords(&opts)

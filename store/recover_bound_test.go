@@ -2,7 +2,9 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -236,6 +238,14 @@ func TestRecoveryReadsTheLogOnce(t *testing.T) {
 	s.abandon()
 }
 
+func TestNotesFollowTheLimitOfTheRuntime(t *testing.T) {
+	const limit = 768 << 20 // the runtime's share of 1 GiB
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(limit))
+	if got := notesLimit(); got > 32<<20 {
+		t.Errorf("the notes may take %d bytes of %d", got, limit)
+	}
+}
+
 // After a kill, opening leaves a slow checkpoint to the background, which writes it soon.
 func TestOpeningLeavesASlowCheckpointForLater(t *testing.T) {
 	for name, tc := range map[string]struct {
@@ -286,6 +296,54 @@ func TestOpeningLeavesASlowCheckpointForLater(t *testing.T) {
 				if _, ext := s.checkpoint.Load(); ext.DispatchedTo != s.log.End() {
 					t.Errorf("after two seconds the checkpoint is at %d of %d", ext.DispatchedTo, s.log.End())
 				}
+				mustClose(t, s)
+			})
+		})
+	}
+}
+
+// A store whose checkpoint is slow is refused like any other if replay cannot write the index.
+func TestSlowCheckpointIsNotLeftAfterAFailedWrite(t *testing.T) {
+	for name, tc := range map[string]struct {
+		ops       faultfs.Op
+		err, want error
+	}{
+		"full disk":   {faultfs.OpAllocate, faultfs.ErrNoSpace, ErrDiskFull},
+		"failed sync": {faultfs.OpSyncDir, errors.New("broken disk"), ErrReadOnly},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newSite(t, inMemory)
+				c.opts.CheckpointInterval = time.Hour
+				c.opts.IndexSlots, c.opts.IndexEntries = 50, 50
+				s := c.open()
+				c.put(s, keyed(0))
+				waitDispatched(t, s)
+				must(t, s.Sync(t.Context()))
+				for id := range int32(slowCheckpointQueues) {
+					m := keyed(int(id) + 1)
+					m.QueueID = id
+					c.put(s, m)
+				}
+				must(t, s.writeFlushedTime())
+				c.powerCut(s, memfs.KeepAll)
+
+				c.fault = faultfs.New(c.fs)
+				failing := false // from the first new index file on
+				c.fault.Inject(faultfs.Rule{Err: tc.err, Match: func(call faultfs.Call) bool {
+					failing = failing || call.Op == faultfs.OpCreate && strings.Contains(call.Name, indexDir)
+					return failing && call.Op&tc.ops != 0
+				}})
+				s, err := Open(t.Context(), c.dir, c.options())
+				if err == nil {
+					s.abandon()
+				}
+				if !errors.Is(err, tc.want) {
+					t.Fatalf("opening returned %v", err)
+				}
+				c.fault = nil
+				s = c.open()
+				c.verify(s)
 				mustClose(t, s)
 			})
 		})
