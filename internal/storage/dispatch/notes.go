@@ -30,6 +30,7 @@ func NewNotes(env Env, withKeys bool, limit int64, opts *commitlog.ScanOptions) 
 	opts.NewNotes = n.newPiece
 	opts.Checked = func(checked commitlog.Piece) {
 		p := checked.Notes.(*pieceNotes)
+		n.room.Add(-max(p.unpaid, 0))
 		n.usualRecords.Store(int64(len(p.records)))
 		n.usualHashes.Store(int64(len(p.hashes)))
 		if p.topicIndex = nil; len(p.records) > 0 {
@@ -46,7 +47,7 @@ type pieceNotes struct {
 	hashes     []int32 // of the keys of all records
 	topics     []string
 	topicIndex map[string]int32
-	unpaid     int64 // bytes that are not yet taken from Notes.room
+	unpaid     int64 // bytes that are not yet taken from Notes.room; negative if taken in advance
 	ended      bool
 }
 
@@ -65,12 +66,22 @@ type note struct {
 
 func (n *Notes) newPiece() commitlog.Notes {
 	p := &pieceNotes{notes: n, ended: n.room.Load() <= 0}
-	if !p.ended {
-		records, hashes := n.usualRecords.Load(), n.usualHashes.Load()
-		p.records, p.hashes = make([]note, 0, records+records/64), make([]int32, 0, hashes+hashes/64)
-		p.topicIndex = make(map[string]int32)
+	if p.ended {
+		return p
+	}
+	p.topicIndex = make(map[string]int32)
+	// Capacity is paid in advance, because a piece that ends early still holds all of it.
+	records, hashes := n.usualRecords.Load(), n.usualHashes.Load()
+	records, hashes = records+records/64, hashes+hashes/64
+	if size := sizeOfNotes(records, hashes); size < n.room.Load() {
+		n.room.Add(-size)
+		p.records, p.hashes, p.unpaid = make([]note, 0, records), make([]int32, 0, hashes), -size
 	}
 	return p
+}
+
+func sizeOfNotes(records, hashes int64) int64 {
+	return records*int64(unsafe.Sizeof(note{})) + 4*hashes
 }
 
 // Add implements commitlog.Notes.
@@ -90,7 +101,7 @@ func (p *pieceNotes) Add(v *message.View) {
 	p.records = append(p.records, note{it.Physical, it.Offset, it.StoreTime, it.Tags, it.Size, p.indexOf(v), v.QueueID, it.Count, uint16(keys)})
 
 	const payEvery = 8 << 10 // the workers would contend for room
-	if p.unpaid += int64(unsafe.Sizeof(note{})) + 4*int64(keys); p.unpaid >= payEvery {
+	if p.unpaid += sizeOfNotes(1, int64(keys)); p.unpaid >= payEvery {
 		p.ended = p.notes.room.Add(-p.unpaid) <= 0
 		p.unpaid = 0
 	}

@@ -60,3 +60,20 @@ func TestReplayTakesEachRecordOnce(t *testing.T) {
 		})
 	}
 }
+
+// A short piece after a long one gets the capacity of the long one.
+func TestUnusedCapacityOfNotesCounts(t *testing.T) {
+	r := newRig(t, 16<<10)
+	r.append(2000)
+	var pieces [][2]int
+	for from := 0; from < 2000; from += 500 {
+		pieces = append(pieces, [2]int{from, from + 499}, [2]int{from + 499, from + 500})
+	}
+	limit, held := sizeOfNotes(1100, 0), int64(0)
+	for _, p := range r.takeNotes(limit, pieces...).pieces {
+		held += sizeOfNotes(int64(cap(p.records)), int64(cap(p.hashes)))
+	}
+	if held < limit/2 || held > limit+limit/4 {
+		t.Errorf("the notes hold %d bytes, and may take %d", held, limit)
+	}
+}
