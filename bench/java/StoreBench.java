@@ -1,3 +1,6 @@
+import java.io.File;
+import java.io.FileInputStream;
+import java.io.IOException;
 import java.lang.reflect.Constructor;
 import java.net.InetSocketAddress;
 import java.nio.charset.StandardCharsets;
@@ -34,6 +37,8 @@ public final class StoreBench {
         open(args[0], Boolean.parseBoolean(args[4]));
         if (queries > 0) {
             put(messages, 1, 0);
+            cache(new File(args[0], "commitlog"), store.getMaxPhyOffset());
+            cache(new File(args[0], "index"), Long.MAX_VALUE);
             query(queries);
             System.out.println("{" + query(queries) + "}");
         } else {
@@ -98,6 +103,18 @@ public final class StoreBench {
         free.acquire(outstanding);
         while (store.dispatchBehindBytes() > 0) Thread.sleep(1);
         return figures(n, began, cpu);
+    }
+
+    /** Reads the first bytes of a directory's files, in the order of their names. The kernel may have evicted their pages. */
+    static void cache(File dir, long bytes) throws IOException {
+        File[] files = dir.listFiles(File::isFile);
+        Arrays.sort(files);
+        byte[] buffer = new byte[256 << 10];
+        for (File file : files) {
+            try (FileInputStream in = new FileInputStream(file)) {
+                for (int n; bytes > 0 && (n = in.read(buffer)) > 0; ) bytes -= n;
+            }
+        }
     }
 
     static String query(int queries) {
