@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base/certs"
+	"github.com/gantrymq/gantry/internal/base/fdlimit"
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/base/proxied"
 )
@@ -87,7 +88,8 @@ const (
 
 // Serve accepts connections on l until l fails for good or the server shuts
 // down, which closes l and is no error. It may be called for several listeners
-// at once.
+// at once. It closes connections that would leave the process too few descriptors
+// for its files.
 func (s *Server) Serve(l net.Listener) error {
 	s.mu.Lock()
 	if s.mu.closed {
@@ -100,8 +102,9 @@ func (s *Server) Serve(l net.Listener) error {
 	s.mu.Unlock()
 	defer s.accepting.Done()
 	defer s.forget(l)
+	sparing := fdlimit.Listener(l)
 	for pause := time.Duration(0); ; {
-		nc, err := l.Accept()
+		nc, err := sparing.Accept()
 		if err == nil {
 			pause = 0
 			s.ServeConn(nc)

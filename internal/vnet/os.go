@@ -6,23 +6,31 @@ import (
 	"net/netip"
 	"path/filepath"
 
+	"github.com/gantrymq/gantry/internal/base/fdlimit"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// OS returns the network of the operating system.
+// OS returns the network of the operating system. Its connections leave descriptors for files; see
+// package fdlimit.
 func OS() Network { return osNetwork{} }
 
 type osNetwork struct{}
 
-func (osNetwork) Listen(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
+func (osNetwork) Listen(addr string) (net.Listener, error) {
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	return fdlimit.Listener(l), nil
+}
 
 func (osNetwork) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, network, addr)
+	return fdlimit.Dialed(new(net.Dialer).DialContext(ctx, network, addr))
 }
 
 func (osNetwork) DialFrom(ctx context.Context, from netip.Addr, addr string) (net.Conn, error) {
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: from.AsSlice()}}
-	return dialer.DialContext(ctx, "tcp", addr)
+	return fdlimit.Dialed(dialer.DialContext(ctx, "tcp", addr))
 }
 
 func (osNetwork) LookUp(ctx context.Context, host string) ([]netip.Addr, error) {

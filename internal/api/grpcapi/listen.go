@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/api/grpctransport"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/certs"
+	"github.com/gantrymq/gantry/internal/base/fdlimit"
 	"github.com/gantrymq/gantry/internal/base/rawio"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -44,6 +45,9 @@ func (s *Server) Serve(l net.Listener, config *tls.Config, tlsRequired bool) err
 		case !mayPass(err):
 			return err
 		default:
+			if errors.Is(err, fdlimit.ErrReserved) {
+				s.log.Warn("accept failed", "err", err)
+			}
 			base.Sleep(s.stopping, acceptInterval)
 		}
 	}
