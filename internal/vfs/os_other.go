@@ -9,7 +9,7 @@ import (
 	"os"
 )
 
-func (f *osFile) ReadAt(p []byte, off int64) (int, error) { return f.f.ReadAt(p, off) }
+func (f *osFile) ReadAt(p []byte, off int64) (int, error) { return f.readWaiting(p, off) }
 
 // sync writes everything out, on macOS with F_FULLFSYNC.
 func (f *osFile) sync() error { return f.f.Sync() }

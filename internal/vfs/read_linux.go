@@ -25,13 +25,17 @@ func (f *osFile) ReadAt(p []byte, off int64) (int, error) {
 			break
 		}
 	}
-	n, err := f.f.ReadAt(p[done:], off+int64(done)) // also tells the end of the file, and any error
+	n, err := f.readWaiting(p[done:], off+int64(done)) // also tells the end of the file, and any error
 	return done + n, err
 }
 
 // pread reads with one system call. Unless wait is set, it reads only what is cached,
 // and fails with EAGAIN if that is nothing.
 func pread(conn syscall.RawConn, p []byte, off int64, wait bool) (int, unix.Errno) {
+	if wait {
+		waitingReads.enter()
+		defer waitingReads.leave()
+	}
 	c := preadCalls.Get().(*preadCall)
 	defer preadCalls.Put(c)
 	c.vec.Base, c.off, c.wait = unsafe.SliceData(p), off, wait
