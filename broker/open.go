@@ -100,6 +100,7 @@ func (b *Broker) openStore(ctx context.Context) (err error) {
 	so := b.opts.Store
 	so.StoreHost, so.FS, so.Logger = b.storeHost, b.opts.FS, b.log
 	so.Timers = true // Config.NoTimers only refuses new ones
+	so.AwaitDescriptors = true
 	if so.Now == nil {
 		so.Now = b.opts.Now
 	}

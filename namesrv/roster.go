@@ -55,7 +55,7 @@ func (s *Server) loadRoster(fsys vfs.FS, dir string) {
 		return
 	}
 	f.fsys, f.path = fsys, filepath.Join(dir, rosterFileName)
-	_, cause, err := javajson.Load(fsys, f.path, func(c rosterContent) {
+	_, cause, err := javajson.Load(vfs.Patient(fsys, nil), f.path, func(c rosterContent) {
 		f.began = min(f.began, c.Began) // the clock may have been ahead
 		s.routes.restoreRoster(c.Brokers)
 	})

@@ -102,7 +102,7 @@ func PutStatusOf(err error) PutStatus {
 		return OSPageCacheBusy
 	case errors.Is(err, ErrClosed), errors.Is(err, ErrReadOnly), errors.Is(err, ErrFollower):
 		return ServiceNotAvailable
-	case errors.Is(err, ErrDiskFull), errors.Is(err, mappedfile.ErrCreateTimeout), errors.Is(err, commitlog.ErrBehind):
+	case errors.Is(err, ErrDiskFull), errors.Is(err, mappedfile.ErrCreateTimeout), errors.Is(err, commitlog.ErrBehind), base.IsShortage(err):
 		return CreateMappedFileFailed
 	}
 	return UnknownError

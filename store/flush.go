@@ -49,6 +49,7 @@ func (s *Store) runCheckpoints(ctx context.Context) {
 			interval = tuned
 			t.Reset(min(time.Second, interval))
 		}
+		s.healIndex(ctx)
 		var err error
 		if time.Since(last)/s.checkpointSpacing() >= interval {
 			err = s.checkpointWith(ctx, false, s.queues.SyncGently)

@@ -394,6 +394,15 @@ func (s *Store) MessageAt(at message.PhysicalOffset) (message.Ext, error) {
 // RecordAt returns what MessageAt returns as the bytes of its record
 // (docs/internals/format/commitlog.md), a copy that the caller may keep.
 func (s *Store) RecordAt(at message.PhysicalOffset) ([]byte, error) {
+	for {
+		if rec, err := s.recordAt(at); !s.looksAgain(err) {
+			return rec, err
+		}
+	}
+}
+
+// recordAt is RecordAt that never waits.
+func (s *Store) recordAt(at message.PhysicalOffset) ([]byte, error) {
 	if s.closed.Load() {
 		return nil, ErrClosed
 	}
@@ -441,6 +450,9 @@ func (s *Store) QueueRange(topic string, queueID int32) (minOffset, maxOffset me
 		return 0, 0, fmt.Errorf("queue %s/%d: %w", topic, queueID, ErrNotFound)
 	}
 	minOffset, err = s.queueMin(q)
+	for s.looksAgain(err) {
+		minOffset, err = s.queueMin(q)
+	}
 	return minOffset, q.Max(), err
 }
 
@@ -467,6 +479,9 @@ func (s *Store) PhysicalOffsetOf(topic string, queueID int32, off message.QueueO
 		return 0, fmt.Errorf("queue %s/%d: %w", topic, queueID, ErrNotFound)
 	}
 	p, err := q.PlaceAt(off)
+	for s.looksAgain(err) {
+		p, err = q.PlaceAt(off)
+	}
 	switch {
 	case err != nil:
 	case !p.Valid():

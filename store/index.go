@@ -6,6 +6,7 @@ import (
 	"math"
 	"path/filepath"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/storage/indexfile"
 	"github.com/gantrymq/gantry/message"
@@ -83,9 +84,10 @@ func (s *Store) openIndex(plan *indexfile.Plan) error {
 // cutUnusedIndex drops the entries from a position on, in the files of an index that was kept before
 // NoIndex was set. When the index is switched on again it continues after its last entry. If the
 // log had been cut before that entry, the keys of the messages that took the place would be missing.
-func (s *Store) cutUnusedIndex(ctx context.Context, ext *checkpoint.Ext, end message.PhysicalOffset) {
+// It returns only an error that can pass.
+func (s *Store) cutUnusedIndex(ctx context.Context, ext *checkpoint.Ext, end message.PhysicalOffset) error {
 	if !s.opts.NoIndex || s.opts.ReadOnly {
-		return
+		return nil
 	}
 	var index *indexfile.Index
 	plan, _, err := s.prepareIndex(ctx, ext, end)
@@ -95,8 +97,23 @@ func (s *Store) cutUnusedIndex(ctx context.Context, ext *checkpoint.Ext, end mes
 	if err == nil {
 		err = index.Close()
 	}
+	if base.IsShortage(err) {
+		return err
+	}
 	if err != nil { // an index that is not used must not keep the store from working
 		s.opts.Logger.Warn("the unused index cannot be cut to the end of the log: delete its directory before you switch it on again",
 			"dir", filepath.Join(s.dir, indexDir), "err", err)
+	}
+	return nil
+}
+
+// healIndex adds the messages that the index has left out. Without it that would take another put.
+func (s *Store) healIndex(ctx context.Context) {
+	for more := s.index != nil && s.index.Degraded() != nil; more && ctx.Err() == nil; {
+		s.checkpointMu.Lock() // no cut of the log runs meanwhile
+		end := s.dispatcher.To()
+		s.dispatcher.CatchUpIndex()
+		more = s.mayChange() == nil && s.index.Heal(end)
+		s.checkpointMu.Unlock()
 	}
 }

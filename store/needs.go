@@ -57,8 +57,10 @@ func (s *Store) TimesAt(at message.PhysicalOffset) (stored, expires int64) {
 	if s.closed.Load() {
 		return 0, 0
 	}
-	if ms, err := s.storeTime(s.log.FirstRecordFrom(at)); err == nil {
-		stored = max(ms, 0)
+	if first, err := s.log.FirstRecordFrom(at); err == nil {
+		if ms, err := s.storeTime(first); err == nil {
+			stored = max(ms, 0)
+		}
 	}
 	files, reserved := s.log.Files(), s.Tuning().Reserved
 	i := sort.Search(len(files), func(i int) bool { return at < files[i].End })

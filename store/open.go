@@ -265,10 +265,11 @@ func (s *Store) logDirFull(dir string) bool {
 // start begins the background work of an open store.
 func (s *Store) start() {
 	ctx, cancel := context.WithCancel(context.Background())
-	s.stop = cancel
+	s.stop, s.stopped = cancel, ctx.Done()
 	if s.opts.ReadOnly {
 		return
 	}
+	context.AfterFunc(ctx, s.reserveDescriptors())
 	s.restorer.suspects = make(chan message.PhysicalOffset, 1)
 	s.dispatching = task{ctx: ctx, group: &s.loops, loops: []func(context.Context){s.dispatcher.Run}}
 	s.delivery = task{ctx: ctx, group: &s.loops}

@@ -108,8 +108,12 @@ type Options struct {
 	// dataReadAheadEnable=false.
 	RandomAccess bool
 	// MaxOpenQueueFiles bounds the file handles for consume queues; 0 means
-	// 256.
+	// 256. They get at most a quarter of the process's limit.
 	MaxOpenQueueFiles int
+	// AwaitDescriptors makes the look-ups of one message or queue wait while the process lacks
+	// descriptors, instead of failing: QueueRange, PhysicalOffsetOf, StoreTimeAt, RecordAt and
+	// MessageAt. It is for callers that would take an error to mean that the message is gone.
+	AwaitDescriptors bool
 
 	// --- Messages ---
 

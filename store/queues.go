@@ -24,7 +24,7 @@ func (s *Store) openQueues(ctx context.Context, discardFrom message.PhysicalOffs
 	}
 	var reports []consumequeue.Report
 	s.queues, reports, err = derive.OpenQueues(ctx, s.dir, form, consumequeue.Options{
-		FS: s.fs, MaxOpenFiles: s.opts.MaxOpenQueueFiles, Logger: s.opts.Logger, CacheKey: s.queueCacheKey(s.recovery.CleanStop),
+		FS: s.fs, MaxOpenFiles: s.maxQueueFiles(), Logger: s.opts.Logger, CacheKey: s.queueCacheKey(s.recovery.CleanStop),
 		OnGap: func(topic string, id int32, from, to message.QueueOffset) {
 			s.reportDamage(fmt.Errorf("consume queue %s/%d: no messages at offsets %d to %d", topic, id, from, to-1))
 		},

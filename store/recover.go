@@ -165,7 +165,9 @@ func (s *Store) recover(ctx context.Context) error {
 	if err := s.keepExpired(plan.lite, tail.End); err != nil {
 		return err
 	}
-	s.cutUnusedIndex(ctx, plan.ext, tail.End)
+	if err := s.cutUnusedIndex(ctx, plan.ext, tail.End); err != nil {
+		return err
+	}
 	if err := s.openIndex(index); err != nil {
 		return err
 	}

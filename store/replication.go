@@ -119,7 +119,10 @@ func (r *Replication) Read(at message.PhysicalOffset, buf []byte) ([]byte, error
 // RecordAt returns the first record that begins at or behind any position.
 // ErrNotFound: there is none in front of Readable.
 func (r *Replication) RecordAt(from message.PhysicalOffset) (message.PhysicalOffset, []byte, error) {
-	at := r.s.log.FirstRecordFrom(from)
+	at, err := r.s.log.FirstRecordFrom(from)
+	if err != nil {
+		return at, nil, err
+	}
 	_, rec, err := r.s.log.ReadRecord(at, nil, message.CheckOptions{})
 	return at, rec, err
 }

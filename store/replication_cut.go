@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/dispatch"
 	"github.com/gantrymq/gantry/internal/storage/queueends"
 	"github.com/gantrymq/gantry/message"
@@ -23,8 +24,8 @@ const divergedDir = "diverged"
 //
 // The queues of an emptied log keep their ends until SetQueueEnds or a record gives them others.
 //
-// After a crash the log ends at to or behind it. If the disk fills up half way, see
-// Resume. After another failed write the store is read-only until it is opened again.
+// After a crash the log ends at to or behind it. If the disk fills up half way, or descriptors run
+// out, see Resume. After another failed write the store is read-only until it is opened again.
 func (r *Replication) Cut(ctx context.Context, to message.PhysicalOffset) (dir string, err error) {
 	return r.cut(ctx, to, true)
 }
@@ -170,7 +171,9 @@ func (s *Store) empty(ends []QueueEnd, asideDir string) error {
 	}
 	s.dispatcher.Forget()
 	s.timers.QueueRestarted()
-	if err := s.queues.RemoveAll(); err != nil { // a second call would not know the files that are left
+	if err := s.queues.RemoveAll(); base.IsShortage(err) {
+		return err
+	} else if err != nil { // a second call would not know the files that are left
 		return fmt.Errorf("%w: %w", ErrReadOnly, err)
 	}
 	if err := errors.Join(s.changeEnds(entries), s.cutDerived(0)); err != nil {
@@ -191,8 +194,7 @@ func (s *Store) cutDerived(end message.PhysicalOffset) (err error) {
 	if s.index != nil {
 		err = s.index.TruncateFrom(end)
 	}
-	s.cutUnusedIndex(context.Background(), nil, end)
-	return errors.Join(err, s.queues.Sync(context.Background()), s.times.Cut(end))
+	return errors.Join(err, s.cutUnusedIndex(context.Background(), nil, end), s.queues.Sync(context.Background()), s.times.Cut(end))
 }
 
 // saveEndsAfterCut only reports its error, because a full disk must not stop the cut that frees it.

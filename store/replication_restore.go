@@ -158,7 +158,7 @@ func (s *Store) isCopy(ctx context.Context, at message.PhysicalOffset, theirs []
 	if s.log.Read(at+posBornTime, rest) == nil && bytes.HasSuffix(theirs, rest) {
 		return true
 	}
-	for next := s.log.FirstRecordFrom(end); next < s.log.Confirmed(); next = s.log.FirstRecordFrom(next + 1) {
+	for next, err := s.log.FirstRecordFrom(end); err == nil && next < s.log.Confirmed(); next, err = s.log.FirstRecordFrom(next + 1) {
 		if _, ours, err := s.log.ReadRecord(next, nil, restoreCheck); err == nil {
 			return bytes.Equal(source(ctx, next), ours)
 		}
@@ -212,7 +212,11 @@ func (s *Store) restoreRange(ctx context.Context, from, to message.PhysicalOffse
 			return
 		}
 		s.restore(ctx, at)
-		from = max(s.log.NextRecord(at, to), at+1)
+		next, err := s.log.NextRecord(at, to)
+		if err != nil {
+			return
+		}
+		from = max(next, at+1)
 	}
 }
 

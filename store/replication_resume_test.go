@@ -25,46 +25,51 @@ func fillDiskAt(fs *faultfs.FS, nth int) *faultfs.Injection {
 	})
 }
 
+// A followerChange prepares a change that cannot be taken back, and returns the call that makes it.
+type followerChange func(t *testing.T, leader, s *Store) (change func(*Store) error)
+
+func prepareCut(toStart bool) followerChange {
+	return func(t *testing.T, leader, s *Store) func(*Store) error {
+		fork := diverge(t, leader, s, 3)
+		if toStart {
+			fork = 0
+		}
+		must(t, s.Replication().Lead(t.Context()))
+		other := testMessage("removed")
+		other.Topic = "Other"
+		mustPut(t, s, other)
+		must(t, s.RemoveTopic(t.Context(), "Other"))
+		s.Replication().Follow()
+		for range 100 { // a removal that was not cut would hide these
+			mustPut(t, leader, other)
+		}
+		return func(s *Store) error {
+			_, err := s.Replication().Cut(t.Context(), fork)
+			return err
+		}
+	}
+}
+
+var followerChanges = map[string]followerChange{
+	"cut": prepareCut(false), "cut at the start": prepareCut(true),
+	"undone removal": func(t *testing.T, leader, s *Store) func(*Store) error {
+		putNamed(t, leader, "kept", 5)
+		copyLog(t, leader, s, 0, 3000)
+		waitDispatched(t, s)
+		must(t, s.RemoveTopic(t.Context(), "TopicTest"))
+		putNamed(t, leader, "later", 2)
+		return func(s *Store) error {
+			_, err := s.Replication().UndoRemovals(t.Context(), nil, 0)
+			return err
+		}
+	},
+}
+
 // The disk fills up at each step of a change. When it has room again, the follower becomes equal to
 // its leader: in the same process, after a stop, and after a power cut that follows the repair.
 func TestFollowerGoesOnWhenAFullDiskHasRoomAgain(t *testing.T) {
 	t.Parallel()
-	type setUp func(t *testing.T, leader, s *Store) (change func(*Store) error)
-	cut := func(toStart bool) setUp {
-		return func(t *testing.T, leader, s *Store) func(*Store) error {
-			fork := diverge(t, leader, s, 3)
-			if toStart {
-				fork = 0
-			}
-			must(t, s.Replication().Lead(t.Context()))
-			other := testMessage("removed")
-			other.Topic = "Other"
-			mustPut(t, s, other)
-			must(t, s.RemoveTopic(t.Context(), "Other"))
-			s.Replication().Follow()
-			for range 100 { // a removal that was not cut would hide these
-				mustPut(t, leader, other)
-			}
-			return func(s *Store) error {
-				_, err := s.Replication().Cut(t.Context(), fork)
-				return err
-			}
-		}
-	}
-	for name, prepare := range map[string]setUp{
-		"cut": cut(false), "cut at the start": cut(true),
-		"undone removal": func(t *testing.T, leader, s *Store) func(*Store) error {
-			putNamed(t, leader, "kept", 5)
-			copyLog(t, leader, s, 0, 3000)
-			waitDispatched(t, s)
-			must(t, s.RemoveTopic(t.Context(), "TopicTest"))
-			putNamed(t, leader, "later", 2)
-			return func(s *Store) error {
-				_, err := s.Replication().UndoRemovals(t.Context(), nil, 0)
-				return err
-			}
-		},
-	} {
+	for name, prepare := range followerChanges {
 		t.Run(name, func(t *testing.T) {
 			interruptions := 0
 			for run, full := 0, true; full; run++ {

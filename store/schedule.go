@@ -53,11 +53,14 @@ func (s *Store) loadScheduler() *delay.Scheduler {
 
 // readDelayed is MessageAt for a position from the queue of a delay level.
 func (s *Store) readDelayed(at message.PhysicalOffset) (message.Ext, error) {
-	m, err := s.MessageAt(at)
+	rec, err := s.recordAt(at)
 	if s.restored(at, err) {
-		return s.MessageAt(at)
+		rec, err = s.recordAt(at)
 	}
-	return m, err
+	if err != nil {
+		return message.Ext{}, err
+	}
+	return message.Decode(rec)
 }
 
 // putDelayed appends a message whose delay is over, or the rolled copy of a timer.

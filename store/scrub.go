@@ -167,7 +167,7 @@ const (
 func (p *scrubPass) run() error {
 	s, verify := p.s, p.s.readCheck()
 	verify.PropertyCRC = true
-	checker := check.NewScrubber(p.ctx, pacedFS{s.fs, p.pace}, verify)
+	checker := check.NewScrubber(p.ctx, pacedFS{vfs.Patient(s.fs, p.ctx.Done()), p.pace}, verify)
 	if s.index != nil {
 		complete := s.index.Degraded() == nil
 		for files := s.index.Files(); len(files) > 1 && p.err() == nil; files = files[1:] {
@@ -287,7 +287,7 @@ func (p *scrubPass) record(v *message.View) {
 	if err == nil && (!ok || !p.fits(u, v)) {
 		err = base.Corruptf(queueDir, int64(off)*consumequeue.UnitSize, "the unit is %+v, the record at %d has %d bytes", u.Unit, v.PhysicalOffset, v.Size)
 	}
-	if err != nil && !errors.Is(err, ErrNotFound) { // not found: expired meanwhile
+	if err != nil && !errors.Is(err, ErrNotFound) && !base.IsShortage(err) { // not found: expired meanwhile
 		p.report(fmt.Errorf("consume queue %s/%d at offset %d: %w", key.Topic, key.ID, off, err))
 	}
 	p.pace(consumequeue.UnitSize)
@@ -300,5 +300,5 @@ func (p *scrubPass) fits(u consumequeue.Place, v *message.View) bool {
 		return u.Size == v.Size
 	}
 	h, err := p.s.log.ReadHeader(u.Physical)
-	return err == nil && u.Valid() && h.QueueOffset == v.QueueOffset && h.QueueID == v.QueueID && h.Size == u.Size
+	return base.IsShortage(err) || err == nil && u.Valid() && h.QueueOffset == v.QueueOffset && h.QueueID == v.QueueID && h.Size == u.Size
 }

@@ -102,6 +102,7 @@ type Store struct {
 	closing  sync.Once
 	closeErr error
 	stop     context.CancelFunc
+	stopped  <-chan struct{} // closed by stop; nil while the store is being opened
 	loops    sync.WaitGroup
 }
 
@@ -209,6 +210,9 @@ func (s *Store) fail(err error) {
 
 func (s *Store) reportWriteError(what string, err error) {
 	s.stats.writeErrors.Add(1)
+	if base.IsShortage(err) && s.queues != nil { // the next attempt gets their descriptors
+		s.queues.CloseUnused()
+	}
 	if errors.Is(err, ErrReadOnly) {
 		s.fail(err)
 		s.opts.Logger.Error("write failed for good", "what", what, "err", err)
@@ -236,6 +240,9 @@ func (s *Store) StoreTimeAt(topic string, queueID int32, off message.QueueOffset
 		return 0, err
 	}
 	h, err := s.log.ReadHeader(at) // retention removes a log file before the queues' units
+	for s.looksAgain(err) {
+		h, err = s.log.ReadHeader(at)
+	}
 	if err != nil {
 		return 0, fmt.Errorf("store time of %s/%d offset %d: %w", topic, queueID, off, err)
 	}

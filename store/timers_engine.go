@@ -138,7 +138,9 @@ func (l timerLog) Scan(ctx context.Context, from, to message.PhysicalOffset, vis
 			from, retried = end, end
 		case errors.Is(err, ErrCorrupt):
 			l.s.reportDamage(err)
-			from = log.NextRecord(end, to)
+			if from, err = log.NextRecord(end, to); err != nil {
+				return to, err
+			}
 		case errors.Is(err, ErrNotFound) && log.Min() > end: // removed meanwhile
 			from = log.Min()
 		default:

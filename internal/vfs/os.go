@@ -133,10 +133,14 @@ func (o osFS) MkdirAll(dir string) error {
 	}
 	// Another process may have created the directory just now and not synced the
 	// parent yet, so sync it in any case.
-	if err := os.Mkdir(dir, dirPerm); err != nil && !errors.Is(err, fs.ErrExist) {
-		return diskFull(err)
+	made := os.Mkdir(dir, dirPerm)
+	if made != nil && !errors.Is(made, fs.ErrExist) {
+		return diskFull(made)
 	}
-	return o.SyncDir(parent)
+	if err = o.SyncDir(parent); err != nil && made == nil {
+		_ = os.Remove(dir) // the next call would take it for durable
+	}
+	return err
 }
 
 // LostAndFound lies at the root of many volumes, and only root may read it. List leaves it

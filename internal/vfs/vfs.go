@@ -57,7 +57,8 @@ type FS interface {
 	// MkdirAll makes a directory and its missing parents, durably: every
 	// directory entry that it made is on stable storage when it returns.
 	MkdirAll(dir string) error
-	// SyncDir makes the names in dir durable.
+	// SyncDir makes the names in dir durable. It has to open dir. If that fails with
+	// base.IsShortage, no sync has failed, and the call may be repeated.
 	SyncDir(dir string) error
 	// List returns the entries of dir sorted by name, symbolic links as such.
 	// Of a directory it may give only name and type. It may leave out a

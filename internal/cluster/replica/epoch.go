@@ -104,7 +104,7 @@ func (f *epochFile) load(log *slog.Logger) error {
 }
 
 func readEpochs(fsys vfs.FS, name string) (list epochs, err error) {
-	data, err := vfs.ReadFile(fsys, name, checkpoint.MaxEpochFileSize)
+	data, err := vfs.ReadFile(vfs.Patient(fsys, nil), name, checkpoint.MaxEpochFileSize) // after an error an older file counts
 	if err != nil {
 		return nil, err
 	}

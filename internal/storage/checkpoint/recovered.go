@@ -55,6 +55,7 @@ func (e RecoveredEnd) HasSameOffsets(fsys vfs.FS, dir string) bool {
 
 // sumOfOffsets returns the checksum of the saved consumer offsets, and whether there are any.
 func sumOfOffsets(fsys vfs.FS, dir string) (sum uint32, exists bool, _ error) {
+	fsys = vfs.Patient(fsys, nil) // an error counts as other offsets
 	for _, row := range []*statefile.Row{statefile.Offsets, statefile.LightOffsets} {
 		data, err := vfs.ReadFile(fsys, row.PathIn(dir), math.MaxInt32)
 		if errors.Is(err, fs.ErrNotExist) { // a crash while they are saved can leave only the backup

@@ -136,15 +136,21 @@ func (l *Log) appendRun(run copiedRun, w CopyWatcher) (err error) {
 }
 
 // FirstRecordFrom returns the position of the first record that begins at or
-// behind any position, or Confirmed if there is none.
-func (l *Log) FirstRecordFrom(at message.PhysicalOffset) message.PhysicalOffset {
+// behind any position, or Confirmed if there is none. It fails as NextRecord does.
+func (l *Log) FirstRecordFrom(at message.PhysicalOffset) (message.PhysicalOffset, error) {
 	limit := l.Confirmed()
-	for at = max(at, l.Min()); at < limit; at = max(at+1, l.NextRecord(at, limit)) {
-		if h, err := l.ReadHeader(at); err == nil && h.Kind != message.KindBlank {
-			return at
+	for at = max(at, l.Min()); at < limit; {
+		h, err := l.ReadHeader(at)
+		if base.IsShortage(err) || err == nil && h.Kind != message.KindBlank {
+			return at, err
 		}
+		next, err := l.NextRecord(at, limit)
+		if err != nil {
+			return at, err
+		}
+		at = max(at+1, next)
 	}
-	return limit
+	return limit, nil
 }
 
 // RecordBefore returns position and store time of the last record in front of end,
@@ -153,7 +159,11 @@ func (l *Log) RecordBefore(ctx context.Context, end message.PhysicalOffset) (las
 	last, reached := -1, end
 	for from, back := end, message.PhysicalOffset(4096); last < 0 && from > l.Min(); back *= 4 {
 		from = end - back
-		reached, err = l.Scan(ctx, min(l.FirstRecordFrom(from), end), end, ScanOptions{}, func(v *message.View) error {
+		first, err := l.FirstRecordFrom(from)
+		if err != nil {
+			return -1, 0, err
+		}
+		reached, err = l.Scan(ctx, min(first, end), end, ScanOptions{}, func(v *message.View) error {
 			last, storeTime = v.PhysicalOffset, v.StoreTimestamp
 			return nil
 		})

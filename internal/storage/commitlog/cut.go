@@ -1,12 +1,14 @@
 package commitlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
 	"github.com/gantrymq/gantry/message"
 )
@@ -40,10 +42,13 @@ func (l *Log) copyFile(f *mappedfile.File, from int64, dir string) error {
 			break
 		}
 	}
-	if err := errors.Join(err, in.Err, out.Truncate(f.Size()), out.Sync(), out.Close()); err != nil {
+	if err = errors.Join(err, in.Err, out.Truncate(f.Size()), out.Sync(), out.Close()); err == nil {
+		err = l.opts.FS.SyncDir(dir)
+	}
+	if err != nil {
 		return errors.Join(err, l.opts.FS.Remove(path))
 	}
-	return l.opts.FS.SyncDir(dir)
+	return nil
 }
 
 // Cut shortens a running log to end, durably, and moves the files behind end into
@@ -52,7 +57,8 @@ func (l *Log) copyFile(f *mappedfile.File, from int64, dir string) error {
 // its oldest file first.
 //
 // The log must be flushed, and nothing may append or remove files meanwhile. After
-// a full disk the call may be repeated. After another error the log has to be opened again.
+// a full disk or base.IsShortage the call may be repeated. After another error the log has to be
+// opened again.
 func (l *Log) Cut(end message.PhysicalOffset, storeTime int64, dir string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -66,10 +72,15 @@ func (l *Log) Cut(end message.PhysicalOffset, storeTime int64, dir string) error
 		if dir == "" {
 			return nil
 		}
-		if l.opts.FS.Rename(f.Path(), filepath.Join(dir, filepath.Base(f.Path()))) != nil {
+		aside := filepath.Join(dir, filepath.Base(f.Path()))
+		if l.opts.FS.Rename(f.Path(), aside) != nil {
 			return l.copyFile(f, 0, dir) // dir may be on another volume
 		}
-		return l.opts.FS.SyncDir(dir)
+		err := l.opts.FS.SyncDir(dir)
+		if base.IsShortage(err) { // the file stays in the log, so it needs its name
+			return cmp.Or(l.opts.FS.Rename(aside, f.Path()), err)
+		}
+		return err
 	})
 	if err == nil {
 		err = l.files.TruncateTo(int64(end))
@@ -89,6 +100,7 @@ func (l *Log) BeginAt(start message.PhysicalOffset) (err error) {
 		return fmt.Errorf("a commit log with files of %d bytes cannot begin at %d", l.size, start)
 	}
 	if err := l.files.MoveBack(0, func(*mappedfile.File) error { return nil }); err != nil {
+		l.mu.file = l.files.Last()
 		return err
 	}
 	l.setEndLocked(0, 0)

@@ -89,14 +89,26 @@ func itemReason(it logwalk.Item) string {
 }
 
 // NextRecord returns the position of the first valid record behind the damaged
-// one at at, or limit. It also passes over pages that cannot be read.
-func (l *Log) NextRecord(at, limit message.PhysicalOffset) message.PhysicalOffset {
+// one at at, or limit. It also passes over pages that cannot be read, but not over a
+// file that cannot be opened for now: it then fails with base.IsShortage, and returns at.
+func (l *Log) NextRecord(at, limit message.PhysicalOffset) (message.PhysicalOffset, error) {
+	ctx, stop := context.WithCancelCause(context.Background())
+	defer stop(nil)
+	bad := func(_, _ int64, err error) {
+		if base.IsShortage(err) {
+			stop(err)
+		}
+	}
 	r := l.reader(at, limit, func(f *mappedfile.File) (*logwalk.File, error) {
-		return &logwalk.File{Src: f, Size: min(f.Size(), int64(limit)-f.Start()), Bad: func(_, _ int64, _ error) {}}, nil
+		return &logwalk.File{Src: f, Size: min(f.Size(), int64(limit)-f.Start()), Bad: bad}, nil
 	})
 	r.Check.BodyCRC = true
-	if it := r.Next(context.Background()); it.Kind != logwalk.End {
-		return min(message.PhysicalOffset(it.To), limit)
+	it := r.Next(ctx)
+	if err := context.Cause(ctx); err != nil {
+		return at, fmt.Errorf("read commit log: %w", err)
 	}
-	return limit
+	if it.Kind != logwalk.End {
+		return min(message.PhysicalOffset(it.To), limit), nil
+	}
+	return limit, nil
 }

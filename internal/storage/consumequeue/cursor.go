@@ -101,12 +101,18 @@ const UnknownTags message.TagsCode = math.MinInt64
 // TagsOf returns the tags code of a unit, from the queue's extension if the unit
 // holds an address.
 func (q *Queue) TagsOf(u Unit) message.TagsCode {
+	tags, _ := q.ReadTags(u)
+	return tags
+}
+
+// ReadTags is TagsOf that also says why the result is UnknownTags.
+func (q *Queue) ReadTags(u Unit) (message.TagsCode, error) {
 	if !IsExtAddress(u.Tags) {
-		return u.Tags
+		return u.Tags, nil
 	}
 	e, err := q.GetExt(u.Tags)
 	if err != nil {
-		return UnknownTags
+		return UnknownTags, err
 	}
-	return e.Tags
+	return e.Tags, nil
 }

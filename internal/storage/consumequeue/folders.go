@@ -53,14 +53,29 @@ func (t *Table) syncFolders(ctx context.Context) error {
 		p.mu.Lock()
 		delete(p.folders, dirs[i])
 		p.mu.Unlock()
-		return t.syncDir(dirs[i])
+		err := t.syncDir(dirs[i])
+		if err != nil {
+			p.mu.Lock()
+			p.folders[dirs[i]] = true
+			p.mu.Unlock()
+		}
+		return err
 	})
 }
 
-// syncDir syncs a folder unless it was removed with its topic. A failure is final.
+// syncDir syncs a folder unless it was removed with its topic.
 func (t *Table) syncDir(dir string) error {
 	if err := t.opt.FS.SyncDir(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return t.fail(fmt.Errorf("sync directory %s: %w", dir, err))
+		return t.dirSyncFailed(dir, err)
 	}
 	return nil
+}
+
+// dirSyncFailed makes the error of a SyncDir final, unless the directory could not even be opened.
+func (t *Table) dirSyncFailed(dir string, err error) error {
+	err = fmt.Errorf("sync directory %s of the consume queues: %w", dir, err)
+	if base.IsShortage(err) {
+		return err
+	}
+	return t.fail(err)
 }

@@ -34,6 +34,8 @@ type handles struct {
 	// closeFailed is called when closing a file fails: what was written to it may be
 	// lost.
 	closeFailed func(error)
+	// opening bounds the calls of Open, each of which may hold a thread while it waits for the disk.
+	opening base.Semaphore
 
 	mu   sync.Mutex
 	open map[fileKey]*handle
@@ -44,8 +46,10 @@ type handles struct {
 	closed bool
 }
 
+const maxOpening = 64
+
 func newHandles(fs vfs.FS, max int, closeFailed func(error)) *handles {
-	c := &handles{fs: fs, max: max, closeFailed: closeFailed, open: make(map[fileKey]*handle)}
+	c := &handles{fs: fs, max: max, closeFailed: closeFailed, opening: make(base.Semaphore, maxOpening), open: make(map[fileKey]*handle)}
 	c.ring.prev, c.ring.next = &c.ring, &c.ring
 	return c
 }
@@ -68,7 +72,9 @@ func (c *handles) acquire(r *run, n int64) (*handle, error) {
 			return nil, base.ErrClosed
 		}
 
+		c.opening.Acquire(nil)
 		f, err := c.fs.Open(r.path(n), vfs.ReadWrite)
+		c.opening.Release()
 		if err != nil {
 			return nil, err
 		}
@@ -80,7 +86,7 @@ func (c *handles) acquire(r *run, n int64) (*handle, error) {
 			continue
 		}
 		h := c.addLocked(key, f)
-		idle := c.shrinkLocked()
+		idle := c.shrinkLocked(c.max)
 		c.mu.Unlock()
 		c.closeFiles(idle...)
 		return h, nil
@@ -91,7 +97,7 @@ func (c *handles) acquire(r *run, n int64) (*handle, error) {
 func (c *handles) adopt(r *run, n int64, f vfs.File) *handle {
 	c.mu.Lock()
 	h := c.addLocked(fileKey{r, n}, f)
-	idle := c.shrinkLocked()
+	idle := c.shrinkLocked(c.max)
 	c.mu.Unlock()
 	c.closeFiles(idle...)
 	return h
@@ -114,7 +120,7 @@ func (c *handles) release(h *handle) {
 	case h.gone && h.refs == 0:
 		idle = append(idle, h.file)
 	case len(c.open) > c.max:
-		idle = c.shrinkLocked()
+		idle = c.shrinkLocked(c.max)
 	}
 	c.mu.Unlock()
 	c.closeFiles(idle...)
@@ -122,8 +128,8 @@ func (c *handles) release(h *handle) {
 
 // shrinkLocked takes the least recently used idle handles out until max are
 // left, and returns their files for closing.
-func (c *handles) shrinkLocked() (idle []vfs.File) {
-	for h := c.ring.prev; h != &c.ring && len(c.open) > c.max; {
+func (c *handles) shrinkLocked(max int) (idle []vfs.File) {
+	for h := c.ring.prev; h != &c.ring && len(c.open) > max; {
 		prev := h.prev
 		if h.refs == 0 {
 			c.removeLocked(h)
@@ -132,6 +138,14 @@ func (c *handles) shrinkLocked() (idle []vfs.File) {
 		h = prev
 	}
 	return idle
+}
+
+// closeAllIdle closes the files that have no user.
+func (c *handles) closeAllIdle() {
+	c.mu.Lock()
+	idle := c.shrinkLocked(0)
+	c.mu.Unlock()
+	c.closeFiles(idle...)
 }
 
 // drop forgets r/n, whose name is gone or about to go.

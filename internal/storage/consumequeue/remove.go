@@ -18,6 +18,9 @@ import (
 // durably. It also removes what an earlier removal left. Foreign files stay,
 // and so do the folders that hold them. Queues that the caller still has
 // answer with an error that wraps base.ErrNotFound.
+//
+// After base.IsShortage the queues are gone, and the table finishes the removal of their files
+// before it creates one of them again, syncs, or removes other topics.
 func (t *Table) RemoveTopic(topics ...string) error {
 	for _, topic := range topics {
 		if err := CheckTopic(topic); err != nil {
@@ -35,14 +38,46 @@ func (t *Table) RemoveTopic(topics ...string) error {
 	for _, q := range gone {
 		q.kill()
 	}
-	err = t.removeTopicDirs(t.opt.Dir, topics)
-	if t.opt.ExtDir != "" {
-		err = errors.Join(err, t.removeTopicDirs(t.opt.ExtDir, topics))
-	}
+	err = t.removeFiles(topics)
 	for _, q := range gone { // a reader may have opened a file since
 		t.files.dropAll(&q.files)
 	}
 	return err
+}
+
+// removeFiles removes the files of topics that have no queues, and those that a shortage has left.
+func (t *Table) removeFiles(topics []string) error {
+	t.clearing.Lock()
+	defer t.clearing.Unlock()
+	t.mu.RLock()
+	left := base.SortedKeys(t.leftOver)
+	t.mu.RUnlock()
+	topics = slices.Concat(left, topics)
+	slices.Sort(topics)
+	topics = slices.Compact(topics)
+	err := t.removeTopicDirs(t.opt.Dir, topics, len(left) > 0)
+	if t.opt.ExtDir != "" {
+		err = errors.Join(err, t.removeTopicDirs(t.opt.ExtDir, topics, len(left) > 0))
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.leftOver = nil
+	if base.IsShortage(err) {
+		t.leftOver = base.SetOf(topics)
+	}
+	return err
+}
+
+// finishRemovals removes the files that a shortage has left. A new queue could not create its own
+// beside them, and after a checkpoint nothing would tell that they are to go.
+func (t *Table) finishRemovals() error {
+	t.mu.RLock()
+	none := len(t.leftOver) == 0
+	t.mu.RUnlock()
+	if none {
+		return nil
+	}
+	return t.removeFiles(nil)
 }
 
 // beginRemoval takes the queues of topics out of the table. They cannot be created until endRemoval.
@@ -100,8 +135,9 @@ func (q *Queue) kill() {
 }
 
 // removeTopicDirs removes the queues of topics below root. One sync of root makes all of it
-// durable. A topic that fails does not keep the others' files.
-func (t *Table) removeTopicDirs(root string, topics []string) error {
+// durable. A topic that fails does not keep the others' files. again says that an earlier call
+// may have removed folders without that sync.
+func (t *Table) removeTopicDirs(root string, topics []string, again bool) error {
 	var found atomic.Bool
 	errs := make([]error, len(topics))
 	_ = base.Parallel(context.Background(), t.opt.workers, len(topics), func(_, i int) error { // errs has the errors
@@ -114,7 +150,7 @@ func (t *Table) removeTopicDirs(root string, topics []string) error {
 		}
 		return nil
 	})
-	if !found.Load() {
+	if !found.Load() && !again {
 		return cmp.Or(errs...)
 	}
 	return errors.Join(cmp.Or(errs...), t.syncDir(root))

@@ -29,6 +29,9 @@ type run struct {
 	dirtyFirst, dirtyLast int64
 	dirtyDir              bool
 	unsynced              bool // in the table's list of runs to be synced
+	// dirOverdue: syncDirLocked could not open the directory. No file is created until it has
+	// succeeded, or a crash could bring back a removed file beside the new one.
+	dirOverdue bool
 	// named: the names of the run's folders are durable, or due with the next sync.
 	// A killed process may have left folders that only look durable.
 	named bool
@@ -107,6 +110,11 @@ func (r *run) forWriteLocked(n int64) (*handle, error) {
 // stays, and the next trim sets it.
 func (r *run) createLocked(n int64) (*handle, error) {
 	base.Assert(r.emptyLocked() || n >= r.first-1 && n <= r.last+1, "file %d beside %d to %d", n, r.first, r.last)
+	if r.dirOverdue {
+		if err := r.syncDirLocked(); err != nil {
+			return nil, err
+		}
+	}
 	t := r.q.t
 	f, err := t.opt.FS.Create(r.path(n))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -197,13 +205,14 @@ func (r *run) removeLocked(n int64) error {
 
 // syncDirLocked makes the names of the directory durable now.
 func (r *run) syncDirLocked() error {
-	if !r.dirtyDir {
+	if !r.dirtyDir && !r.dirOverdue {
 		return nil
 	}
 	if err := r.q.t.opt.FS.SyncDir(r.dir()); err != nil {
-		return r.q.t.fail(fmt.Errorf("sync directory of consume queue %s: %w", r.q, err))
+		r.dirOverdue = true
+		return r.q.t.dirSyncFailed(r.dir(), err)
 	}
-	r.dirtyDir = false
+	r.dirtyDir, r.dirOverdue = false, false
 	return nil
 }
 
@@ -374,7 +383,8 @@ func (r *run) takeDirty() (lo, hi int64, dir bool) {
 }
 
 // sync makes everything durable that was written to the run's files before the
-// call. No lock may be held. An error is final for the table.
+// call. No lock may be held. A failed sync is final for the table. What could not be opened
+// is left for the next call.
 func (r *run) sync() error {
 	q := r.q
 	lo, hi, dir := r.takeDirty()
@@ -398,10 +408,11 @@ func (r *run) sync() error {
 	}
 	if err := q.t.opt.FS.SyncDir(r.dir()); err != nil {
 		q.mu.Lock()
-		dead := q.dead
-		q.mu.Unlock()
-		if !dead {
-			return q.t.fail(fmt.Errorf("sync directory of consume queue %s: %w", q, err))
+		defer q.mu.Unlock()
+		if !q.dead {
+			r.dirtyDir = true
+			r.noteUnsyncedLocked()
+			return q.t.dirSyncFailed(r.dir(), err)
 		}
 	}
 	return nil

@@ -21,8 +21,8 @@ import (
 // idle queue costs a few hundred bytes and neither an open file nor a mapping.
 //
 // Lock order: Table.syncing, Table.relief, Queue.mu, and last the mutexes of
-// pending and handles, under which no other is taken. Table.mu is taken alone or
-// before Queue.mu. Files are written under Queue.mu and synced without a lock
+// pending and handles, under which no other is taken. Table.mu is taken after
+// Table.clearing and before Queue.mu. Files are written under Queue.mu and synced without a lock
 // but Table.syncing, except where a queue is trimmed.
 type Table struct {
 	opt      Options
@@ -41,10 +41,12 @@ type Table struct {
 	topics   map[string]*topicEntry
 	queues   []*Queue        // by age, which is also their order in memory
 	removing map[string]bool // topics that RemoveTopic or RemoveQueue is at work on
+	leftOver map[string]bool // removed topics that may still have files; see finishRemovals
 
-	syncing sync.Mutex // one Sync at a time: each must cover all before it
-	relief  sync.Mutex // one goroutine at a time makes room in pending
-	closing sync.Once
+	clearing sync.Mutex // one removeFiles at a time
+	syncing  sync.Mutex // one Sync at a time: each must cover all before it
+	relief   sync.Mutex // one goroutine at a time makes room in pending
+	closing  sync.Once
 
 	backlog    backlog
 	lazyVolume lazyVolume
@@ -109,17 +111,28 @@ func (t *Table) GetOrCreate(topic string, id int32) (*Queue, error) {
 	if err := t.failure(); err != nil {
 		return nil, err
 	}
+	if t.isLeftOver(topic) {
+		if err := t.finishRemovals(); err != nil {
+			return nil, err
+		}
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if q := t.getLocked(topic, id); q != nil {
 		return q, nil
 	}
-	if t.removing[topic] {
+	if t.removing[topic] || t.leftOver[topic] {
 		return nil, fmt.Errorf("topic %q is being removed: %w", topic, base.ErrNotFound)
 	}
 	q := t.newQueue(topic, id)
 	t.addLocked(q)
 	return q, nil
+}
+
+func (t *Table) isLeftOver(topic string) bool {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.leftOver[topic]
 }
 
 func (t *Table) addLocked(q *Queue) {
@@ -268,7 +281,7 @@ func (t *Table) relieve(need int64) (force bool, err error) {
 // Sync makes everything durable that was put before the call. A unit that
 // cannot be written for lack of space stays buffered and is an error that
 // wraps base.ErrDiskFull; a failed sync is final and wraps base.ErrReadOnly.
-// Cancelling ctx leaves the rest for the next Sync.
+// Cancelling ctx, or a lack of descriptors, leaves the rest for the next Sync.
 func (t *Table) Sync(ctx context.Context) error { return t.sync(ctx, time.Time{}) }
 
 // gentleTime is how long SyncGently syncs one file at a time.
@@ -308,6 +321,7 @@ func (t *Table) sync(ctx context.Context, alone time.Time) error {
 			mu.Unlock()
 		}
 	}
+	note(t.finishRemovals())
 	qs := t.pending.takeAll()
 	done := make([]bool, len(qs))
 	err := t.spread(ctx, alone, len(qs), func(i int) error {
@@ -384,6 +398,9 @@ func (t *Table) TrimAll(ctx context.Context) error {
 	}
 	return t.syncVolume() // also if nothing was changed: a killed process may have left its zeros unsynced
 }
+
+// CloseUnused closes all files that are not in use, so that others can be opened.
+func (t *Table) CloseUnused() { t.files.closeAllIdle() }
 
 // Discard closes the table without writing anything: what was put since the
 // last Sync is lost. It is for opening a store that turns out not to be

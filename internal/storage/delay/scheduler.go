@@ -166,7 +166,11 @@ func (d *Scheduler) deliverLevel(ctx context.Context, level int) (time.Duration,
 // the start is due at once. Later ones look the same, because store times never fall;
 // they wait from when they were seen.
 func (d *Scheduler) wait(level int, q *consumequeue.Queue, u consumequeue.Place) int64 {
-	due := int64(q.TagsOf(u.Unit))
+	tags, err := q.ReadTags(u.Unit)
+	if base.IsShortage(err) {
+		return base.ShortagePause.Milliseconds()
+	}
+	due := int64(tags)
 	wait := due - d.env.Now()
 	if wait <= 0 || wait <= d.env.Levels.Delay(level) {
 		return wait
@@ -175,6 +179,8 @@ func (d *Scheduler) wait(level int, q *consumequeue.Queue, u consumequeue.Place)
 	stored, err := d.env.StoreTime(u.Physical)
 	earlier := u.Physical < d.startEnd || u.Physical < d.latest.end && stored <= d.latest.time
 	switch {
+	case base.IsShortage(err):
+		return base.ShortagePause.Milliseconds()
 	case err != nil || wait > due-stored && earlier:
 		return 0
 	case wait > due-stored:

@@ -180,6 +180,13 @@ func (q *Queues) RemoveAll() error {
 	return q.RemoveTopic(base.SortedKeys(topics)...)
 }
 
+// CloseUnused closes all files that are not in use.
+func (q *Queues) CloseUnused() {
+	for _, t := range q.tables() {
+		t.CloseUnused()
+	}
+}
+
 // Discard closes the tables without writing anything.
 func (q *Queues) Discard() {
 	for _, t := range q.tables() {

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
@@ -39,6 +40,9 @@ func BatchTopics(fsys vfs.FS, dir string, warn func(format string, args ...any))
 			}
 		}
 	})
+	if base.IsShortage(err) {
+		return batch, err
+	}
 	if cause = errors.Join(cause, err); cause != nil {
 		warn("topic configuration, read from %s: %v", cmp.Or(used, "no file"), cause)
 	}

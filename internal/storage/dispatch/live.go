@@ -200,8 +200,11 @@ func (d *Dispatcher) readLog(ctx context.Context, limit message.PhysicalOffset) 
 	case err != nil || scanErr == errRunFull:
 		return n, err
 	case errors.Is(scanErr, base.ErrCorrupt): // a record that was valid earlier
+		next, err := w.Log.NextRecord(end, limit)
+		if err != nil {
+			return n, err
+		}
 		w.Damage(scanErr)
-		next := w.Log.NextRecord(end, limit)
 		d.skipped.Add(int64(next - end))
 		end = next
 	case scanErr != nil:

@@ -40,7 +40,9 @@ func (d *Dispatcher) Refill(topics []string, from message.PhysicalOffset) error 
 			return err
 		}
 		w.Damage(err)
-		from = w.Log.NextRecord(end, w.at.To)
+		if from, err = w.Log.NextRecord(end, w.at.To); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -90,7 +90,9 @@ func (p *replayPass) readUpTo(ctx context.Context, to message.PhysicalOffset) er
 		case err == nil:
 			p.next = to
 		case p.PassDamage && errors.Is(err, base.ErrCorrupt):
-			p.next = log.NextRecord(end, to)
+			if p.next, err = log.NextRecord(end, to); err != nil {
+				return fmt.Errorf("replay after the damage at %d: %w", end, err)
+			}
 		default:
 			return fmt.Errorf("replay from %d, at %d: %w", p.begin, end, err)
 		}

@@ -38,7 +38,7 @@ type Index struct {
 		cur        *writer                // the newest file; nil: none, or not opened for writing
 		unsynced   []*writer              // full files on their way to stable storage, oldest first
 		flushing   bool                   // the goroutine for them runs
-		made       int                    // files made so far
+		made       int                    // files made so far, and removals that await a sync
 		durable    int                    // … whose names are on stable storage
 		dirMissing bool                   // the directory is not there yet
 		lastName   string                 // largest name ever seen
@@ -76,6 +76,15 @@ func (x *Index) failLocked(err error) error {
 		}
 	}
 	return x.mu.broken
+}
+
+// failUnlessShortLocked is failLocked for work that opens a file or directory. If that was not possible
+// for now, nothing has been lost, and the work is repeated.
+func (x *Index) failUnlessShortLocked(err error) error {
+	if base.IsShortage(err) {
+		return err
+	}
+	return x.failLocked(err)
 }
 
 func (x *Index) list() []*file {

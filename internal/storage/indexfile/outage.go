@@ -79,17 +79,7 @@ func (x *Index) putInOutageLocked(r *Record) error {
 		return nil
 	}
 
-	n := 0
-	err := x.opt.Refill(o.from, phy, func(p message.PhysicalOffset, t int64, hs []int32) error {
-		if p <= x.mu.lastPhy || len(hs) == 0 {
-			return nil
-		}
-		o.from = p
-		if n++; n > refillMessages {
-			return errEnough
-		}
-		return x.insertLocked(&Record{p, t, hs})
-	})
+	err := x.refillLocked(phy)
 	if err == nil {
 		err = x.insertLocked(r)
 	}
@@ -102,6 +92,44 @@ func (x *Index) putInOutageLocked(r *Record) error {
 	}
 	x.healLocked()
 	return nil
+}
+
+// refillLocked adds the missing messages before a position, or one portion of them with errEnough.
+func (x *Index) refillLocked(to message.PhysicalOffset) error {
+	o := x.mu.outage
+	n := 0
+	return x.opt.Refill(o.from, to, func(p message.PhysicalOffset, t int64, hs []int32) error {
+		if p <= x.mu.lastPhy || len(hs) == 0 {
+			return nil
+		}
+		o.from = p
+		if n++; n > refillMessages {
+			return errEnough
+		}
+		return x.insertLocked(&Record{p, t, hs})
+	})
+}
+
+// Heal works on an outage as the next Put would, for an index that gets none. All messages before end
+// have been put. It adds one portion of those that are missing, and reports whether to call it again.
+func (x *Index) Heal(end message.PhysicalOffset) (more bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	o := x.mu.outage
+	if o == nil || x.opt.Refill == nil || x.usableLocked() != nil || end <= o.skippedTo || x.opt.Now() < o.nextTry {
+		return false
+	}
+	err := x.refillLocked(end)
+	switch {
+	case x.commitLocked() != nil: // it has set the next try
+	case errors.Is(err, errEnough):
+		return true
+	case err != nil:
+		x.tryLaterLocked(err)
+	default:
+		x.healLocked()
+	}
+	return false
 }
 
 func (x *Index) tryLaterLocked(err error) {

@@ -118,13 +118,10 @@ func (x *Index) createLocked(seed Header) (w *writer, err error) {
 		}
 		x.mu.dirMissing = false
 	}
-	if x.mu.durable < x.mu.made {
-		// A crash must not leave this file without the one before it: Open could not
-		// detect the gap.
-		if err := x.opt.FS.SyncDir(x.opt.Dir); err != nil {
-			return nil, x.failLocked(err)
-		}
-		x.mu.durable = x.mu.made
+	// A crash must not leave this file without the one before it: Open could not
+	// detect the gap.
+	if err := x.syncNamesLocked(); err != nil {
+		return nil, x.failUnlessShortLocked(err)
 	}
 	for range rollTries {
 		if w, err = x.createOnceLocked(seed); err == nil {
@@ -181,7 +178,12 @@ func (x *Index) sealLocked() {
 	}
 	w.sealed.Store(true)
 	x.mu.unsynced = append(x.mu.unsynced, w)
-	if !x.mu.flushing {
+	x.flushLaterLocked()
+}
+
+// flushLaterLocked has the full files flushed, if there are any.
+func (x *Index) flushLaterLocked() {
+	if !x.mu.flushing && len(x.mu.unsynced) > 0 && !x.closed.Load() {
 		x.mu.flushing = true
 		x.flusher.Add(1)
 		go x.flushFull()

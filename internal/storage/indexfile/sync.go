@@ -53,9 +53,21 @@ func (x *Index) syncFiles(ws ...*writer) (err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if err != nil {
-		return x.failLocked(err)
+		return x.failUnlessShortLocked(err)
 	}
 	x.mu.durable = max(x.mu.durable, made)
+	x.flushLaterLocked() // a shortage may have ended flushFull
+	return nil
+}
+
+// syncNamesLocked makes all names durable.
+func (x *Index) syncNamesLocked() error {
+	if x.mu.durable < x.mu.made {
+		if err := x.opt.FS.SyncDir(x.opt.Dir); err != nil {
+			return err
+		}
+		x.mu.durable = x.mu.made
+	}
 	return nil
 }
 
@@ -64,7 +76,7 @@ func (x *Index) syncFiles(ws ...*writer) (err error) {
 func (x *Index) syncNames() {
 	x.syncMu.Lock()
 	defer x.syncMu.Unlock()
-	_ = x.syncFiles() // final, and reported
+	_ = x.syncFiles() // it is final and reported, or the next Sync repeats it
 }
 
 func (x *Index) usableLocked() error {
@@ -120,10 +132,13 @@ func (x *Index) flushOne() *writer {
 	w := x.mu.unsynced[0]
 	x.mu.Unlock()
 
-	if x.syncFiles(w) != nil {
-		return nil // final, and reported
-	}
+	err := x.syncFiles(w)
 	x.mu.Lock()
+	if err != nil { // it is final and reported, or the next Sync begins again
+		x.mu.flushing = false
+		x.mu.Unlock()
+		return nil
+	}
 	x.mu.unsynced = x.mu.unsynced[1:]
 	x.mu.Unlock()
 	if err := w.close(); err != nil { // synced: nothing can be lost

@@ -38,12 +38,16 @@ func (x *Index) TruncateFrom(phy message.PhysicalOffset) error {
 		return fmt.Errorf("%w: %w", base.ErrDiskFull, err) // a mapping does not say why it has failed
 	}
 	if err := x.truncateLocked(phy); err != nil {
-		return x.failLocked(err)
+		return x.failUnlessShortLocked(err)
 	}
 	return nil
 }
 
+// truncateLocked leaves the list right wherever it has to open something, so that it can be repeated.
 func (x *Index) truncateLocked(phy message.PhysicalOffset) error {
+	if err := x.syncNamesLocked(); err != nil { // the files go newest first, also over two calls
+		return err
+	}
 	list := slices.Clone(x.list())
 	for len(list) > 0 {
 		f := list[len(list)-1]
@@ -63,11 +67,12 @@ func (x *Index) truncateLocked(phy message.PhysicalOffset) error {
 			if err := x.opt.FS.Remove(f.path); err != nil {
 				return err
 			}
-			if err := x.opt.FS.SyncDir(x.opt.Dir); err != nil {
-				return err
-			}
 			f.retire()
 			x.setListLocked(slices.Clone(list))
+			x.mu.made++
+			if err := x.syncNamesLocked(); err != nil {
+				return err
+			}
 			continue
 		}
 		// A new object: readers of the old one that find entries they did not
@@ -75,10 +80,14 @@ func (x *Index) truncateLocked(phy message.PhysicalOffset) error {
 		n := &file{fs: f.fs, path: f.path, name: f.name, geo: f.geo}
 		n.setHeader(f.header())
 		f.retire()
+		list = append(list, n)
 		if _, err := n.cut(context.Background(), count, false, n.header()); err != nil {
+			if base.IsShortage(err) { // the file is as it was
+				n.size = f.size
+				x.setListLocked(list)
+			}
 			return err
 		}
-		list = append(list, n)
 		break
 	}
 	x.setListLocked(list)

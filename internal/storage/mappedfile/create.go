@@ -112,7 +112,7 @@ func (q *Queue) createName(dir, path string) (vfs.File, error) {
 			return nil, err
 		}
 		if at, readErr := nonZeroOf(q.sh.fs, path, 0, math.MaxInt64); readErr != nil || at >= 0 {
-			return nil, err
+			return nil, errors.Join(err, readErr)
 		}
 		if err := removeName(q.sh.fs, path); err != nil {
 			return nil, err

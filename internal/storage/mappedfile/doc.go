@@ -29,7 +29,8 @@
 // # Errors
 //
 // No space wraps base.ErrDiskFull; nothing has changed then and the call may
-// be repeated. A failed sync is final for the whole Queue: every later write
+// be repeated. So it may after base.IsShortage.
+// A failed sync is final for the whole Queue: every later write
 // and flush answers with an error that wraps base.ErrReadOnly and the cause,
 // because the kernel may have dropped what was to be written.
 package mappedfile

@@ -76,13 +76,14 @@ type Queue struct {
 	closed  atomic.Bool
 
 	// The locks are taken in this order.
-	removeMu sync.Mutex // guards doomed; one removal or truncation at a time
+	removeMu sync.Mutex // guards doomed and cutOff; one removal or truncation at a time
 	nextMu   sync.Mutex // guards next
 	flushMu  sync.Mutex // moving flushed
 	commitMu sync.Mutex // one walk over the buffers at a time
 	listMu   sync.Mutex // replacing files; not held across I/O
 
 	doomed []*File // out of the list, but their names could not be removed yet
+	cutOff *File   // cut off the list, but a shortage has kept its removal from being durable
 	next   *File   // made or adopted, to be the file after the last
 }
 

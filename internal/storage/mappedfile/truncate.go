@@ -35,6 +35,9 @@ func (q *Queue) TruncateTo(off int64) error {
 	}
 	q.removeMu.Lock()
 	defer q.removeMu.Unlock()
+	if err := q.syncCutOff(); err != nil {
+		return fmt.Errorf("truncate to %d: %w", off, err)
+	}
 	files := q.Files()
 	if len(files) == 0 {
 		return nil
@@ -73,6 +76,8 @@ func (q *Queue) TruncateTo(off int64) error {
 		if err := f.Remove(); err != nil {
 			if !f.closed.Load() { // it still exists
 				q.replaceFiles(func(list []*File) []*File { return append(list, f) })
+			} else if base.IsShortage(err) {
+				q.cutOff = f
 			}
 			return fmt.Errorf("truncate to %d: %w", off, err)
 		}
@@ -99,6 +104,21 @@ func (q *Queue) TruncateTo(off int64) error {
 	if err := q.settle(files[:keep+1], fresh); err != nil { // step: sync-found-files
 		return fmt.Errorf("truncate to %d: %w", off, err)
 	}
+	return nil
+}
+
+// syncCutOff removes q.cutOff durably. That must succeed before the next file goes or the queue
+// grows. q.removeMu is held.
+func (q *Queue) syncCutOff() error {
+	if q.cutOff == nil {
+		return nil
+	}
+	if err := q.cutOff.Remove(); base.IsShortage(err) {
+		return err
+	} else if err != nil {
+		return q.sh.fail.set(err)
+	}
+	q.cutOff = nil
 	return nil
 }
 
@@ -242,10 +262,14 @@ func (f *File) truncate(pos int64, dirty bool) error {
 // passed to save before, which may copy or rename it. The caller's writer is not
 // running.
 //
-// With off 0 it removes the oldest first, so that a crash leaves the newest content.
+// With off 0 it removes the oldest first, so that a crash leaves the newest content. After
+// base.IsShortage the call must be repeated.
 func (q *Queue) MoveBack(off int64, save func(*File) error) error {
 	q.removeMu.Lock()
 	defer q.removeMu.Unlock()
+	if err := q.syncCutOff(); err != nil {
+		return err
+	}
 	if err := q.discardNext(); err != nil {
 		return err
 	}
@@ -268,8 +292,9 @@ func (q *Queue) MoveBack(off int64, save func(*File) error) error {
 		} else if off > 0 {
 			q.lowerFlushed(f.start)
 		}
-		if err := f.Remove(); err != nil {
-			return q.sh.fail.set(err) // the file is off the list, and its records could come back
+		q.cutOff = f // it is off the list, and its records could come back
+		if err := q.syncCutOff(); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -22,6 +22,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
@@ -110,7 +111,7 @@ func load[F Content | purgedContent](file *statefile.File, logDirs []string) (c 
 	if len(c.Table) == 0 {
 		return Content{Formers: c.Formers}, err
 	}
-	log := listLog(file.FS, logDirs)
+	log := listLog(vfs.Patient(file.FS, nil), logDirs)
 	for _, topic := range base.SortedKeys(c.Table) {
 		end := int64(c.Table[topic])
 		stated, sealed := c.Seals[topic]
@@ -162,11 +163,18 @@ func save[F Content | purgedContent](file *statefile.File, logDirs []string, t T
 			c.Seals[topic] = seal
 		}
 	}
+	if log.shortage != nil { // an entry without its seal may be dropped after a crash
+		return log.shortage
+	}
 	data, err := json.Marshal(F(c))
 	if err != nil {
 		return err
 	}
-	_ = statefile.Load(file, nil, func(F) {}) // so that Save sets a damaged file aside
+	_, cause, err := javajson.Load(file.FS, file.Path, func(F) {})
+	if base.IsShortage(err) {
+		return err
+	}
+	file.Damaged = cause != nil || err != nil // Save sets such a file aside
 	return file.Save(append(data, '\n'))
 }
 
@@ -177,20 +185,30 @@ type logFiles struct {
 	dirs     []string
 	segments []logwalk.Segment
 	heads    map[logwalk.Segment][]byte // the bytes that seals cover, once they were read
+	shortage error                      // of a call that base.IsShortage has kept from the files
+}
+
+func (l *logFiles) note(err error) {
+	if base.IsShortage(err) {
+		l.shortage = err
+	}
 }
 
 func listLog(fsys vfs.FS, dirs []string) *logFiles {
-	list := func(dir string) []vfs.Entry {
-		entries, _ := fsys.List(dir)
+	l := &logFiles{fsys: fsys, dirs: dirs, heads: make(map[logwalk.Segment][]byte)}
+	l.segments = logwalk.List(dirs, func(dir string) []vfs.Entry {
+		entries, err := fsys.List(dir)
+		l.note(err)
 		return entries
-	}
-	return &logFiles{fsys, dirs, logwalk.List(dirs, list, nil), make(map[logwalk.Segment][]byte)}
+	}, nil)
+	return l
 }
 
 // read returns n bytes of a segment from pos on, fewer at its end, or nil.
 func (l *logFiles) read(g logwalk.Segment, pos, n int64) []byte {
 	f, err := l.fsys.Open(g.Path(l.dirs...), vfs.ReadOnly)
 	if err != nil {
+		l.note(err)
 		return nil
 	}
 	defer f.Close()
@@ -206,6 +224,7 @@ func (l *logFiles) read(g logwalk.Segment, pos, n int64) []byte {
 func (l *logFiles) head(g logwalk.Segment) []byte {
 	f, err := logwalk.Open(l.fsys, g.Path(l.dirs...), nil)
 	if err != nil {
+		l.note(err)
 		return nil
 	}
 	defer f.Close()

@@ -2,11 +2,15 @@ package timer
 
 import (
 	"context"
+	"errors"
+	"io/fs"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -41,6 +45,7 @@ type Engine struct {
 	schedule      *schedule // nil unless loaded
 	savedAt       time.Time
 	closed        bool
+	shortenFailed bool      // in the last Cut, for lack of descriptors
 	restUntil     time.Time // before which retention causes no rebuild on a slave
 	mayBeStranded bool      // the last CopyForward of a slave has left a timer before its master's log
 }
@@ -91,10 +96,24 @@ func (e *Engine) Cut(end message.PhysicalOffset, cut func() error) error {
 	e.stranded.Store(nil)
 	e.published.next.Store(0)
 	e.published.wheel.Store(newWheel(e.env.Precision))
-	if err := Shorten(e.env.FS, e.env.Dir, end, e.env.Log.Bounds().QueueEnd); err != nil {
+	err := e.shorten(end)
+	if e.shortenFailed = base.IsShortage(err); err != nil {
 		return err
 	}
 	return cut()
+}
+
+// shorten is Shorten for a call that may be repeated. The last one may have removed the checkpoint
+// without syncing its directory, and a crash after the cut would bring it back.
+func (e *Engine) shorten(end message.PhysicalOffset) error {
+	if e.shortenFailed {
+		err := e.env.FS.SyncDir(filepath.Dir(statefile.TimerCheckpoint.PathIn(e.env.Dir)))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return invalidateFiles(e.env.FS, e.env.Dir)
+	}
+	return Shorten(e.env.FS, e.env.Dir, end, e.env.Log.Bounds().QueueEnd)
 }
 
 // Run schedules and delivers until ctx ends.

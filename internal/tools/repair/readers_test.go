@@ -132,7 +132,8 @@ var readers = []struct {
 				must(t, err)
 				return v
 			}
-			pos, v.Damaged = log.NextRecord(end, limit), true
+			pos, _ = log.NextRecord(end, limit) // it fails only for lack of descriptors
+			v.Damaged = true
 		}
 	}},
 	{"repair", func(t *testing.T, o store.Options) verdict {

@@ -69,6 +69,9 @@ const (
 	// empty file.
 	OpMutating = OpCreate | OpRemove | OpRename | OpMkdirAll | OpSyncDir |
 		OpWrite | OpTruncate | OpAllocate | OpSync | OpMapWrite | OpMapFlush
+	// OpOpening is every call that needs a descriptor or a mapping of its own, and fails
+	// while there is none. Mkdir needs none, and MkdirAll only for what is missing.
+	OpOpening = OpCreate | OpOpen | OpSyncDir | OpList | OpLock | OpLocked | OpMap
 	// OpRelease is every call that releases a resource. They reach the base even
 	// after a crash.
 	OpRelease = OpClose | OpMapUnmap
@@ -102,6 +105,8 @@ var (
 	ErrIO error = syscall.EIO
 	// ErrNoSpace is the error of a full disk.
 	ErrNoSpace = fmt.Errorf("%w: %w", base.ErrDiskFull, syscall.ENOSPC)
+	// ErrNoDescriptor is the error of a process that has too many open files.
+	ErrNoDescriptor error = syscall.EMFILE
 )
 
 // Call describes one call to rules.

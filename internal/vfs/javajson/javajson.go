@@ -44,6 +44,8 @@ func Load[T any](fsys vfs.FS, name string, use func(T)) (used string, cause, err
 		switch {
 		case errors.Is(rerr, fs.ErrNotExist):
 			continue
+		case base.IsShortage(rerr): // the .bak is older than a file that may be good
+			return "", nil, rerr
 		case rerr != nil:
 			cause = errors.Join(cause, rerr)
 			continue

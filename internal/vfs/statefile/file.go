@@ -39,13 +39,22 @@ func (r *Row) InDir(fsys vfs.FS, dir string) *File {
 // exists. The row says whether damage is logged or returned. log may be nil.
 func Load[T any](f *File, log *slog.Logger, use func(T)) (err error) {
 	var cause error
-	f.Used, cause, err = javajson.Load(f.FS, f.Path, use)
+	f.Used, cause, err = javajson.Load(f.loadingFS(), f.Path, use)
 	return f.judge(log, cause, err)
+}
+
+// loadingFS waits out a lack of descriptors, unless an error Stops the caller. Any other caller goes on
+// without the content, and would later overwrite a good file.
+func (f *File) loadingFS() vfs.FS {
+	if f.row.Damage == Stops {
+		return f.FS
+	}
+	return vfs.Patient(f.FS, nil)
 }
 
 // Read is Load for a file that has no .bak, and whose reader checks it more strictly.
 func (f *File) Read(log *slog.Logger, decode func(data []byte) error) error {
-	data, err := f.Bytes()
+	data, err := f.bytesFrom(f.loadingFS())
 	if err != nil && f.row.Damage == Stops {
 		return err // the content may be good, so the row's advice to replace it would do harm
 	}
@@ -60,6 +69,9 @@ func (f *File) IsMissing() bool { return f.Used == "" && !f.Damaged }
 
 // judge does what the row says about damage. cause is why the .bak was used, and err why nothing was.
 func (f *File) judge(log *slog.Logger, cause, err error) error {
+	if base.IsShortage(err) {
+		return err
+	}
 	r, level := f.row, slog.LevelError
 	if r.Damage == Warns {
 		level = slog.LevelWarn
@@ -88,8 +100,10 @@ func (f *File) Refusal(damage error) error {
 }
 
 // Bytes returns the content as it is. It returns nil without an error if the file is missing.
-func (f *File) Bytes() ([]byte, error) {
-	data, err := vfs.ReadFile(f.FS, f.Path, cmp.Or(f.row.MaxSize, 1<<20))
+func (f *File) Bytes() ([]byte, error) { return f.bytesFrom(f.FS) }
+
+func (f *File) bytesFrom(fsys vfs.FS) ([]byte, error) {
+	data, err := vfs.ReadFile(fsys, f.Path, cmp.Or(f.row.MaxSize, 1<<20))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
