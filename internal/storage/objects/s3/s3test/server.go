@@ -12,6 +12,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -43,9 +44,45 @@ type Server struct {
 	Domain string
 	// Listed counts the entries of all listings.
 	Listed int
+	// ListingLag is how long listings lack a new object, and have a deleted one.
+	ListingLag time.Duration
 
-	mu     sync.Mutex
-	lastID int
+	mu       sync.Mutex
+	lastID   int
+	unlisted []change // the oldest first
+}
+
+// A change has what listings show of a key until some time.
+type change struct {
+	key     string
+	until   time.Time
+	existed bool
+	data    []byte
+}
+
+// delayListing is called before an object is written or deleted.
+func (s *Server) delayListing(key string) {
+	if s.ListingLag > 0 {
+		data, existed := s.Objects[key]
+		s.unlisted = append(s.unlisted, change{key, time.Now().Add(s.ListingLag), existed, data})
+	}
+}
+
+// listable returns the objects that a listing shows.
+func (s *Server) listable() map[string][]byte {
+	s.unlisted = slices.DeleteFunc(s.unlisted, func(c change) bool { return !time.Now().Before(c.until) })
+	if len(s.unlisted) == 0 {
+		return s.Objects
+	}
+	shown := maps.Clone(s.Objects)
+	for _, c := range slices.Backward(s.unlisted) {
+		if c.existed {
+			shown[c.key] = c.data
+		} else {
+			delete(shown, c.key)
+		}
+	}
+	return shown
 }
 
 // New returns an empty bucket.
@@ -88,6 +125,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case !exists && (r.Method == http.MethodGet || s.DeleteNeedsObject):
 		Refuse(http.StatusNotFound, "NoSuchKey")(w, r)
 	case r.Method == http.MethodDelete:
+		s.delayListing(key)
 		delete(s.Objects, key)
 		if s.addVersion(w, key) {
 			w.Header().Set(s.VersionPrefix+"delete-marker", "true")
@@ -114,6 +152,7 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request, key string, body []
 	case exists && header != "" && r.Header.Get(header) == value && !(s.Versioning && s.ConditionLapses):
 		Refuse(s.ExistsStatus, s.ExistsCode)(w, r)
 	default:
+		s.delayListing(key)
 		s.Objects[key] = body
 		s.addVersion(w, key)
 	}
@@ -136,8 +175,8 @@ func (s *Server) list(w io.Writer, query url.Values) {
 		after, next = query.Get("start-after"), "NextContinuationToken"
 		skip, _ = strconv.Atoi(query.Get("continuation-token"))
 	}
-	found := map[string]bool{}
-	for key := range s.Objects {
+	shown, found := s.listable(), map[string]bool{}
+	for key := range shown {
 		if name, ok := strings.CutPrefix(key, prefix); ok && key > after {
 			if query.Get("delimiter") == "/" {
 				key = prefix + strings.SplitAfter(name, "/")[0]
@@ -165,7 +204,7 @@ func (s *Server) list(w io.Writer, query url.Values) {
 		if strings.HasSuffix(name, "/") {
 			fmt.Fprintf(w, "<CommonPrefixes><Prefix>%s</Prefix></CommonPrefixes>", url.QueryEscape(name))
 		} else {
-			fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size></Contents>", url.QueryEscape(name), len(s.Objects[name]))
+			fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size></Contents>", url.QueryEscape(name), len(shown[name]))
 		}
 	}
 	fmt.Fprint(w, "</ListBucketResult>")
