@@ -142,6 +142,15 @@ func (s *Store) beginGenerations(ctx context.Context, topics []*topic, try func(
 	if !slices.ContainsFunc(begun, func(g archive.Generation) bool { return g.ID != "" }) {
 		return cmp.Or(errs...)
 	}
+	// Slaves read the notes as soon as a topic names the generation. The waits overlap, so all topics take one lag.
+	for i, g := range begun {
+		if g.ID == "" || len(topics[i].lineage()) == 0 {
+			continue
+		}
+		if err := objects.Settle(ctx, s.env.Objects, g.Folder()); err != nil {
+			return err // nothing names the generations, so they do no harm
+		}
+	}
 	defer s.TopicsChanged()
 	return cmp.Or(append(errs, s.env.Administer(ctx, func() error {
 		for i, t := range topics {
@@ -171,9 +180,6 @@ func (t *topic) createGeneration(ctx context.Context) (archive.Generation, error
 	}
 	if queues := t.storedQueues(); err == nil {
 		err = base.Parallel(ctx, viewsAtOnce, len(queues), func(_, i int) error { return queues[i].beginIn(ctx, g) })
-	}
-	if err == nil && len(t.lineage()) > 0 { // slaves read the notes as soon as the topic names the generation
-		err = objects.Settle(ctx, s.env.Objects, g.Folder())
 	}
 	if err != nil {
 		_ = g.Delete(ctx) // nothing names it, so what stays does no harm

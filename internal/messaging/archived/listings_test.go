@@ -24,7 +24,28 @@ func lagOfTest(t *testing.T) func(string) time.Duration {
 	case strings.Contains(t.Name(), "/listsUnevenlyLate"):
 		return objectstest.Unevenly(listingLag)
 	}
+	// The subtests of withOneKindLate have a bucket that no other listing shows to be late.
+	if _, part, ok := strings.Cut(t.Name(), "/listsLateOnly="); ok {
+		return func(name string) time.Duration {
+			if strings.Contains(name, part) {
+				return listingLag
+			}
+			return 0
+		}
+	}
 	return nil
+}
+
+// withOneKindLate runs a test in a bucket that lists only the objects late whose names have a part.
+func withOneKindLate(t *testing.T, part, attributes string, f func(*rig)) {
+	t.Run("listsLateOnly="+part, func(t *testing.T) { withRig(t, attributes, f) })
+}
+
+// passLags lets the time pass that a master needs for so many waits for late listings, if its bucket has those.
+func (r *rig) passLags(n int) {
+	if r.contents != nil {
+		r.pass(time.Duration(n) * objects.MinLag)
+	}
 }
 
 func withLateListings(t *testing.T, test func(*testing.T)) {
@@ -85,8 +106,9 @@ func TestSegmentsAreReadBeforeTheyAreListed(t *testing.T) {
 }
 
 func TestUndoHoldsAcrossARestartWithinTheLag(t *testing.T) {
-	withLateRig(t, forADay, func(r *rig) {
-		r.archiveNumbers(0, 20)
+	test := func(r *rig) {
+		r.archiveNumbers(0, 10)
+		r.send(10, 20) // the purge of the log then hides all, unless a note says that they are restored
 		r.check(r.purge(Purge{}))
 		r.pass(time.Minute)
 		r.undo()
@@ -95,11 +117,48 @@ func TestUndoHoldsAcrossARestartWithinTheLag(t *testing.T) {
 		r.pass(2 * time.Hour) // the purge would have been erased
 		r.want(numbers(0, 20))
 		r.wantNoComplaint()
+	}
+	withLateRig(t, forADay, test)
+	withOneKindLate(t, "restored_", forADay, test)
+}
+
+func TestUndoHoldsForAReaderThatComesBeforeTheClaim(t *testing.T) {
+	withLateRig(t, forADay, func(r *rig) {
+		r.archiveNumbers(0, 10)
+		r.send(10, 20) // the purge of the log then hides all, unless a note says that they are restored
+		r.check(r.purge(Purge{}))
+		r.pass(time.Minute)
+		r.undo()
+		r.slavesSilent.Store(true) // the claim waits for them
+		r.restartAtOnce()
+		r.want(numbers(0, 20))
+	})
+}
+
+// A slave that lists the end note without the wanted note releases the only copy of those messages.
+func TestSlavesCanListWhatIsWantedBeforeTheEndMoves(t *testing.T) {
+	withOneKindLate(t, "wanted_", forADay, func(r *rig) {
+		r.hasReplicas = true
+		r.archiveNumbers(0, 10)
+		r.send(10, 15)
+		refused := r.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create, Name: ".seg"})
+		r.NoteSlaveLog("slave", 0, nil)
+		r.cleanByForce()
+		refused.Remove()
+		g := r.topicOf("T").generation
+		g.Objects = objects.Corrected(r.bucket)
+		var state archive.State
+		for began := time.Now(); state.End < 15 && time.Since(began) < time.Minute; r.pass(100 * time.Millisecond) {
+			state = must(g.Queue(0).State(background))
+		}
+		if state.End != 15 || !state.Notes.Of(archive.Wanted).Cover(10, 15) {
+			r.t.Errorf("a slave reads %+v", state)
+		}
 	})
 }
 
 func TestAnotherProcessReadsAllWhileTheMasterCompactsAndErases(t *testing.T) {
-	withLateRig(t, compaction, func(r *rig) {
+	test := func(r *rig) {
 		r.slaveLags.Store(true)
 		for range 3 {
 			r.send(0, 5)
@@ -128,7 +187,10 @@ func TestAnotherProcessReadsAllWhileTheMasterCompactsAndErases(t *testing.T) {
 			r.t.Fatalf("the segments are %v", segments)
 		}
 		r.wantNoComplaint()
-	})
+	}
+	withLateRig(t, compaction, test)
+	withOneKindLate(t, "9-9", compaction, test)       // compacted segments
+	withOneKindLate(t, "9984.json", compaction, test) // the mark at 15
 }
 
 func TestPromotedSlaveDiscardsAClaimThatIsListedAfterItsOwn(t *testing.T) {
@@ -146,7 +208,7 @@ func TestPromotedSlaveDiscardsAClaimThatIsListedAfterItsOwn(t *testing.T) {
 }
 
 func TestWhatWasJustPutBackIsNotGivenUp(t *testing.T) {
-	withLateRig(t, forADay, func(r *rig) {
+	test := func(r *rig) {
 		r.archiveNumbers(0, 40)
 		segments := r.objects(".seg") // the newest first
 		r.takeAway(segments[2:3])
@@ -155,11 +217,12 @@ func TestWhatWasJustPutBackIsNotGivenUp(t *testing.T) {
 		putBack()
 		must(r.GiveUp(background, "T", true, false))
 		r.want(numbers(0, 10), numbers(20, 40))
-	})
+	}
+	withLateRig(t, forADay, test)
+	withOneKindLate(t, "9979.seg", forADay, test) // the one that is put back
 }
 
-// TestPropertiesHoldWithLateListings runs tests of the other files. Those that are left out have a bucket of their own, or
-// expect something sooner than the lag allows.
+// TestPropertiesHoldWithLateListings runs tests of the other files. Those that are left out have a bucket of their own.
 func TestPropertiesHoldWithLateListings(t *testing.T) {
 	for _, test := range tier.Sample(8, []func(*testing.T){
 		TestArchivedQueueThatTheStoreLacksIsReported,
@@ -236,6 +299,9 @@ func TestPropertiesHoldWithLateListings(t *testing.T) {
 		TestDeletionIsUndoneWithThePurgeBeforeIt,
 		TestTopicIsNotErasableWhileItsArchiveIsAway,
 		TestOldGenerationOfAnEarlierReleaseIsErased,
+		TestRestartsAndMovesNeedNoOperator,
+		TestMasterAsksItsSlavesAlsoBeforeATopicHasAnArchive,
+		TestPurgeOfAFullArchiveWithAHoleInTheOldGeneration,
 	}) {
 		name := runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name()
 		t.Run(name[strings.LastIndexByte(name, '.')+1:], func(t *testing.T) { t.Run("listsUnevenlyLate", test) })

@@ -181,7 +181,7 @@ func (s *Store) refreshOwnership(ctx context.Context, st *ownership) error {
 		st.graceEndsAt = time.Now()
 		if !isNew { // no other directory can know a new group
 			// The original sees the withdrawal late, and this master sees the original's new claim late.
-			st.graceEndsAt = st.graceEndsAt.Add(gracePeriod + 2*objects.Lag(s.env.Objects))
+			st.graceEndsAt = st.graceEndsAt.Add(gracePeriod + 2*objects.SafeLag(s.env.Objects))
 		}
 	}
 	return nil

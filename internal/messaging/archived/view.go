@@ -128,6 +128,9 @@ func (q *queue) currentView() *view {
 // readView reads the view from the archive, and publishes it. The caller holds q.work.
 func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 	v := &view{viewEpoch: q.s.viewEpoch.Load(), suspectFrom: noOffset}
+	if err := q.awaitRestoredNotes(ctx); err != nil {
+		return nil, err
+	}
 	q.mustReread.Store(false)
 	// The log's end is read first. A record that arrives after the comparison must not clear aheadOfLog.
 	firstInLog, logEnd, _ := q.s.Store.QueueRange(q.name, q.id)

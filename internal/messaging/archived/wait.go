@@ -140,9 +140,6 @@ func (q *queue) awaitView(ctx context.Context) (*view, error) {
 	if v := q.currentView(); v != nil {
 		return v, nil
 	}
-	if err := q.awaitRestoredNotes(ctx); err != nil {
-		return nil, err
-	}
 	if !q.work.Acquire(ctx.Done()) {
 		return nil, ctx.Err()
 	}

@@ -191,7 +191,7 @@ func (q Queue) deleteReplaced(ctx context.Context, first message.QueueOffset, in
 
 // deleteInputs deletes segments when listings show their replacement. Another broker's readers could otherwise find neither.
 func (q Queue) deleteInputs(ctx context.Context, replacement string, inputs ...*Segment) error {
-	if err := objects.Settle(ctx, q.objects, replacement); err != nil {
+	if err := objects.AwaitListed(ctx, q.objects, replacement); err != nil {
 		return err
 	}
 	for _, s := range inputs {

@@ -287,7 +287,7 @@ func (q Queue) Sweep(ctx context.Context, first message.QueueOffset) error {
 	if first == 0 {
 		return nil
 	}
-	if err := objects.Settle(ctx, q.objects, q.markName(first)); err != nil { // a reader without the mark would miss them
+	if err := objects.AwaitListed(ctx, q.objects, q.markName(first)); err != nil { // a reader without the mark would miss them
 		return err
 	}
 	if err := q.DeleteSegments(ctx, first); err != nil {

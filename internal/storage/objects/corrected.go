@@ -178,10 +178,7 @@ func (c *corrected) Lateness(name string) Lateness {
 	folder, part := splitName(name)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l.Lag = max(l.Lag, c.lag)
-	if made, ok := c.changes[folder][part]; ok && !made.createdAt.IsZero() {
-		l.Left = max(l.Lag-time.Since(made.createdAt), 0)
-	}
+	l.Lag, l.CreatedAt = max(l.Lag, c.lag), c.changes[folder][part].createdAt
 	return l
 }
 

@@ -14,11 +14,14 @@ import (
 //
 //   - A process sees its own changes at once, because Corrected adds them to its listings.
 //   - A reader asks by name (Exists) before it concludes something from a listing.
-//   - If a reader cannot guess a name, the writer waits (Settle) before it takes a step that would
-//     mislead a reader who lacks that object.
+//   - If a reader cannot guess a name, the writer waits (Settle, AwaitListed) before it takes a step
+//     that would mislead a reader who lacks that object.
+//
+// A bucket may be late only now and then, so listings that were on time prove nothing about the next
+// one. Where a late listing could lose a message, the wait therefore applies to every bucket (SafeLag).
 
 const (
-	// MinLag is the least time that is allowed for the listings of a store that is known to list late.
+	// MinLag is the least time that is allowed for listings to show a change.
 	MinLag = 5 * time.Second
 	// MaxLag is how long a change is remembered. A store whose listings are later cannot be used.
 	MaxLag = time.Minute
@@ -33,8 +36,8 @@ type Lateness struct {
 	IsImpossible bool
 	// Lag is the time after which all listings show a change, or 0 if none is known to be late.
 	Lag time.Duration
-	// Left is the part of Lag that remains for what this process has created under a name.
-	Left time.Duration
+	// CreatedAt is when this process has last created something under a name. It may be zero after MaxLag.
+	CreatedAt time.Time
 }
 
 // A LatenessTeller is a store that knows something of how late its listings are.
@@ -56,10 +59,23 @@ func MayListLate(store Store) bool { return !LatenessOf(store, "").IsImpossible 
 // Lag returns the time after which all listings show a change. It is 0 unless the store is known to list late.
 func Lag(store Store) time.Duration { return LatenessOf(store, "").Lag }
 
+// SafeLag is Lag with at least MinLag for every store that may list late, also if it has not been seen to.
+func SafeLag(store Store) time.Duration {
+	if !MayListLate(store) {
+		return 0
+	}
+	return max(Lag(store), MinLag)
+}
+
 // Settle waits until other processes can list an object that this one has created, or all that it
-// has created below a folder. It makes no request, and returns at once if Lag is 0.
+// has created below a folder. It makes no request, and lets SafeLag pass from that creation.
 func Settle(ctx context.Context, store Store, name string) error {
-	if left := LatenessOf(store, name).Left; left > 0 && !base.Sleep(ctx, left) {
+	return awaitAge(ctx, store, name, SafeLag(store))
+}
+
+// awaitAge waits until some time has passed since this process has created something under a name.
+func awaitAge(ctx context.Context, store Store, name string, age time.Duration) error {
+	if left := time.Until(LatenessOf(store, name).CreatedAt.Add(age)); left > 0 && !base.Sleep(ctx, left) {
 		return ctx.Err()
 	}
 	return nil
@@ -69,11 +85,12 @@ func Settle(ctx context.Context, store Store, name string) error {
 // and knows no name to ask for. Such a command cannot have seen a lag, so it allows for one in every bucket.
 // AwaitLag reports whether a second look may find more.
 func AwaitLag(ctx context.Context, store Store) bool {
-	return MayListLate(store) && base.Sleep(ctx, max(Lag(store), MinLag))
+	return MayListLate(store) && base.Sleep(ctx, SafeLag(store))
 }
 
-// AwaitListed is Settle for an object that any process may have created, in a store that may not have
-// shown its lag yet. It does not wait for an object that is gone.
+// AwaitListed is Settle for an object that any process may have created, and for steps that are too frequent for
+// SafeLag. It lists the object, and waits only in a store that this or an earlier listing has shown to be late. It does
+// not wait for an object that is gone.
 func AwaitListed(ctx context.Context, store Store, name string) error {
 	for MayListLate(store) {
 		listed, err := isListed(ctx, store, name)
@@ -81,7 +98,7 @@ func AwaitListed(ctx context.Context, store Store, name string) error {
 			return err
 		}
 		if listed {
-			return Settle(ctx, store, name)
+			return awaitAge(ctx, store, name, Lag(store))
 		}
 		if exists, err := Exists(ctx, store, name); !exists {
 			return err

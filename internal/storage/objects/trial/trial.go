@@ -207,7 +207,7 @@ func (l lister) await(ctx context.Context, check func() error) error {
 		_, isWrong := errors.AsType[wrongListing](err)
 		switch {
 		case err == nil && !isFirst:
-			return warning{fmt.Errorf("listings show a change only after about %v; no message is lost by that, but a new master, compaction and erasing wait for them", time.Since(began).Round(interval))}
+			return warning{fmt.Errorf("listings show a change only after about %v; no message is lost by that, but compaction and erasing wait for them", time.Since(began).Round(interval))}
 		case !isWrong:
 			return err
 		case time.Since(began) >= l.patience || !base.Sleep(ctx, interval):
