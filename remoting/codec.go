@@ -141,9 +141,9 @@ func appendHead(dst []byte, c *Command) ([]byte, error) {
 		out = appendJSONHeader(out, c)
 	}
 	headerLen := len(out) - start - prefixLen
-	total := wordLen + headerLen + len(c.Body)
+	total := wordLen + headerLen + c.bodyLen()
 	if headerLen > MaxHeaderSize || total > MaxFrameSize-wordLen {
-		return dst, fmt.Errorf("%w: header %d bytes, body %d", ErrTooLarge, headerLen, len(c.Body))
+		return dst, fmt.Errorf("%w: header %d bytes, body %d", ErrTooLarge, headerLen, c.bodyLen())
 	}
 	binary.BigEndian.PutUint32(out[start+posTotal:], uint32(total))
 	binary.BigEndian.PutUint32(out[start+posHeader:], uint32(typ)<<24|uint32(headerLen))

@@ -71,6 +71,7 @@ type Command struct {
 	typed   Header           // the ext fields in place of Ext: see SetTyped
 	release func()           // see SetRelease
 	loan    *base.Loan       // see SetLoan
+	mapped  *base.Mapped     // see SetMapped
 	fault   *malformed.Error // see SetFault
 }
 
@@ -86,6 +87,9 @@ func NewRequest(code int32, h Header) *Command {
 func NewResponse(code int32, remark string) *Command {
 	return &Command{Code: code, Language: LanguageGo, Version: CurrentVersion, Flag: FlagResponse, Remark: remark}
 }
+
+// bodyLen is the length of the body in the frame.
+func (c *Command) bodyLen() int { return len(c.Body) + c.mapped.Len() }
 
 // IsResponse reports whether the command is an answer.
 func (c *Command) IsResponse() bool { return c.Flag&FlagResponse != 0 }

@@ -92,8 +92,8 @@ func noMemory(req *Command) *Command {
 // body that was built without a loan is counted now.
 func (c *Conn) keepLoanLocked(cmd *Command) {
 	loan := cmd.loan
-	if loan == nil && c.ep.needsLoan(len(cmd.Body)) {
-		loan = c.ep.opts.Memory.Owe(int64(len(cmd.Body)))
+	if loan == nil && c.ep.needsLoan(cmd.bodyLen()) {
+		loan = c.ep.opts.Memory.Owe(int64(cmd.bodyLen()))
 	}
 	if loan != nil {
 		cmd.loan, c.mu.out.loans = nil, append(c.mu.out.loans, loan)

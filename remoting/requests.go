@@ -284,6 +284,7 @@ func (c *Conn) run(in *inbound, h Handler, write bool) (deferred bool) {
 	case err != nil:
 		if resp != nil {
 			resp.loan.Return()
+			resp.mapped.Release()
 		}
 		c.answer(in, Response(err), write)
 	case resp == Later:
@@ -354,6 +355,9 @@ func (c *Conn) Reply(req, resp *Command) error { return c.reply(req, resp, true)
 func (c *Conn) QueueReply(req, resp *Command) error { return c.reply(req, resp, false) }
 
 func (c *Conn) reply(req, resp *Command, write bool) error {
+	if resp != nil && resp.mapped != nil {
+		resp = withCopiedBody(resp)
+	}
 	if req.in == nil || req.in.conn != c {
 		return ErrAnswered
 	}
@@ -369,6 +373,12 @@ func (c *Conn) reply(req, resp *Command, write bool) error {
 
 // answer settles a request and, if write is set, writes what is queued.
 func (c *Conn) answer(in *inbound, resp *Command, write bool) {
+	if resp != nil && resp.mapped != nil {
+		if write && c.answerMapped(in, resp) {
+			return
+		}
+		resp = withCopiedBody(resp)
+	}
 	writer, others, _ := c.settle(in, resp, write)
 	if !writer {
 		return
@@ -417,7 +427,7 @@ func (c *Conn) settle(in *inbound, resp *Command, write bool) (writer, others bo
 		err = ErrClosed
 	} else {
 		c.unchargeLocked(in)
-		if resp != nil && !req.IsOneway() {
+		if resp != nil && resp.mapped == nil && !req.IsOneway() { // answerMapped writes its response itself
 			reply := *resp
 			reply.answerTo(req.Opaque, req.Header, req.isFromOldPeer())
 			if in.lent && len(reply.Body) > copiedBody { // it may be the request's

@@ -182,3 +182,8 @@ func (s *socket) tryWrite(pieces [][]byte) (n int, err error) {
 	}
 	return s.writer.TryWrite(s.raw, pieces)
 }
+
+// tryWriteAll is tryWrite for a frame of any size and many pieces.
+func (s *socket) tryWriteAll(head []byte, body [][]byte) (n int, err error) {
+	return s.writer.TryWriteAll(s.raw, head, body)
+}

@@ -102,7 +102,7 @@ func (c *Conn) queueLocked(cmd *Command) error {
 		*q.tail = append(b, cmd.Body...)
 	case cmd.release == nil:
 		q.addLarge(b, cmd.Body)
-	case cap(cmd.Body) > 2*len(cmd.Body) && c.ep.queued.Load() > maxLentQueued:
+	case c.wastesMemory(cmd.Body):
 		q.addLarge(b, bytes.Clone(cmd.Body))
 	default:
 		q.addLarge(b, cmd.Body)
@@ -113,6 +113,11 @@ func (c *Conn) queueLocked(cmd *Command) error {
 		cmd.release()
 	}
 	return nil
+}
+
+// wastesMemory reports whether a reusable body has to be copied before it waits; see maxLentQueued.
+func (c *Conn) wastesMemory(body []byte) bool {
+	return cap(body) > 2*len(body) && c.ep.queued.Load() > maxLentQueued
 }
 
 // withOwnBody copies a body that would be written in place and may be part of a read
@@ -190,7 +195,7 @@ func (c *Conn) Flush() {
 	}
 }
 
-// continueWrite is writeOnly after a Flush that has written only n bytes.
+// continueWrite is writeOnly after a write that did not wait, and has written n bytes.
 func (c *Conn) continueWrite(out outQueue, n int) {
 	n, err := c.writePieces(out.pieces, n)
 	c.endWrite(&out, err)

@@ -4,6 +4,7 @@ package rawio
 
 import (
 	"os"
+	"sync"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -40,6 +41,31 @@ func writeVector(fd uintptr, pieces [][]byte) (int, error) {
 		vec[i].SetLen(n)
 	}
 	return written(unix.RawSyscall(unix.SYS_WRITEV, fd, uintptr(unsafe.Pointer(&vec)), uintptr(len(pieces))))
+}
+
+// maxVector is the most pieces that Linux takes in one call (IOV_MAX).
+const maxVector = 1024
+
+var vectors = sync.Pool{New: func() any { return new([maxVector]unix.Iovec) }}
+
+// writeAll is write for head and pieces, without the bound of maxWrite. A longer call tells the scheduler.
+func writeAll(fd uintptr, head []byte, pieces [][]byte) (int, error) {
+	all := vectors.Get().(*[maxVector]unix.Iovec)
+	defer vectors.Put(all)
+	vec, size := all[:min(1+len(pieces), maxVector)], 0
+	defer clear(vec)
+	for i := range vec {
+		p := head
+		if i > 0 {
+			p = pieces[i-1]
+		}
+		vec[i].Base, size = unsafe.SliceData(p), size+len(p)
+		vec[i].SetLen(len(p))
+	}
+	if size > maxWrite {
+		return written(unix.Syscall(unix.SYS_WRITEV, fd, uintptr(unsafe.Pointer(all)), uintptr(len(vec))))
+	}
+	return written(unix.RawSyscall(unix.SYS_WRITEV, fd, uintptr(unsafe.Pointer(all)), uintptr(len(vec))))
 }
 
 // written turns the results of a system call into those of write.

@@ -10,3 +10,5 @@ import "syscall"
 func read(fd uintptr, p []byte) (int, error) { return syscall.Read(int(fd), p) }
 
 func write(uintptr, [][]byte) (int, error) { return 0, nil }
+
+func writeAll(uintptr, []byte, [][]byte) (int, error) { return 0, nil }

@@ -38,6 +38,7 @@ func (r *Reader) Waits() { r.reads = 0 }
 // A Writer writes one socket. It holds the arguments and results of a write, which would be allocated otherwise.
 type Writer struct {
 	try    func(fd uintptr) bool
+	head   []byte // nil except in TryWriteAll
 	pieces [][]byte
 	n      int
 	err    error
@@ -47,7 +48,11 @@ type Writer struct {
 func (w *Writer) TryWrite(socket syscall.RawConn, pieces [][]byte) (int, error) {
 	if w.try == nil {
 		w.try = func(fd uintptr) bool {
-			w.n, w.err = write(fd, w.pieces)
+			if w.head != nil {
+				w.n, w.err = writeAll(fd, w.head, w.pieces)
+			} else {
+				w.n, w.err = write(fd, w.pieces)
+			}
 			return true
 		}
 	}
@@ -55,6 +60,15 @@ func (w *Writer) TryWrite(socket syscall.RawConn, pieces [][]byte) (int, error) 
 	closed := socket.Write(w.try)
 	w.pieces = nil
 	return w.n, cmp.Or(closed, w.err)
+}
+
+// TryWriteAll is TryWrite of head, which is not empty, and pieces. It offers the socket all their
+// bytes, where TryWrite bounds them, and so is for a caller that has to copy what is left.
+func (w *Writer) TryWriteAll(socket syscall.RawConn, head []byte, pieces [][]byte) (int, error) {
+	w.head = head
+	n, err := w.TryWrite(socket, pieces)
+	w.head = nil
+	return n, err
 }
 
 // Wrap returns a TCP connection that reads and writes in this way, and any other as it is.
