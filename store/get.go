@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/message"
 )
@@ -57,8 +57,9 @@ const (
 	defaultGetBytes     = 256 << 10
 	diskGetMessages     = 8
 	diskGetBytes        = 64 << 10
-	maxExamined         = 800 // units one call looks at: maxFilterMessageSize / 20
-	defaultMemoryFactor = 40  // percent of the machine's memory taken for page cache
+	maxRecordsAhead     = 1024 // records that a result has room for from its first one on
+	maxExamined         = 800  // units one call looks at: maxFilterMessageSize / 20
+	defaultMemoryFactor = 40   // percent of the machine's memory taken for page cache
 )
 
 // GetOptions limit and filter what Get returns.
@@ -75,6 +76,9 @@ type GetOptions struct {
 	WireLimits bool
 	// Room, when not nil, is asked before each record is read, the first too.
 	Room Room
+	// Mapped, which is empty, lets AppendRecords leave the records in the mapped log and add them
+	// to Mapped, and not to dst. It does that with all or none. Only this module can set it.
+	Mapped *base.Mapped
 }
 
 // Room bounds the memory of a Get from outside.
@@ -138,46 +142,30 @@ func (s *Store) Get(topic string, queueID int32, offset message.QueueOffset, opt
 
 // AppendRecords is Get into a buffer that the caller can use again. It appends the
 // records to dst, one after the other, and returns the extended buffer. The Bytes of
-// the result's records are parts of that buffer.
-func (s *Store) AppendRecords(dst []byte, topic string, queueID int32, offset message.QueueOffset, opts GetOptions) ([]byte, GetResult, error) {
-	sink := recordSink{joined: true, buf: dst}
+// the result's records are parts of that buffer, or of opts.Mapped if that has got them.
+func (s *Store) AppendRecords(dst []byte, topic string, queueID int32, offset message.QueueOffset, opts GetOptions) (buf []byte, res GetResult, err error) {
+	if opts.Mapped != nil {
+		if faulted := base.GuardFaults(func() { buf, res, err = s.appendRecords(dst, topic, queueID, offset, opts) }); !faulted {
+			return buf, res, err
+		}
+		opts.Mapped.Release()
+		opts.Mapped = nil // a read that copies knows which record is unreadable, and restores or reports it
+	}
+	return s.appendRecords(dst, topic, queueID, offset, opts)
+}
+
+func (s *Store) appendRecords(dst []byte, topic string, queueID int32, offset message.QueueOffset, opts GetOptions) ([]byte, GetResult, error) {
+	sink := recordSink{joined: true, buf: dst, mapped: opts.Mapped}
 	res, err := s.get(topic, queueID, offset, opts, &sink)
+	if sink.mapped != nil {
+		return dst, res, err
+	}
 	rest := sink.buf[len(dst):] // the buffer may have moved while it grew
 	for i := range res.Records {
 		n := len(res.Records[i].Bytes)
 		res.Records[i].Bytes, rest = rest[:n:n], rest[n:]
 	}
 	return sink.buf, res, err
-}
-
-// A recordSink provides the memory for the records of one read.
-type recordSink struct {
-	joined bool // records are appended to buf; otherwise each has memory of its own
-	buf    []byte
-}
-
-// room returns an empty slice to read a record of size bytes into. A damaged unit can
-// claim any size, so the log allocates large records itself, once it has proved them.
-func (k *recordSink) room(size int) []byte {
-	if !k.joined {
-		k.buf = nil
-	}
-	if size <= defaultGetBytes {
-		k.buf = slices.Grow(k.buf, size)
-	}
-	return k.buf[len(k.buf):]
-}
-
-// keep takes the record that was read after the last call of room.
-func (k *recordSink) keep(rec []byte) {
-	switch {
-	case len(rec) <= cap(k.buf)-len(k.buf): // it was read in place
-		k.buf = k.buf[:len(k.buf)+len(rec)]
-	case len(k.buf) == 0:
-		k.buf = rec
-	default:
-		k.buf = append(k.buf, rec...)
-	}
 }
 
 func (s *Store) get(topic string, queueID int32, offset message.QueueOffset, opts GetOptions, sink *recordSink) (GetResult, error) {
@@ -256,6 +244,14 @@ func (l getLimits) full(n, used int, phy message.PhysicalOffset, add, size int) 
 	return n+add > l.max || n >= maxN || used+size > maxBytes
 }
 
+// A queueScan is what scanQueue has on the heap: the view escapes to the filter, and the pass to
+// the owner of the records that stay in place.
+type queueScan struct {
+	view  message.View // one for all records
+	pass  commitlog.Pass
+	begun bool // a record has been read
+}
+
 // scanQueue collects messages from offset on into res.
 func (s *Store) scanQueue(q *consumequeue.Queue, offset message.QueueOffset, opts GetOptions, sink *recordSink, res *GetResult) error {
 	limits := s.getLimits(opts)
@@ -263,8 +259,14 @@ func (s *Store) scanQueue(q *consumequeue.Queue, offset message.QueueOffset, opt
 	status := NoMatchedMessage
 	r := consumequeue.Cursor{Queue: q, Next: offset, Cached: true}
 	next := offset
-	var view message.View // one for all records: it escapes to the filter
 	ahead := newGetAhead(offset, res.MaxOffset)
+	scan := &queueScan{pass: s.log.NewPass(s.readCheck())}
+	view, handedOn := &scan.view, false
+	defer func() {
+		if !handedOn {
+			scan.pass.Release()
+		}
+	}()
 loop:
 	for range max(maxExamined, limits.max) {
 		p, ok, err := r.Read()
@@ -279,6 +281,7 @@ loop:
 		}
 		switch {
 		case q.Kind() == consumequeue.Simple && !p.Valid() && !p.IsFill():
+			sink.copyInstead(&scan.pass)
 			s.damagedUnit(res, q, p.Offset, base.Corruptf(queueDir, int64(p.Offset)*consumequeue.UnitSize, "no unit: %+v", p.Unit))
 		case !p.Valid(): // a fill unit: nothing was ever here, or it was lost
 		case opts.Filter != nil && !opts.Filter.MatchUnit(q.TagsOf(p.Unit)):
@@ -286,16 +289,16 @@ loop:
 		case limits.full(count, used, p.Physical, p.Count, int(p.Size)), !s.hasRoom(opts.Room, used, p.Unit):
 			break loop
 		default:
-			err = s.readUnit(&view, p.Unit, sink.room(int(p.Size)))
+			err = s.readUnit(scan, p.Unit, r.Loaded(), sink)
 			if ahead.isSlow(p, s.log.Ahead()) {
 				s.readQueueOn(&ahead, q, opts.Filter, limits, count+p.Count, used+int(p.Size))
 			}
 			switch {
-			case err == nil && !s.isPurgedRecord(&view, p.Physical) && (opts.Filter == nil || opts.Filter.MatchRecord(&view)):
+			case err == nil && !s.isPurgedRecord(view, p.Physical) && (opts.Filter == nil || opts.Filter.MatchRecord(view)):
 				rec := view.Record()
 				sink.keep(rec)
 				if res.Records == nil {
-					res.Records = make([]Record, 0, min(int64(limits.max), int64(res.MaxOffset-offset), defaultGetMessages))
+					res.Records = make([]Record, 0, min(int64(min(limits.max, limits.bytes/len(rec), maxRecordsAhead)), int64(res.MaxOffset-offset)))
 				}
 				res.Records = append(res.Records, Record{QueueOffset: p.Offset, Bytes: rec})
 				used += len(rec)
@@ -317,6 +320,9 @@ loop:
 			}
 		}
 		next = p.Next()
+	}
+	if handedOn = sink.mapped.Len() > 0; handedOn {
+		sink.mapped.Keep(&scan.pass)
 	}
 	res.NextOffset = next
 	switch {
@@ -361,15 +367,26 @@ const AnyTags message.TagsCode = consumequeue.UnknownTags
 // errNotYet: the record is in the log but may not be read yet.
 var errNotYet = errors.New("not readable yet")
 
-// readUnit copies the record that u points at into buf, or into new memory if it does
-// not fit, and makes v its view.
-func (s *Store) readUnit(v *message.View, u consumequeue.Unit, buf []byte) error {
+// readUnit reads the record that u points at for sink, and makes scan.view its view. ahead are the
+// units after u.
+func (s *Store) readUnit(scan *queueScan, u consumequeue.Unit, ahead []consumequeue.Unit, sink *recordSink) error {
+	v, pass := &scan.view, &scan.pass
+	if len(ahead) > 0 {
+		pass.Prefetch(ahead[0].Physical, int(ahead[0].Size))
+	}
+	staysInPlace := sink.mapped != nil && (scan.begun || liesInLongPieces(u, ahead))
+	scan.begun = true
+	if staysInPlace && pass.InPlace(v, u.Physical, int(u.Size)) {
+		return nil
+	}
+	sink.copyInstead(pass)
 	if int64(u.Size) > s.log.FileSize() {
 		return base.Corruptf("consumequeue", 0, "unit claims a record of %d bytes, more than a log file holds", u.Size)
 	}
-	err := s.log.ReadSized(v, u.Physical, int(u.Size), buf, s.readCheck())
+	buf := sink.room(int(u.Size))
+	err := pass.Copy(v, u.Physical, int(u.Size), buf)
 	if err != nil && s.restored(u.Physical, err) {
-		err = s.log.ReadSized(v, u.Physical, int(u.Size), buf, s.readCheck())
+		err = pass.Copy(v, u.Physical, int(u.Size), buf)
 	}
 	switch {
 	case errors.Is(err, ErrNotFound) && u.Physical >= s.log.Min():

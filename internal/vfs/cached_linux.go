@@ -135,3 +135,11 @@ func (m *mapping) probe(r *region, chunk uint64) uint64 {
 	r.cached[chunk%regionChunks].Store(cached)
 	return cached
 }
+
+// inPlace implements InPlace.
+func (m *mapping) inPlace(off, n int64) []byte {
+	if off < 0 || n <= 0 || off > int64(len(m.data))-n || !m.isCached(off, n) {
+		return nil
+	}
+	return m.data[off : off+n : off+n]
+}

@@ -14,7 +14,7 @@ func (l *Log) newAhead() *readahead.Reader {
 	return readahead.New(readahead.Env{Read: l.readUpTo, IsCached: l.isCached, Memory: memory, Exact: l.opts.RandomAccess})
 }
 
-// Ahead returns the reader to which a loop names its next records. ReadRecord and ReadSized use
+// Ahead returns the reader to which a loop names its next records. ReadRecord and Pass.Copy use
 // what it has read.
 func (l *Log) Ahead() *readahead.Reader { return l.ahead }
 

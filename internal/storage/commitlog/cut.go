@@ -54,12 +54,14 @@ func (l *Log) copyFile(f *mappedfile.File, from int64, dir string) error {
 // Cut shortens a running log to end, durably, and moves the files behind end into
 // dir, or deletes them if dir is empty. storeTime is that of the record in front of
 // end. A log that is cut at its start has no file afterwards and ends at 0. It loses
-// its oldest file first.
+// its oldest file first. Cut waits until the records that were read in place are released.
 //
 // The log must be flushed, and nothing may append or remove files meanwhile. After
 // a full disk or base.IsShortage the call may be repeated. After another error the log has to be
 // opened again.
 func (l *Log) Cut(end message.PhysicalOffset, storeTime int64, dir string) error {
+	l.inPlace.Lock()
+	defer l.inPlace.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	defer l.ahead.Forget() // before an append can put other records at the same positions

@@ -80,6 +80,10 @@ type Log struct {
 	loops         sync.WaitGroup
 	failed        sync.Once // the failure has been reported
 
+	// inPlace is held for reading by a Pass whose records are verified and not yet copied or sent,
+	// and for writing by whatever changes the bytes of records. It comes before the append lock.
+	inPlace sync.RWMutex
+
 	closing sync.Mutex
 	times   timeCache
 

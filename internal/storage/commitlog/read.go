@@ -100,24 +100,6 @@ func (l *Log) ReadRecord(phy message.PhysicalOffset, buf []byte, check message.C
 	return view, buf, nil
 }
 
-// ReadSized is ReadRecord into v for a record that is expected to have size bytes. If it
-// has, and buf has room for them, one read is enough.
-func (l *Log) ReadSized(v *message.View, phy message.PhysicalOffset, size int, buf []byte, check message.CheckOptions) (err error) {
-	if rec := l.ahead.Take(phy); rec != nil {
-		if _, ok := l.useAhead(v, rec, phy, buf, check); ok {
-			return nil
-		}
-	}
-	if 0 < size && size <= cap(buf) {
-		f, err := l.find(phy, size)
-		if err == nil && l.readAt(f, buf[:size], phy) == nil && logwalk.Check(v, buf[:size], int64(phy), check) == nil {
-			return nil
-		}
-	}
-	*v, _, err = l.ReadRecord(phy, buf, check)
-	return err
-}
-
 // ReadHeader reads the fixed part of the record, or of the blank record, that
 // begins at phy. Kind says which it is. Errors are those of ReadRecord. Size,
 // magic and position have been checked, the rest has not.

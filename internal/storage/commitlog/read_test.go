@@ -145,14 +145,16 @@ func TestReadRecordReusesBuffer(t *testing.T) {
 	}
 }
 
-func TestReadSizedEqualsReadRecord(t *testing.T) {
+func TestPassCopyEqualsReadRecord(t *testing.T) {
 	mem, _ := makeLog(t, 1024, repeat(5, 300)...)
 	l, _ := startLog(t, testOptions(mem, 1024))
+	pass := l.NewPass(checkAll.Check)
+	defer pass.Release()
 	for phy := range l.End() + 2 {
 		want, _, wantErr := l.ReadRecord(phy, nil, checkAll.Check)
 		for _, size := range []int{-1, 0, 124, 299, 300, 301, 600, 601} { // 124 is a blank's
 			var got message.View
-			err := l.ReadSized(&got, phy, size, make([]byte, 0, 600), checkAll.Check)
+			err := pass.Copy(&got, phy, size, make([]byte, 0, 600))
 			if fmt.Sprint(err) != fmt.Sprint(wantErr) || !reflect.DeepEqual(got, want) {
 				t.Fatalf("%d bytes at %d: %+v, %v; want %+v, %v", size, phy, got.Header, err, want.Header, wantErr)
 			}
@@ -594,3 +596,23 @@ func TestScanReadsLittle(t *testing.T) {
 }
 
 func asStored(_ message.PhysicalOffset, stored int64) int64 { return stored }
+
+// Another file may take the place of a removed one, so a pass must not go on in the one that it has pinned.
+func TestPassLeavesRemovedFile(t *testing.T) {
+	mem, at := makeLog(t, 1024, repeat(5, 300)...)
+	l, _ := startLog(t, testOptions(mem, 1024))
+	pass := l.NewPass(checkAll.Check)
+	defer pass.Release()
+	var v message.View
+	buf := make([]byte, 0, 300)
+	if err := pass.Copy(&v, at[3], 300, buf); err != nil {
+		t.Fatal(err)
+	}
+	if err := l.Cut(at[3], 0, ""); err != nil {
+		t.Fatal(err)
+	}
+	appendSized(t, l, 300, 20)
+	if err := pass.Copy(&v, at[3], 300, buf); err != nil || v.QueueOffset != 20 {
+		t.Errorf("the record has the queue offset %d, want 20 of the new file: %v", v.QueueOffset, err)
+	}
+}

@@ -16,6 +16,8 @@ const posCRCByte = 11
 // might be right and the properties still damaged, and no reader would notice. So the body CRC
 // is made wrong first, and right last.
 func (l *Log) Replace(at message.PhysicalOffset, record []byte) error {
+	l.inPlace.Lock()
+	defer l.inPlace.Unlock()
 	f, err := l.find(at, len(record))
 	if err != nil {
 		return err
@@ -44,6 +46,8 @@ func (l *Log) Replace(at message.PhysicalOffset, record []byte) error {
 // Rewrite writes bytes of the flushed part of the log again, durably and with one call, so that
 // the pages which they cover need not be read. The log must not be cut meanwhile.
 func (l *Log) Rewrite(at message.PhysicalOffset, data []byte) error {
+	l.inPlace.Lock()
+	defer l.inPlace.Unlock()
 	f, err := l.find(at, len(data))
 	if err != nil {
 		return err

@@ -62,6 +62,15 @@ func (c *Cursor) MoveTo(off message.QueueOffset) {
 	c.Next = off
 }
 
+// Loaded returns the units that Read has in memory and will return next; none for a Batch queue. They
+// are valid until the next Read.
+func (c *Cursor) Loaded() []Unit {
+	if c.batch != nil {
+		return nil
+	}
+	return c.units[c.at:c.n]
+}
+
 func (c *Cursor) fill() (err error) {
 	want := len(c.units)
 	if c.single {

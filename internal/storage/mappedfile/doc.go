@@ -22,7 +22,7 @@
 // Bytes are stored first and the atomic position is moved afterwards, so a
 // reader that respects Readable never sees half a write.
 //
-// Reads copy. A file is pinned during a copy, so that it can be removed at any
+// A file is pinned during a read, or by a Pin for many, so that it can be removed at any
 // moment: the name goes at once, mapping and handle go with the last reader.
 // They also go when a file that is only read is idle, or one of too many.
 //

@@ -246,6 +246,7 @@ func (f *File) ReadAt(p []byte, off int64) (int, error) {
 	if err := v.readAt(p, off); err != nil {
 		return 0, err
 	}
+	v.noteRead(int64(len(p)))
 	return len(p), eof
 }
 

@@ -210,7 +210,7 @@ func (f *File) truncate(pos int64, dirty bool) error {
 		}
 	}
 
-	// Move the positions first. Running reads copy, so they see old bytes or zeros.
+	// Move the positions first. Running reads copy old bytes or zeros; the caller keeps Pin.InPlace away.
 	f.commitMu.Lock()
 	if b := f.buf.Load(); b != nil {
 		clear(b.data[pos:max(pos, f.wrote.Load())])

@@ -55,9 +55,12 @@ func (v *view) shed(flushed int64) {
 	v.advise(0, v.shedAt, vfs.Random) // see newView
 }
 
-// shedAfterRead counts a read of n bytes, and sheds each part of the file once in shedRead
+// noteRead counts a read of n bytes, and sheds each part of an old file once in shedRead
 // bytes. Scattered reads map all of a file, which is too much for one call to shed.
-func (v *view) shedAfterRead(n int64) {
+func (v *view) noteRead(n int64) {
+	if v.mapping == nil || v.writable || v.length <= shedRead {
+		return
+	}
 	const turn = shedRead / shedParts
 	total := v.read.Add(n)
 	for i := (total - n) / turn; i < total/turn; i++ {
@@ -136,9 +139,6 @@ func (v *view) readAt(p []byte, off int64) error {
 	var err error
 	if v.mapping != nil {
 		n, err = v.mapping.ReadAt(p, off)
-		if !v.writable && v.length > shedRead {
-			v.shedAfterRead(int64(n))
-		}
 	} else {
 		n, err = v.file.ReadAt(p, off)
 	}

@@ -323,10 +323,13 @@ func (r *Reader) fillLocked(e *entry, data []byte) {
 // IsIdle reports whether no record is held or being read, or was within the last second.
 func (r *Reader) IsIdle() bool { return r.end.Load() == 0 }
 
+// MayHave reports whether Take may return a record at a position.
+func (r *Reader) MayHave(at message.PhysicalOffset) bool { return int64(at) < r.end.Load() }
+
 // Take returns the bytes that were read ahead at a position, or nil. It waits for a read that is
 // in flight. The bytes have not been verified, and must not be changed.
 func (r *Reader) Take(at message.PhysicalOffset) []byte {
-	if int64(at) >= r.end.Load() {
+	if !r.MayHave(at) {
 		return nil
 	}
 	return r.take(at)
