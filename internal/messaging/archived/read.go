@@ -183,6 +183,7 @@ func (r *reader) readLog() (ok bool, err error) {
 		start, _ := st.Range()
 		at, err := st.PhysicalOffsetOf(r.name, r.id, r.next)
 		if first, _, _ := st.QueueRange(r.name, r.id); r.next < first || err == nil && at < start {
+			r.opts.Mapped.Release()
 			return false, nil
 		}
 	}

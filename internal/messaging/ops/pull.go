@@ -34,6 +34,8 @@ type PullRequest struct {
 	// NoWait is for a caller that must not wait for the disk or for other pulls; see PullKeepsUp.
 	// If the pull has to, its result comes later.
 	NoWait bool
+	// TakesMapped allows a result that Pull itself returns to have Mapped in place of Records.
+	TakesMapped bool
 
 	// With OwnSubscription the expression below is the filter. Without, it is the
 	// group's subscription, which must have SubVersion at least.
@@ -74,7 +76,9 @@ type PullResult struct {
 	Records []byte
 	// Release, unless nil, may be called once to let another pull use the memory of Records.
 	Release func()
-	// Loan covers Records and may be nil. The caller returns it.
+	// Mapped, unless nil, has the records, which then lie in the log. The caller must release it soon.
+	Mapped *base.Mapped
+	// Loan covers the records and may be nil. The caller returns it.
 	Loan *base.Loan
 	// Prompt says that a result that came later has only waited for its turn, because of NoWait.
 	Prompt bool
@@ -86,6 +90,9 @@ type PullResult struct {
 	TopicSysFlag, GroupSysFlag int32
 	SuggestedBroker            int64 // the id of the replica for the next pull
 }
+
+// size returns the bytes of the records.
+func (r *PullResult) size() int { return len(r.Records) + r.Mapped.Len() }
 
 // pull is the state of one pull from its request to its result.
 type pull struct {
@@ -108,6 +115,11 @@ type pull struct {
 	fetching  bool      // the last read has to wait for the archive
 	turn      *pullTurn // nil unless the group has a limit
 	stopped   bool      // the last read has ended before a message for another member
+
+	// mapped points to inPlace during the read that may leave its records in the log. A pull that
+	// was held copies them, because its result may wait in an outbox.
+	mapped  *base.Mapped
+	inPlace base.Mapped
 
 	topicSysFlag, groupSysFlag int32
 
@@ -152,6 +164,21 @@ func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResul
 		defer b.backlogs.leave(turn)
 		p.ofBacklog = true
 	}
+	if req.TakesMapped {
+		return p.answerInPlace()
+	}
+	return p.answerOrHold()
+}
+
+// answerInPlace is answerOrHold with a first read that may leave the records in the log. A pin that
+// no result takes over would stop the next cut of the log for ever, so a panic releases it too.
+func (p *pull) answerInPlace() (res PullResult, err error) {
+	defer func() {
+		if res.Mapped == nil {
+			p.inPlace.Release()
+		}
+	}()
+	p.mapped = &p.inPlace
 	return p.answerOrHold()
 }
 
@@ -282,10 +309,11 @@ func (p *pull) attemptAtOnce() (res PullResult, ok bool, err error) {
 // nothing and cannot be held. The next attempt then returns whatever it finds.
 func (p *pull) attempt() (res PullResult, ok bool, err error) {
 	res, err = p.read()
+	p.mapped = nil
 	p.b.pulls.Release()
 	p.endTurn(res.Records)
 	switch {
-	case len(res.Records) > 0:
+	case res.size() > 0:
 		res.Loan = p.memory.Take()
 	case err == nil && p.fetching:
 		p.memory.Take().Return()
@@ -366,9 +394,13 @@ func (p *pull) read() (PullResult, error) {
 	}
 	buf := p.buffer(limit)
 	got, err := p.get(buf, limit, confirmed)
-	if len(got.Records) == 0 {
+	switch {
+	case len(got.Records) == 0:
 		buf.Release()
-	} else {
+	case p.mapped.Len() > 0:
+		buf.Release()
+		res.Mapped = p.mapped
+	default:
 		res.Records, res.Release = buf.B, buf.Release
 	}
 	if err != nil || p.fetching {
@@ -404,7 +436,7 @@ func (p *pull) read() (PullResult, error) {
 		// Messages were skipped while the pull was held; the consumer must advance past them.
 		res.Status, res.Detail = PullNoMatch, store.NoMatchedMessage.String()
 	}
-	b.env.Observer.Pulled(req.Group, req.Topic, len(got.Records), len(res.Records))
+	b.env.Observer.Pulled(req.Group, req.Topic, len(got.Records), res.size())
 	return res, nil
 }
 
@@ -416,10 +448,14 @@ func (p *pull) buffer(limit pullLimit) *base.Buffer {
 	return base.GetBuffer()
 }
 
-// get reads records into buf, within limit and before the offset end.
+// get reads records into buf or p.mapped, within limit and before the offset end.
 func (p *pull) get(buf *base.Buffer, limit pullLimit, end message.QueueOffset) (got store.GetResult, err error) {
 	b, req := p.b, &p.req
 	opts := store.GetOptions{Max: limit.messages, MaxBytes: limit.bytes, Filter: p.filter, Room: &p.memory}
+	// A group's limit counts the messages in the records, and the two cuts below shorten buf.
+	if p.turn == nil && p.asker == nil && end == allConfirmed {
+		opts.Mapped = p.mapped
+	}
 	var read *conflict.Read
 	if p.asker != nil {
 		read = p.beginRead(&opts)

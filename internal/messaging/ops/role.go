@@ -6,6 +6,7 @@ import (
 	"math"
 	"sort"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
@@ -134,8 +135,10 @@ func (b *Broker) suggestBroker(group string, records []store.Record) int64 {
 		return 0
 	}
 	g, ok := b.env.Groups.Get(group)
-	last, err := message.ParseHeader(records[len(records)-1].Bytes)
-	if !ok || err != nil {
+	var last message.Header
+	var err error
+	faulted := base.GuardFaults(func() { last, err = message.ParseHeader(records[len(records)-1].Bytes) }) // it may lie in the log
+	if !ok || faulted || err != nil {
 		return 0
 	}
 	if !b.inMemory(last.PhysicalOffset) {
