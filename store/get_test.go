@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
@@ -64,6 +65,11 @@ func TestGetCreatesNothing(t *testing.T) {
 
 // Upstream fault R2.
 func TestGetSkipsNothingAfterFailedRead(t *testing.T) {
+	// In real time a read may look slow. The next ones are then read ahead together, and are fewer.
+	synctest.Test(t, testGetSkipsNothingAfterFailedRead)
+}
+
+func testGetSkipsNothingAfterFailedRead(t *testing.T) {
 	for _, where := range []string{"commitlog/*", "consumequeue/*/0/*"} {
 		for nth := 1; nth <= 12; nth++ { // the n-th read of one pass fails
 			c := newSite(t, variant{noMmap: true})
