@@ -20,12 +20,18 @@ type backlog struct {
 
 var blockSeed = maphash.MakeSeed()
 
-// A blockKey has no padding, so that it is hashed in one piece.
 type blockKey struct {
 	queue    *Queue
 	first    int64  // slot
 	end      int64  // slot; a block ends early with its file or the written units
 	changing uint64 // Queue.changing before the block was read
+}
+
+// set returns the index of the set for k. It uses the queue's name and not its address. Otherwise
+// addresses would decide which reads go to the files, and the simulator could not repeat a run.
+func (k blockKey) set() uint64 {
+	name := [...]uint64{maphash.String(blockSeed, k.queue.topic), uint64(k.queue.id), uint64(k.first)}
+	return maphash.Comparable(blockSeed, name) % (backlogBlocks / blockWays)
 }
 
 // A blockSet holds the newest blocks of one hash. Its lock is not held across I/O.
@@ -52,7 +58,7 @@ func (b *backlog) read(q *Queue, slot int64, dst []Unit, ahead bool) int {
 	file, aligned := slot-slot%q.t.perFile, slot-slot%blockUnits
 	key.first, key.end = max(aligned, file, low), min(aligned+blockUnits, file+q.t.perFile, written)
 	count := int(key.end - key.first)
-	set := &b.sets[maphash.Comparable(blockSeed, key)%uint64(len(b.sets))]
+	set := &b.sets[key.set()]
 	units, again := set.visit(key, nil, count == blockUnits)
 	if units == nil {
 		if !again && !ahead { // random reads, and more consumers than blocks, read no block

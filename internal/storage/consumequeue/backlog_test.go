@@ -2,6 +2,7 @@ package consumequeue
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -49,5 +50,31 @@ func TestCachedCursorFollowsItsQueue(t *testing.T) {
 	c = Cursor{Queue: q, Next: 250, Cached: true}
 	if _, _, err := c.Read(); !errors.Is(err, base.ErrNotFound) {
 		t.Errorf("an expired offset: %v", err)
+	}
+}
+
+func TestKeptBlocksDoNotDependOnAddresses(t *testing.T) {
+	keptQueues := func() (ids []int32) {
+		table, _ := openTable(t, small(memfs.New()), all)
+		defer table.Discard()
+		for id := range int32(2 * backlogBlocks) {
+			q := queue(t, table, "T", id)
+			putRange(t, q, 0, 2)
+			must(t, table.WriteOut())
+			c := Cursor{Queue: q, Cached: true, Ahead: true}
+			_, _, err := c.Read()
+			must(t, err)
+		}
+		for i := range table.backlog.sets {
+			for _, b := range table.backlog.sets[i].blocks {
+				if b.units != nil {
+					ids = append(ids, b.key.queue.id)
+				}
+			}
+		}
+		return ids
+	}
+	if first, second := keptQueues(), keptQueues(); len(first) < backlogBlocks/2 || !slices.Equal(first, second) {
+		t.Errorf("one run keeps the blocks of the queues %v, the next those of %v", first, second)
 	}
 }
