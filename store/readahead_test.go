@@ -3,11 +3,13 @@ package store
 import (
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/storage/readahead"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -163,6 +165,19 @@ func TestRecordsReadAheadDoNotOutliveTheLog(t *testing.T) {
 		must(t, err)
 		if m, err := c.MessageAt(c.at[0]); !errors.Is(err, ErrNotFound) {
 			t.Errorf("after retention: %q, %v", m.Body, err)
+		}
+	})
+}
+
+func TestReadingAheadFollowsTheLimitOfTheRuntime(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(768 << 20)) // the runtime's share of 1 GiB
+	withColdStore(t, withProps(), func(t *testing.T, c coldStore) {
+		var spans []readahead.Span
+		for _, at := range c.at[:20] {
+			spans = append(spans, readahead.Span{At: at, Size: 1 << 20})
+		}
+		if n := c.log.Ahead().Start(readahead.Due, spans); n > 4 {
+			t.Errorf("a lane with a quarter of 16 MiB takes %d records of 1 MiB", n)
 		}
 	})
 }
