@@ -104,12 +104,17 @@ func (p *pull) setBack(res PullResult, to message.QueueOffset) PullResult {
 	return res
 }
 
-// noteServed tells the guard where the consumer goes on.
+// noteServed tells the guard where the consumer goes on. A pull that has advanced may have passed res.End,
+// because messages arrive during a read. One that has not may be beyond the queue, as at a slave that lags.
 func (p *pull) noteServed(res *PullResult) {
 	if !p.b.forks.IsActive() || p.req.OnlyLook || !metadata.IsApplicationGroup(p.req.Group) {
 		return
 	}
-	if p.b.forks.Served(p.queue(), min(res.Next, res.End)) {
+	next := res.Next
+	if next <= p.next {
+		next = min(next, res.End)
+	}
+	if p.b.forks.Served(p.queue(), next) {
 		res.SuggestedBroker = 0
 	}
 }
