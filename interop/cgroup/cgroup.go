@@ -5,24 +5,28 @@ package cgroup
 import (
 	"fmt"
 	"os"
-	"path/filepath"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/bench/cgroup"
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/base/memlimit"
 )
 
 // Limit returns a command line that runs args in a new cgroup. If none can be made, it returns args and false.
 func Limit(t *testing.T, limit int64, args []string) ([]string, bool) {
-	group := newCgroup(t, limit)
-	if group == "" {
+	group, err := cgroup.New(limit)
+	if err != nil {
+		t.Logf("no cgroup: %v", err)
 		return args, false
 	}
-	return append([]string{"sh", "-c", `echo $$ >"$0/cgroup.procs" && exec "$@"`, group}, args...), true
+	t.Cleanup(func() {
+		if err := group.Remove(); err != nil {
+			t.Error(err)
+		}
+	})
+	return group.Command(args), true
 }
 
 // WatchPeak raises peak to the bytes of anonymous memory that a process has, until ended is closed.
@@ -38,35 +42,4 @@ func WatchPeak(pid int, ended <-chan struct{}, peak *atomic.Int64) {
 func text(name string) string {
 	data, _ := os.ReadFile(name) // callers treat a missing file as an empty one
 	return string(data)
-}
-
-// newCgroup makes a cgroup without swap, and returns its directory or "". It lies within the
-// test's own. Under v2 it lies beside it, since a group with processes cannot have limited ones.
-func newCgroup(t *testing.T, limit int64) string {
-	own, ok := memlimit.FindGroup(text("/proc/self/cgroup"), text("/proc/self/mountinfo"))
-	parent, files := own.Dir, []string{"memory.limit_in_bytes", "memory.swappiness"}
-	if own.V2 {
-		files = []string{"memory.max", "memory.swap.max"}
-		if own.Dir != own.Mount {
-			parent = filepath.Dir(own.Dir)
-		}
-	}
-	if !ok {
-		return ""
-	}
-	dir, err := os.MkdirTemp(parent, "gantry-test-")
-	if err == nil {
-		t.Cleanup(func() {
-			if err := os.Remove(dir); err != nil {
-				t.Error(err)
-			}
-		})
-		err = os.WriteFile(filepath.Join(dir, files[0]), strconv.AppendInt(nil, limit, 10), 0)
-	}
-	if err != nil {
-		t.Logf("no cgroup: %v", err)
-		return ""
-	}
-	_ = os.WriteFile(filepath.Join(dir, files[1]), []byte("0"), 0) // the kernel may have no swap
-	return dir
 }
