@@ -98,7 +98,7 @@ func (f *Follower) Measure(ctx context.Context, s Sends, p wire.Producer) (Resul
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	r.setLatencies(f.waits)
-	r.Pause = sent.Pause
+	r.Pause, r.Missing = sent.Pause, sent.Messages-r.Messages
 	return r, err
 }
 

@@ -20,4 +20,12 @@ func unsupported(context.Context, Case, string) (Result, error) {
 	return Result{}, errors.ErrUnsupported
 }
 
+// Evict needs Linux.
+func Evict([]string) error { return errors.ErrUnsupported }
+
+// SequentialRead needs Linux.
+func SequentialRead(context.Context, []string, int64, time.Duration) (Result, error) {
+	return Result{}, errors.ErrUnsupported
+}
+
 func sleepExactly(d time.Duration) { time.Sleep(d) }

@@ -33,6 +33,8 @@ type Result struct {
 	Max    float64 `json:"maxMs,omitempty"`
 	// Pause is the longest time by which a punctual client itself has woken too late: the machine stood still.
 	Pause float64 `json:"pauseMs,omitempty"`
+	// Missing is the number of confirmed messages that have not arrived in time; see ErrMissing.
+	Missing int `json:"missing,omitempty"`
 	// Growth is the time of the last tenth of the calls over that of the first.
 	Growth float64 `json:"growth,omitempty"`
 
@@ -43,6 +45,11 @@ type Result struct {
 	Memory      int64   `json:"memoryBytes,omitempty"`       // resident at the end, without mapped files
 	Disk        int64   `json:"diskBytes,omitempty"`         // the most that its directory took
 	Deleted     int64   `json:"deletedBytes,omitempty"`      // of the files that its retention deleted
+
+	// These are measured only in a store that is larger than the memory.
+	DiskRead  int64     `json:"diskReadBytes,omitempty"`
+	Replayed  int64     `json:"replayedBytes,omitempty"` // by a group beside the measured load
+	Footprint Footprint `json:"footprint,omitzero"`
 
 	Limits []Result `json:"limits,omitempty"`
 }

@@ -54,6 +54,10 @@ type puller struct {
 // An offset without a record of its own is a message with a nil body: it is part of an inner
 // batch, or retention has deleted it.
 func (c Remoting) Puller(from []Position, most int, commit bool) Consumer {
+	return c.newPuller(from, most, commit)
+}
+
+func (c Remoting) newPuller(from []Position, most int, commit bool) *puller {
 	p := &puller{Remoting: c, positions: from, header: remoting.PullMessageRequest{
 		ConsumerGroup: c.Group, Topic: c.Topic, MaxMsgNums: int32(most), MaxMsgBytes: 4 << 20, RequestSource: -1,
 		SysFlag: remoting.PullSubscription | remoting.PullSuspend, SuspendTimeoutMillis: longPoll.Milliseconds(),
@@ -68,35 +72,46 @@ func (c Remoting) Puller(from []Position, most int, commit bool) Consumer {
 	return p
 }
 
-func (p *puller) Receive(got func([]byte)) error {
+// pull sends a pull for each idle position, and waits for one response. It returns the index of that
+// response's position, the offsets by which the position has advanced, and the records.
+func (p *puller) pull() (index int, passed int64, records []byte, err error) {
 	for _, i := range p.idle {
 		at := p.positions[i]
 		p.header.QueueID, p.header.QueueOffset, p.header.CommitOffset = at.Queue, at.Offset, at.Offset
 		if err := p.request(remoting.ReqPullMessage, i, &p.header); err != nil {
-			return err
+			return 0, 0, nil, err
 		}
 	}
 	p.idle = p.idle[:0]
 	r, err := p.next()
 	if err != nil {
-		return err
+		return 0, 0, nil, err
 	}
 	if code := int32(r.code); code != remoting.CodePullNotFound && code != remoting.CodePullRetryImmediately && code != remoting.CodePullOffsetMoved {
 		if err := r.err(); err != nil {
-			return fmt.Errorf("pull: %w", err)
+			return 0, 0, nil, fmt.Errorf("pull: %w", err)
 		}
 	}
 	next := number(r.header, `"nextBeginOffset":"`)
 	if r.opaque < 0 || r.opaque >= int64(len(p.positions)) || next < 0 {
-		return fmt.Errorf("want the response to a pull, got %.200s", r.header)
+		return 0, 0, nil, fmt.Errorf("want the response to a pull, got %.200s", r.header)
 	}
 	at := &p.positions[r.opaque]
-	passed := next - at.Offset
+	passed = next - at.Offset
 	if passed < 0 || passed > maxPassed {
-		return fmt.Errorf("the broker moves the offset of queue %d from %d to %d", at.Queue, at.Offset, next)
+		return 0, 0, nil, fmt.Errorf("the broker moves the offset of queue %d from %d to %d", at.Queue, at.Offset, next)
 	}
-	at.Offset, p.idle = next, append(p.idle, int(r.opaque))
-	err = eachRecord(r.body, func(_ *message.Header, body []byte) error {
+	at.Offset = next
+	return int(r.opaque), passed, r.body, nil
+}
+
+func (p *puller) Receive(got func([]byte)) error {
+	i, passed, records, err := p.pull()
+	if err != nil {
+		return err
+	}
+	p.idle = append(p.idle, i)
+	err = eachRecord(records, func(_ *message.Header, body []byte) error {
 		got(body)
 		passed--
 		return nil

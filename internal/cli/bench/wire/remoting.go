@@ -86,7 +86,9 @@ func (c Remoting) signed(dst []byte, start int) []byte {
 // request queues a request without a body.
 func (c Remoting) request(code int32, opaque int, h remoting.Header) (err error) {
 	cmd := remoting.Command{Code: code, Language: remoting.LanguageGo, Version: remoting.CurrentVersion, Opaque: int32(opaque)}
-	cmd.SetTyped(h)
+	if h != nil {
+		cmd.SetTyped(h)
+	}
 	start := len(c.Out)
 	if c.Out, err = remoting.AppendFrame(c.Out, &cmd); err == nil {
 		c.Out = c.signed(c.Out, start)
@@ -94,18 +96,54 @@ func (c Remoting) request(code int32, opaque int, h remoting.Header) (err error)
 	return err
 }
 
-// CreateTopic gives the topic so many queues.
-func (c Remoting) CreateTopic(queues int) error {
-	err := c.request(remoting.ReqUpdateAndCreateTopic, 0, &remoting.CreateTopicRequest{
-		Topic: c.Topic, DefaultTopic: "TBW102", ReadQueueNums: int32(queues), WriteQueueNums: int32(queues),
-		Perm: remoting.PermRead | remoting.PermWrite, TopicFilterType: "SINGLE_TAG",
-	})
-	if err != nil {
-		return err
+// call sends a request and waits for its response, which must be a success.
+func (c Remoting) call(code int32, h remoting.Header) (response, error) {
+	if err := c.request(code, 0, h); err != nil {
+		return response{}, err
 	}
 	r, err := c.next()
 	if err != nil {
-		return err
+		return r, err
 	}
-	return r.err()
+	return r, r.err()
+}
+
+// CreateTopic gives the topic so many queues.
+func (c Remoting) CreateTopic(queues int) error {
+	_, err := c.call(remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{
+		Topic: c.Topic, DefaultTopic: "TBW102", ReadQueueNums: int32(queues), WriteQueueNums: int32(queues),
+		Perm: remoting.PermRead | remoting.PermWrite, TopicFilterType: "SINGLE_TAG",
+	})
+	return err
+}
+
+// Commit sets the group's offset in a queue.
+func (c Remoting) Commit(at Position) error {
+	_, err := c.call(remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: c.Group, Topic: c.Topic, QueueID: at.Queue, CommitOffset: at.Offset})
+	return err
+}
+
+// QueueEnd returns the offset after the last message of a queue.
+func (c Remoting) QueueEnd(queue int32) (int64, error) {
+	r, err := c.call(remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: c.Topic, QueueID: queue, Committed: true})
+	if err != nil {
+		return 0, err
+	}
+	return requiredNumber(r.header, `"offset":"`)
+}
+
+// LogEnd returns the physical offset at which the broker's commit log ends.
+func (c Remoting) LogEnd() (int64, error) {
+	r, err := c.call(remoting.ReqGetBrokerRuntimeInfo, nil)
+	if err != nil {
+		return 0, err
+	}
+	return requiredNumber(r.body, `"commitLogMaxOffset":"`)
+}
+
+func requiredNumber(text []byte, key string) (int64, error) {
+	if n := number(text, key); n >= 0 {
+		return n, nil
+	}
+	return 0, fmt.Errorf("want a number after %s, got %.200s", key, text)
 }

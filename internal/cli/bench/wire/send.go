@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -41,6 +42,10 @@ func (p *sender) Append(dst []byte, s Send) []byte {
 		dst = append(dst, `WAIT\u0001true\u0002`...)
 	} else {
 		dst = p.appendProperties(dst, s.First, `\u0001`, `\u0002`)
+		if s.Delay > 0 {
+			dst = strconv.AppendInt(append(dst, message.PropTimerDelayMS+`\u0001`...), s.Delay.Milliseconds(), 10)
+			dst = append(dst, `\u0002`...)
+		}
 	}
 	dst = strconv.AppendBool(append(dst, `","j":"0","k":"false","m":"`...), batch)
 	dst = strconv.AppendInt(append(dst, `"},"flag":0,"language":"JAVA","opaque":`...), int64(s.ID), 10)

@@ -21,6 +21,8 @@ type Send struct {
 	Queue        int // counts from 0, and may exceed the number of queues
 	First, Count int
 	Stamp        int64 // goes into the first bytes of each body
+	// Delay makes a single message a timer. Only the producer of Remoting knows it.
+	Delay time.Duration
 }
 
 // A Producer speaks the sends of one protocol. One goroutine may call Append and Write
