@@ -172,10 +172,47 @@ func kafkaCommand(ctx context.Context, r *runner, dir string, _ setup) (*exec.Cm
 // A running broker has the topic.
 type running struct {
 	broker
+	setup
+	dir    string // has a directory for each server
+	output *os.File
 	pids   []int // of its servers
-	queues int
-	groups int // that consumers have used
+	groups int   // that consumers have used
+
+	kill func() // returns when the servers have ended
 }
+
+// start starts the servers in their directories, and waits until each is ready. The caller must call kill, also after an error.
+func (b *running) start(ctx context.Context, r *runner) error {
+	var started sync.WaitGroup
+	alive, end := context.WithCancel(ctx) // its end kills the servers
+	b.pids, b.kill = nil, func() {
+		end()
+		started.Wait()
+	}
+	for i, server := range b.servers {
+		cmd, err := server.command(alive, r, b.serverDir(i), b.setup)
+		if err != nil {
+			return err
+		}
+		cmd.Stdout, cmd.Stderr = b.output, b.output
+		if err := cmd.Start(); err != nil {
+			return err
+		}
+		b.pids = append(b.pids, cmd.Process.Pid)
+		started.Go(func() {
+			_ = cmd.Wait() // it is killed
+			end()
+		})
+		for !server.isReady(alive, r) {
+			if !base.Sleep(alive, 50*time.Millisecond) {
+				return errors.New("a server has ended before it was ready")
+			}
+		}
+	}
+	return nil
+}
+
+func (b *running) serverDir(i int) string { return filepath.Join(b.dir, strconv.Itoa(i)) }
 
 // with runs f beside a new broker, on warm memory.
 func (r *runner) with(ctx context.Context, b broker, s setup, f func(*running) error) error {
@@ -185,30 +222,10 @@ func (r *runner) with(ctx context.Context, b broker, s setup, f func(*running) e
 	}
 	defer output.Close()
 	err = bench.InScratch(r.dir, func(dir string) error {
-		var started sync.WaitGroup
-		defer started.Wait()
-		alive, end := context.WithCancel(ctx) // its end kills the servers
-		defer end()
-		run := &running{broker: b, queues: s.queues}
-		for i, server := range b.servers {
-			cmd, err := server.command(alive, r, filepath.Join(dir, strconv.Itoa(i)), s)
-			if err != nil {
-				return err
-			}
-			cmd.Stdout, cmd.Stderr = output, output
-			if err := cmd.Start(); err != nil {
-				return err
-			}
-			run.pids = append(run.pids, cmd.Process.Pid)
-			started.Go(func() {
-				_ = cmd.Wait() // it is killed
-				end()
-			})
-			for !server.isReady(alive, r) {
-				if !base.Sleep(alive, 50*time.Millisecond) {
-					return errors.New("a server has ended before it was ready")
-				}
-			}
+		run := &running{broker: b, setup: s, dir: dir, output: output}
+		defer func() { run.kill() }() // that of the last start
+		if err := run.start(ctx, r); err != nil {
+			return err
 		}
 		if err := b.createTopic(s); err != nil {
 			return err
@@ -237,9 +254,14 @@ func (b broker) createTopic(s setup) error {
 
 // connect makes n clients. Those before an error stay open until their broker ends.
 func connect[C any](addr string, n int, client func(c *wire.Conn, i int) (C, error)) ([]C, error) {
+	return connectWithin(addr, usualTimeout, n, client)
+}
+
+// connectWithin is connect for clients whose reads and writes fail after timeout.
+func connectWithin[C any](addr string, timeout time.Duration, n int, client func(c *wire.Conn, i int) (C, error)) ([]C, error) {
 	all := make([]C, n)
 	for i := range all {
-		c, err := dial(addr)
+		c, err := dialWithin(addr, timeout)
 		if err == nil {
 			all[i], err = client(c, i)
 		}

@@ -132,7 +132,7 @@ func (l steadyLoad) measure(ctx context.Context, r *runner, b broker, d time.Dur
 	err = r.with(ctx, b, s, func(started *running) error {
 		// A file expires as soon as it is full. A retention pass just then would delete messages that are on their way.
 		if b.name == ourName {
-			if err := r.admin(ctx, keepingUnread(steadyGroup)); err != nil {
+			if err := r.admin(ctx, keepingUnread(steadyGroup, topic)); err != nil {
 				return err
 			}
 		}

@@ -31,6 +31,7 @@ type options struct {
 	steadyTime          time.Duration
 	enduranceTime       time.Duration
 	withoutPeers        bool
+	large               largeOptions
 }
 
 func main() {
@@ -40,10 +41,10 @@ func main() {
 	flag.StringVar(&o.dir, "dir", "/var/tmp", "a `directory` on the disk to measure")
 	flag.StringVar(&o.out, "out", "docs/reference", "the `directory` for performance.md and performance/")
 	flag.Float64Var(&o.scale, "scale", 1, "multiply the number of messages, and the rate of an everyday load; 0.01 tries the steps out")
-	flag.DurationVar(&o.timeout, "timeout", 10*time.Minute, "the longest time for one step, besides -everyday and -endurance")
+	flag.DurationVar(&o.timeout, "timeout", 10*time.Minute, "the longest time for one step, besides -everyday, -endurance and what the step large needs")
 	flag.StringVar(&o.gantry, "gantry", "", "measure this `program` instead of the one that bench/run builds; -version names it")
-	flag.StringVar(&o.gantryFlags, "gantry-flags", "", "more `flags` for gantry serve in the steps gantry, sync-flush, everyday and endurance")
-	flag.IntVar(&o.rounds, "rounds", 3, "repetitions in the tables of brokers")
+	flag.StringVar(&o.gantryFlags, "gantry-flags", "", "more `flags` for gantry serve in the steps gantry, sync-flush, everyday, endurance and large")
+	flag.IntVar(&o.rounds, "rounds", 3, "repetitions in the tables of brokers, and of each start after a kill")
 	flag.IntVar(&o.grpcConsumers, "grpc-consumers", 1, "the consumers of everyday-grpc, each with a connection and a waiting receive")
 	flag.Func("rows", "measure only these `rows` of the table of brokers: send-1,send-conns,send-64,send-1024,send-batch,pull,pull-1024,pop", func(list string) error {
 		for mode := range strings.SplitSeq(list, ",") {
@@ -59,6 +60,7 @@ func main() {
 	flag.DurationVar(&o.steadyTime, "everyday", time.Minute, "the time for which an everyday load is measured in each round")
 	flag.DurationVar(&o.enduranceTime, "endurance", time.Hour, "the time of the step endurance, in which Gantry alone gets the everyday load")
 	flag.BoolVar(&o.withoutPeers, "no-peers", false, "measure everyday loads at Gantry and the floor only")
+	o.large.defineFlags()
 	flag.Usage = func() {
 		fmt.Fprintf(os.Stderr, "usage: bench/run [FLAG]... [STEP]...\nSteps: %v\n"+
 			"Without steps, all run and all earlier results are dropped. \"report\" only rewrites the page.\n", stepNames())
@@ -67,6 +69,9 @@ func main() {
 	flag.Parse()
 	if o.rounds < 1 || o.grpcConsumers < 1 || o.warmUp <= 0 || o.steadyTime <= 0 || o.enduranceTime <= 0 {
 		log.Fatal("-rounds, -grpc-consumers, -warm-up, -everyday and -endurance must be above 0")
+	}
+	if err := o.large.check(); err != nil {
+		log.Fatal(err)
 	}
 	o.gantry = cmp.Or(o.gantry, filepath.Join(o.tools, "gantry"))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -9,9 +9,10 @@ import (
 )
 
 const (
-	topic    = "BenchTopic"
-	bodySize = 1024
-	popSize  = 32
+	topic      = "BenchTopic"
+	brokerName = "broker-a" // the default
+	bodySize   = 1024
+	popSize    = 32
 )
 
 // A protocol makes the clients of one kind of broker. Each gets a connection of its own.
@@ -35,7 +36,9 @@ type steadyProtocol interface {
 	follower(c *wire.Conn, group string, queues int, acks bool) (wire.Consumer, error)
 }
 
-func dial(addr string) (*wire.Conn, error) { return dialWithin(addr, time.Minute) }
+const usualTimeout = time.Minute
+
+func dial(addr string) (*wire.Conn, error) { return dialWithin(addr, usualTimeout) }
 
 // dialWithin returns a connection whose reads and writes fail after timeout.
 func dialWithin(addr string, timeout time.Duration) (*wire.Conn, error) {
@@ -64,11 +67,16 @@ func (p rocketMQ) createTopic(c *wire.Conn, queues int, _ time.Duration) error {
 }
 
 func (p rocketMQ) producer(c *wire.Conn, queues int) (wire.Producer, error) {
+	return inTurnTo(p.of(c, "Bench"), queues), nil
+}
+
+// inTurnTo returns a producer that sends to so many queues in turn.
+func inTurnTo(c wire.Remoting, queues int) wire.Producer {
 	ids := make([]int32, queues)
 	for i := range ids {
 		ids[i] = int32(i)
 	}
-	return p.of(c, "Bench").Producer(ids, randomBody()), nil
+	return c.Producer(ids, randomBody())
 }
 
 func (p rocketMQ) steadyProducer(c *wire.Conn, queues int) (wire.Producer, error) {
@@ -80,7 +88,7 @@ func (p rocketMQ) puller(c *wire.Conn, group string, queue, most int) (wire.Cons
 }
 
 func (p rocketMQ) popper(c *wire.Conn, group string, queue int) (wire.Consumer, error) {
-	return p.of(c, group).Popper("broker-a", int32(queue)), nil
+	return p.of(c, group).Popper(brokerName, int32(queue)), nil
 }
 
 func (p rocketMQ) follower(c *wire.Conn, group string, queues int, acks bool) (wire.Consumer, error) {

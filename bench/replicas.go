@@ -40,7 +40,7 @@ func gantryMember(i int) server {
 		return r.gantryServer(ctx, dir, s, append(role, "--listen", memberAddr(i, 0), "--grpc-listen", "off", "--set", "minInSyncReplicas=2")...)
 	}
 	inSync := func(ctx context.Context, r *runner) bool {
-		state, _ := exec.CommandContext(ctx, r.gantry, "admin", "getSyncStateSet", "-a", controller, "-b", "broker-a").Output()
+		state, _ := exec.CommandContext(ctx, r.gantry, "admin", "getSyncStateSet", "-a", controller, "-b", brokerName).Output()
 		return bytes.Count(state, []byte("\nInSyncReplica")) > i && listens(memberAddr(i, 0))(ctx, r)
 	}
 	return server{command, inSync}

@@ -22,10 +22,13 @@ var figures = map[string]bench.Figure{
 	"p50": bench.P50, "p99": bench.P99, "p999": bench.P999, "max": bench.Longest, "growth": bench.Growth,
 	"pause":   {Name: "longest pause of the client", Of: func(r bench.Result) float64 { return r.Pause * 1e3 }, Format: bench.Longest.Format},
 	"count":   {Name: "count", Of: func(r bench.Result) float64 { return float64(r.Messages) }, Format: format("%.0f")},
-	"share":   {Name: "rate to limit", Of: toLimit(bench.Rate), Format: func(v float64) string { return fmt.Sprintf("%.0f %%", 100*v) }},
+	"share":   {Name: "rate to limit", Of: toLimit(bench.Rate), Format: percent},
 	"cpuTo":   {Name: "CPU to limit", Of: toLimit(bench.CPU), Format: format("%.1f ×")},
 	"disk":    {Name: "most on the disk", Of: func(r bench.Result) float64 { return float64(r.Disk) / 1e9 }, Format: format("%.1f GB")},
 	"deleted": {Name: "deleted", Of: func(r bench.Result) float64 { return float64(r.Deleted) / 1e9 }, Format: format("%.1f GB")},
+	"ofDisk":  {Name: "throughput to limit", Of: toLimit(bench.Throughput), Format: percent},
+	"read":    {Name: "read from the disk, to delivered", Of: func(r bench.Result) float64 { return ratio(float64(r.DiskRead), float64(r.Bytes)) }, Format: format("%.1f ×")},
+	"bytes":   {Name: "bytes", Of: func(r bench.Result) float64 { return float64(r.Bytes) / 1e9 }, Format: format("%.1f GB")},
 	"perGiB":  {Name: "per GiB", Of: func(r bench.Result) float64 { return ratio(bench.Time.Of(r), float64(r.Bytes)/(1<<30)) }, Format: bench.Time.Format},
 }
 
@@ -38,6 +41,8 @@ var compared = map[kind][]string{
 func format(verb string) func(float64) string {
 	return func(v float64) string { return fmt.Sprintf(verb, v) }
 }
+
+func percent(v float64) string { return fmt.Sprintf("%.0f %%", 100*v) }
 
 func ratio(a, b float64) float64 {
 	if b == 0 {
@@ -148,8 +153,12 @@ func label(mode string) string {
 
 // Plot writes a chart and returns its link.
 func (p *report) Plot(name, title, modes, column string) (string, error) {
+	return p.picture(name, title, barChart(title, p.Records.rows(modes), figures[column]))
+}
+
+func (p *report) picture(name, title string, svg []byte) (link string, err error) {
 	file := "performance/" + name + ".svg"
-	return fmt.Sprintf("![%s](%s)", title, file), writeFile(filepath.Join(p.dir, file), barChart(title, p.Records.rows(modes), figures[column]))
+	return fmt.Sprintf("![%s](%s)", title, file), writeFile(filepath.Join(p.dir, file), svg)
 }
 
 // ourVersion matches the commit in a setting. The results keep it, and the manual names none.

@@ -20,7 +20,7 @@ func reserving(hours int) string {
 	return fmt.Sprintf("updateTopic -t %s -r %d -w %[2]d -a +reserve.time=%d", topic, queues, hours)
 }
 
-func keepingUnread(group string) string {
+func keepingUnread(group, topic string) string {
 	return "updateSubGroup -g " + group + " --attributes +keep.unread.topics=" + topic
 }
 
@@ -35,7 +35,7 @@ func (r *runner) admin(ctx context.Context, command string) error {
 // keepings begins with the one that the others are compared with.
 var keepings = []keeping{
 	{mode: "keep-default"},
-	{mode: "keep-unread", admin: []string{reserving(6), keepingUnread("Keeper")}},
+	{mode: "keep-unread", admin: []string{reserving(6), keepingUnread("Keeper", topic)}},
 	{mode: "keep-archive", admin: []string{reserving(8760)}},
 	{mode: "keep-backup", backup: true},
 }

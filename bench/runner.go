@@ -27,8 +27,11 @@ type runner struct {
 // runStep gives the step its own directory, so that a killed program leaves nothing.
 func (o options) runStep(ctx context.Context, s step) record {
 	longest := o.timeout + time.Duration(o.rounds*len(brokers))*(mostWarmUps*o.warmUp+o.steadyTime)
-	if s.name == enduranceMode {
+	switch s.name {
+	case enduranceMode:
 		longest = o.timeout + o.enduranceTime
+	case largeStep:
+		longest = o.timeout + o.large.longest()
 	}
 	ctx, cancel := context.WithTimeout(ctx, longest)
 	defer cancel()

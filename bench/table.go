@@ -102,8 +102,14 @@ func (p *report) Everyday(columnList string) string {
 }
 
 // Endurance shows the line of Gantry's long run, or nothing.
-func (p *report) Endurance(columnList string) string {
-	w, columns := find(p.Records.rows(enduranceMode), ourName), strings.Fields(columnList)
+func (p *report) Endurance(columnList string) string { return p.alone(enduranceMode, columnList) }
+
+// Large shows the line of the everyday load in a large store, or nothing.
+func (p *report) Large(columnList string) string { return p.alone(largeLoadMode, columnList) }
+
+// alone shows the line of a mode in which Gantry alone gets the first steady load.
+func (p *report) alone(mode, columnList string) string {
+	w, columns := find(p.Records.rows(mode), ourName), strings.Fields(columnList)
 	if len(w.runs) == 0 {
 		return ""
 	}
