@@ -88,3 +88,29 @@ func (g *backlogGate) leave(t turn) {
 	}
 	g.reading.Release()
 }
+
+// groupLines keep the pulls of one group from delaying those of all others.
+//
+// A group has a pull under way for each of its queues, and readers are let in in the order of their arrival.
+// Behind a replay of 10 000 queues, another consumer would wait for 10 000 reads of the disk with each
+// pull, and never catch up. So a pull that may have to wait first takes one of its group's maxBacklogPulls
+// places. That includes pulls near the end of a queue, which are just as cold if the queue is quiet.
+//
+// Groups share a line by the hash of their names, so that a line costs no allocation and needs no removal.
+type groupLines []base.Semaphore
+
+func newGroupLines() groupLines {
+	lines := make(groupLines, 256)
+	for i := range lines {
+		lines[i] = make(base.Semaphore, maxBacklogPulls)
+	}
+	return lines
+}
+
+func (l groupLines) of(group string) base.Semaphore {
+	var hash uint32
+	for i := range len(group) {
+		hash = hash*31 + uint32(group[i])
+	}
+	return l[hash%uint32(len(l))]
+}

@@ -1,9 +1,13 @@
 package ops
 
 import (
+	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/gantrymq/gantry/message"
 )
 
 func TestBacklogGateWidensForASlowDisk(t *testing.T) {
@@ -64,4 +68,51 @@ func TestPopOfABacklogTakesATurn(t *testing.T) {
 			r.backlogs.leave(taken)
 		}
 	})
+}
+
+// slowReads is an Observer that makes each read take time, and notes the groups in their order.
+type slowReads struct {
+	unobserved
+	mu     sync.Mutex
+	groups []string
+}
+
+func (s *slowReads) PulledTo(group, _ string, _ int32, _ int64) {
+	time.Sleep(time.Second)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.groups = append(s.groups, group)
+}
+
+func TestPullDoesNotWaitForAllPullsOfAnotherGroup(t *testing.T) {
+	for name, offset := range map[string]message.QueueOffset{"a backlog": 0, "near the end": backlogLag} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t)
+				for range backlogLag + 2 {
+					r.send("old")
+				}
+				r.dispatched()
+				reads := new(slowReads)
+				r.env.Observer = reads
+				var pulling sync.WaitGroup
+				for _, group := range append(slices.Repeat([]string{"Replay"}, 10*MaxPulls), "Other") {
+					r.env.Groups.Find(group, true)
+					r.env.Offsets.Begin(group, "T", 0, 0)
+					req := pullAt("T", 0, offset)
+					req.Group = group
+					pulling.Go(func() {
+						if res, err := r.Pull(t.Context(), req, nil); err != nil || res.Status != PullFound {
+							t.Errorf("got %v, %v", res.Status, err)
+						}
+					})
+					synctest.Wait()
+				}
+				pulling.Wait()
+				if before := slices.Index(reads.groups, "Other"); before < 0 || before > 2*MaxPulls {
+					t.Errorf("the other group has waited for %d pulls", before)
+				}
+			})
+		})
+	}
 }

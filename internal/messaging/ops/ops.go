@@ -189,6 +189,7 @@ type Broker struct {
 
 	queues       *archived.Store // env.Store with the archive, for what consumers read
 	holds        *holds
+	lines        groupLines
 	limits       *throttle.Limits
 	transactions *transaction.Coordinator
 	pops         *pop.Tracker
@@ -220,7 +221,7 @@ func New(env Env) *Broker {
 		env: env, start: time.Now(), memory: env.Store.Memory(),
 		uniqKeys: message.NewUniqKeys(env.StoreHost.Addr(), os.Getpid(), rand.Uint32(), time.Local),
 		pulls:    make(base.Semaphore, MaxPulls), backlogs: newBacklogGate(runtime.GOMAXPROCS(0)), queries: make(base.Semaphore, MaxQueries),
-		holds: newHolds(env.Store), listings: make(base.Semaphore, maxListings),
+		holds: newHolds(env.Store), lines: newGroupLines(), listings: make(base.Semaphore, maxListings),
 	}
 	o := env.Store.Options()
 	b.timerPrecision, b.timerMaxDelay = o.TimerPrecision.Milliseconds(), o.TimerMaxDelay

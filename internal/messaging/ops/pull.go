@@ -156,7 +156,15 @@ func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResul
 	if req.NoWait {
 		return p.answerOrQueue(end)
 	}
-	if p.next < end-backlogLag {
+	isBacklog := p.next < end-backlogLag
+	if isBacklog || len(b.pulls) >= maxBacklogPulls {
+		line := b.lines.of(req.Group)
+		if !line.Acquire(p.done) {
+			return PullResult{}, ctx.Err()
+		}
+		defer line.Release()
+	}
+	if isBacklog {
 		turn, ok := b.backlogs.enter(p.done)
 		if !ok {
 			return PullResult{}, ctx.Err()
