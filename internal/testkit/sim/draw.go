@@ -90,7 +90,35 @@ func Draw(seed uint64, known []Known) *Plan {
 	} else {
 		p.drawLong(r)
 	}
+	if seed > regularSeeds {
+		p.drawShortages(rand.New(rand.NewPCG(seed, 1)))
+	}
 	return p
+}
+
+// regularSeeds are run before each push, beside a scenario for what drawShortages adds to the others.
+const regularSeeds = 80
+
+// drawShortages gives one plan in six a lack of descriptors during about half of its rounds. It has
+// random numbers of its own, so the other steps of a seed do not depend on it.
+func (p *Plan) drawShortages(r *rand.Rand) {
+	if r.IntN(6) > 0 {
+		return
+	}
+	steps, isShort := p.Steps, false
+	p.Steps = nil
+	for _, s := range steps {
+		if s.Fault == "heal" || faultNamed(s.Fault).class == episode { // these end all outages
+			isShort = false
+		} else if !isShort && r.IntN(2) == 0 {
+			isShort = true
+			p.addStep(r, faultNamed("descriptors-short"), "")
+		}
+		p.Steps = append(p.Steps, s)
+	}
+	if isShort {
+		p.addStep(r, faultNamed("heal"), "")
+	}
 }
 
 func (p *Plan) drawLong(r *rand.Rand) {

@@ -85,6 +85,7 @@ var faults = []fault{
 	{name: "disk-full", class: outage, weight: 2, targets: anyStore, cause: fill(100)},
 	{name: "disk-nearly-full", class: outage, weight: 1, targets: anyStore, cause: fill(93)}, // a broker refuses sends above 90 %
 	{name: "disk-slow", class: outage, weight: 2, targets: anyStore, cause: (*nemesis).slowDisk, virtual: true},
+	{name: "descriptors-short", class: outage, targets: anyStore, cause: (*nemesis).refuseOpens, virtual: true}, // see drawShortages
 	{name: "clock-wrong", class: outage, weight: 2, targets: anyServer, cause: (*nemesis).wrongClock, virtual: true},
 	{name: "clock-far-wrong", class: outage, weight: 1, targets: anyBroker, cause: (*nemesis).farWrongClock, virtual: true, needs: with(ByAge)},
 	{name: "location-slow", class: outage, weight: 1, cause: impair(ShareSlow), virtual: true, needs: aShare},

@@ -139,6 +139,14 @@ func (n *nemesis) serves(h *host) bool {
 	return err == nil
 }
 
+func (n *nemesis) refuseOpens(h *host) {
+	oneIn := pick(n.random, 1, 1, 2, 5)
+	n.impair(h, disk, func() func() {
+		n.count(h, "for one call in", oneIn)
+		return h.virtual().RefuseOpens(oneIn)
+	})
+}
+
 func (n *nemesis) slowDisk(h *host) {
 	most := pick(n.random, 50*time.Millisecond, 500*time.Millisecond, 2*time.Second)
 	n.impair(h, disk, func() func() {

@@ -37,6 +37,9 @@ func TestSeedsDrawEverything(t *testing.T) {
 			t.Errorf("no seed has the fault %s", f.name)
 		}
 	}
+	if !drawn["descriptors-short"] {
+		t.Error("no seed has a lack of descriptors")
+	}
 	for _, w := range workloads {
 		if !drawn[w.name] {
 			t.Errorf("no seed has the workload %s", w.name)

@@ -68,6 +68,9 @@ type VirtualMachine interface {
 	// ResetConnections breaks those with the machine at an address, or with the clients for "".
 	ResetConnections(ip string)
 	SlowDisk(most time.Duration) (undo func())
+	// RefuseOpens makes one in so many of the calls fail that need a descriptor or a mapping. The lack is
+	// that of a server which has started. It ends with that process, or with its clients at a SIGTERM.
+	RefuseOpens(oneIn int) (undo func())
 	ImpairShare(Impairment) (undo func())
 	// Snapshot copies the disk atomically. The func replaces the disk of a machine without a
 	// server by that copy.

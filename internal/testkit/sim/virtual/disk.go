@@ -77,6 +77,20 @@ func (d *disk) Snapshot() (putInto func(sim.VirtualMachine)) {
 	return func(m sim.VirtualMachine) { m.(*machine).replace(copied.CrashClone(memfs.KeepAll)) }
 }
 
+func (m *machine) RefuseOpens(oneIn int) (undo func()) {
+	p := m.process
+	if p == nil {
+		return func() {}
+	}
+	p.refuses = oneIn
+	return func() { p.refuses = 0 }
+}
+
+func (m *machine) refusesOpen(faultfs.Call) bool {
+	p := m.process
+	return p != nil && p.isServing && p.refuses > 0 && rand.IntN(p.refuses) == 0
+}
+
 // mounts returns the file system that a process sees: the machine's disk, with the share at shareDir.
 func (m *machine) mounts() vfs.FS {
 	own, share := faultfs.New(m.files), faultfs.New(m.world.share)
@@ -93,6 +107,7 @@ func (m *machine) mounts() vfs.FS {
 		time.Sleep(rand.N(syncTime))
 	}})
 	for _, fsys := range []*faultfs.FS{own, share} {
+		fsys.Inject(faultfs.Rule{Ops: faultfs.OpOpening, Match: m.refusesOpen, Err: faultfs.ErrNoDescriptor})
 		fsys.Inject(faultfs.Rule{Ops: faultfs.OpMutating, Match: m.isTrapped, Hook: m.countWrite})
 	}
 	return mounts{own, share}

@@ -37,6 +37,9 @@ type process struct {
 	sockets *memnet.Process
 	sigterm chan struct{}
 	trap    *trap // nil unless it is to die at a write
+
+	isServing bool // it has started, and has got no SIGTERM
+	refuses   int  // one in so many opens; 0: none
 }
 
 func (m *machine) Start(s sim.Server) <-chan error {
@@ -71,6 +74,7 @@ func (m *machine) logf(format string, args ...any) {
 
 func (m *machine) Terminate() {
 	m.logf("gets SIGTERM")
+	m.process.isServing = false
 	base.Signal(m.process.sigterm)
 }
 

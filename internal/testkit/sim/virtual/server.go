@@ -38,6 +38,7 @@ func (m *machine) serve(ctx context.Context, s sim.Server, network vnet.Network)
 	}
 	p := server.New(o)
 	if err = p.Start(ctx); err == nil {
+		m.process.isServing = ctx.Err() == nil
 		p.Watch(ctx, nil)
 		err = p.Wait(ctx)
 	}
