@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
@@ -99,5 +100,18 @@ func TestLoadEditedFile(t *testing.T) {
 		if used != "/f.json" || got != 12 {
 			t.Errorf("%s: read %d from %q: %v, %v", name, got, used, cause, err)
 		}
+	}
+}
+
+// The .bak is older than a file that merely cannot be opened for now.
+func TestLoadTakesNoBackupForLackOfDescriptors(t *testing.T) {
+	fsys := faultfs.New(memfs.New())
+	if err := errors.Join(Save(fsys, "/t.json", []byte("1")), Save(fsys, "/t.json", []byte("2"))); err != nil {
+		t.Fatal(err)
+	}
+	fsys.Fail(faultfs.OpOpen, "t.json", faultfs.ErrNoDescriptor)
+	_, _, err := Load(fsys, "/t.json", func(n int) { t.Errorf("loaded %d", n) })
+	if !errors.Is(err, faultfs.ErrNoDescriptor) {
+		t.Errorf("got %v", err)
 	}
 }
