@@ -114,13 +114,14 @@ func (g ConsumerGroup) Broadcasts() bool { return g.Model == remoting.Broadcasti
 // PullsActively reports whether the members are pull consumers, and not push consumers.
 func (g ConsumerGroup) PullsActively() bool { return g.Type == remoting.ConsumeActively }
 
-// Group describes a group.
+// Group describes a group. One without members has all enums at -1, because their zero values
+// would say that it pulls actively and broadcasts.
 func (ms *Members) Group(groupName string) (ConsumerGroup, bool) {
 	ms.mu.RLock()
 	defer ms.mu.RUnlock()
 	g := ms.mu.groups[groupName]
 	if g == nil {
-		return ConsumerGroup{}, false
+		return ConsumerGroup{Type: -1, Model: -1, From: -1}, false
 	}
 	i := &g.info
 	return ConsumerGroup{Type: i.kind, Model: i.model, From: i.from, Members: len(g.members), Subscriptions: len(i.subs)}, true

@@ -456,7 +456,7 @@ func TestLookups(t *testing.T) {
 	if g, ok := r.Members.Group("G"); !ok || g != (ConsumerGroup{remoting.ConsumePassively, remoting.Clustering, remoting.FromLastOffset, 2, 2}) {
 		t.Errorf("G is %+v, %v", g, ok)
 	}
-	if g, ok := r.Members.Group("nothing"); ok {
+	if g, ok := r.Members.Group("nothing"); ok || g.Broadcasts() || g.PullsActively() {
 		t.Errorf("nothing is %+v", g)
 	}
 	want := &remoting.ConsumerConnection{

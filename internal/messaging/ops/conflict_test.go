@@ -226,6 +226,28 @@ func TestNothingIsSkippedUntilHeartbeatsHaveCome(t *testing.T) {
 	}
 }
 
+// A pull consumer brings its subscription, so it is served before any member has sent a heartbeat.
+func TestPullBeforeTheFirstHeartbeatSkipsNothing(t *testing.T) {
+	deploying(t, func(r *rig) {
+		r.member("a")
+		r.member("b")
+		r.sendTags("a0 b1 a2")
+		r.restart()
+		req := r.subscriberOf("a").request("T", 0)
+		req.OwnSubscription, req.Expression = true, "a"
+		if res := r.pull(req); res.Next != 1 {
+			r.t.Errorf("the pull has %q and ends at %d, want 1", bodiesOf(res.Records), res.Next)
+		}
+	})
+}
+
+func TestPushConsumerWithoutHeartbeatIsNotTakenToBroadcast(t *testing.T) {
+	deploying(t, func(r *rig) {
+		r.updateGroup("G", func(g *remoting.GroupConfig) { g.ConsumeBroadcastEnable, g.Attributes = false, nil })
+		r.want(errOf(r.Pull(r.t.Context(), r.subscriberOf("a").request("T", 0), nil)), membership.ErrNotSubscribed)
+	})
+}
+
 func TestNextMasterInheritsEachMembersSubscription(t *testing.T) {
 	deploying(t, func(r *rig) {
 		old, fresh := r.member("a"), r.member("a || b")
