@@ -123,7 +123,9 @@ func (s *Store) Read(dst []byte, topic string, queueID int32, offset message.Que
 	if err != nil {
 		return dst, store.GetResult{Status: store.GetFailed, NextOffset: offset}, nil, fmt.Errorf("read %s at %d: %w", q, offset, q.explain(err))
 	}
-	r.res.MinOffset, r.res.MaxOffset, err = s.QueueRange(topic, queueID)
+	if opts.Mapped.Len() == 0 { // see readLog
+		r.res.MinOffset, r.res.MaxOffset, err = s.QueueRange(topic, queueID)
+	}
 	return r.dst, r.res, w, err
 }
 
@@ -156,7 +158,7 @@ func (r *reader) read() (Wait, error) {
 		v := r.view.Load()
 		fromLog := r.next >= firstInLog && (v == nil || !r.prefersArchive(v) || r.next >= min(v.state.End, end) || time.Now().UnixNano() < r.preferLogUntil.Load())
 		if fromLog || r.next >= end {
-			if ok, err := r.readLog(); ok || err != nil {
+			if ok, err := r.readLog(min(r.firstOffset(v, firstInLog), end)); ok || err != nil {
 				return nil, err
 			}
 			firstInLog = max(firstInLog, r.next+1)
@@ -172,18 +174,22 @@ func (r *reader) read() (Wait, error) {
 }
 
 // readLog reads from the log. It returns false if the first message has left the log meanwhile, because the store may
-// then have skipped some.
-func (r *reader) readLog() (ok bool, err error) {
+// then have skipped some. firstOffset is that of the queue with its archive.
+//
+// No look-up may follow a read that has left its records in the log: it can wait for a descriptor, and a cut of the
+// log would wait with it. None is needed, because the store copies all records if it cannot read one of them.
+func (r *reader) readLog(firstOffset message.QueueOffset) (ok bool, err error) {
 	st := r.s.Store
 	dst, res, err := st.AppendRecords(r.dst, r.name, r.id, r.next, r.opts)
 	if err != nil {
 		return false, err
 	}
-	if r.next < res.MaxOffset { // also without a record, or Await would end before a read can begin
+	if r.opts.Mapped.Len() > 0 {
+		res.MinOffset = firstOffset
+	} else if r.next < res.MaxOffset { // also without a record, or Await would end before a read can begin
 		start, _ := st.Range()
 		at, err := st.PhysicalOffsetOf(r.name, r.id, r.next)
 		if first, _, _ := st.QueueRange(r.name, r.id); r.next < first || err == nil && at < start {
-			r.opts.Mapped.Release()
 			return false, nil
 		}
 	}

@@ -42,9 +42,10 @@ const (
 type rig struct {
 	*Store
 	t       *testing.T
-	disk    *memfs.FS
+	disk    *memfs.FS // nil on the operating system's files
 	memory  int64
 	address string
+	dir     string        // of the store
 	fs      vfs.FS        // disk, unless a test wraps it
 	bucket  objects.Store // nil: the archive is in the store's directory
 	// contents is what bucket has, if that lists late.
@@ -92,7 +93,7 @@ func withRig(t *testing.T, attributes string, f func(*rig)) {
 }
 
 func newRig(t *testing.T, disk *memfs.FS, bucket objects.Store) *rig {
-	r := &rig{t: t, disk: disk, fs: disk, bucket: bucket, stop: func() {}, log: slog.New(slog.DiscardHandler)}
+	r := &rig{t: t, disk: disk, dir: "/store", fs: disk, bucket: bucket, stop: func() {}, log: slog.New(slog.DiscardHandler)}
 	r.values.Store(new(settings.Values))
 	r.set("compactionScheduleInternal", "1000")
 	r.set("archiveUndoTime", "1")
@@ -120,8 +121,11 @@ func (r *rig) launch() {
 		KeepFrom:      func() message.PhysicalOffset { return lifetime.Oldest(opened.Load().Holds()) },
 		KeepQueueEnds: func() bool { return true },
 	}
+	if r.disk == nil { // the machine's disk may be nearly full
+		options.DiskMaxUsedPercent, options.DiskCleanForciblyPercent, options.DiskWarningPercent = 100, 100, 100
+	}
 	options.Events.Expired = func(ranges []store.Expiry) { opened.Load().LeftLog(ranges) }
-	st := must(store.Open(background, "/store", &options))
+	st := must(store.Open(background, r.dir, &options))
 	change := func(ctx context.Context, f func() error) error {
 		if err := f(); err != nil || !r.slavesSilent.Load() {
 			return err
@@ -130,7 +134,7 @@ func (r *rig) launch() {
 		return context.DeadlineExceeded
 	}
 	env := Env{
-		Store: st, Topics: must(metadata.OpenTopics(r.fs, "/store/config", metadata.Defaults{}, log)), Offsets: must(metadata.OpenOffsets(r.fs, "/store/config", log)),
+		Store: st, Topics: must(metadata.OpenTopics(r.fs, r.dir+"/config", metadata.Defaults{}, log)), Offsets: must(metadata.OpenOffsets(r.fs, r.dir+"/config", log)),
 		Address: r.address, Objects: r.bucket, IsShared: r.bucket != nil, Limits: archive.DefaultLimits, Memory: cmp.Or(r.memory, 16<<20), Settings: r.values.Load, Now: now, Log: log,
 		HasReplicas: func() bool { return r.hasReplicas }, Slaves: func(context.Context) int { return 1 },
 		CheckShared: func() error {
@@ -152,7 +156,7 @@ func (r *rig) launch() {
 		KeptFrom:          func(string, int32) message.QueueOffset { return math.MaxInt64 }, Expired: func([]store.Expiry) {}, Readable: func(string, int32) {},
 	}
 	if r.bucket == nil {
-		env.Objects = objects.Dir(r.fs, "/store/archive")
+		env.Objects = objects.Dir(r.fs, r.dir+"/archive")
 	}
 	if r.contents != nil {
 		env.Objects = objects.Corrected(r.bucket)
