@@ -155,17 +155,20 @@ func (g *Guard) endAt(q queueAt) message.QueueOffset {
 	return end
 }
 
-// Served notes that a group may go on at an offset, because of a pull or a seek. It reports whether
-// the group's requests are still checked, so that it should not read at another replica.
-func (g *Guard) Served(q metadata.GroupQueue, next message.QueueOffset) (isChecked bool) {
+// IsChecked reports whether a group's requests for a queue are still checked. The group should then
+// not read at another replica, and the Guard must be told what it is served. It may wait for the store.
+func (g *Guard) IsChecked(q metadata.GroupQueue) bool {
 	stored, _ := g.env.Stored(q)
-	if _, _, ok := g.forkOf(q, stored); !ok {
-		return false
-	}
+	_, _, ok := g.forkOf(q, stored)
+	return ok
+}
+
+// Served notes that a group that IsChecked may go on at an offset, because of a pull or a seek.
+// It does not ask the store, so a pull may call it while its records pin the log.
+func (g *Guard) Served(q metadata.GroupQueue, next message.QueueOffset) {
 	g.lock()
 	defer g.mu.Unlock()
 	g.serveLocked(q, next)
-	return true
 }
 
 func (g *Guard) serveLocked(q metadata.GroupQueue, next message.QueueOffset) {

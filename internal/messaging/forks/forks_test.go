@@ -84,6 +84,22 @@ func TestGuard(t *testing.T) {
 		r.DropTopics([]string{"T"})
 		r.want(14, 7)
 	})
+	run(t, "only the question whether a group is checked asks the store", func(r *rig) {
+		endAt := r.env.EndAt
+		r.env.EndAt = func(string, int32, message.PhysicalOffset) (offset, bool) {
+			r.t.Error("Served has asked the store, for which a pull with a pin must not wait")
+			return 0, false
+		}
+		r.Served(queue, 14)
+		r.env.EndAt = endAt
+		r.want(14, 14)
+		time.Sleep(overlap)
+		before := r.IsChecked(queue)
+		r.stored = 11
+		if after := r.IsChecked(queue); !before || after {
+			r.t.Errorf("checked before the fork: %v, after it: %v", before, after)
+		}
+	})
 	run(t, "a further fork forgets what was served", func(r *rig) {
 		r.Served(queue, 20)
 		r.forks = begun(replica.Fork{At: 10}, replica.Fork{At: 15})

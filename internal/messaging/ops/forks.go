@@ -104,17 +104,19 @@ func (p *pull) setBack(res PullResult, to message.QueueOffset) PullResult {
 	return res
 }
 
+// isChecked reports whether the pull has to call noteServed. It may wait for the store, so it
+// comes before the read, whose records may pin the log.
+func (p *pull) isChecked() bool {
+	return p.b.forks.IsActive() && !p.req.OnlyLook && metadata.IsApplicationGroup(p.req.Group) && p.b.forks.IsChecked(p.queue())
+}
+
 // noteServed tells the guard where the consumer goes on. A pull that has advanced may have passed res.End,
 // because messages arrive during a read. One that has not may be beyond the queue, as at a slave that lags.
 func (p *pull) noteServed(res *PullResult) {
-	if !p.b.forks.IsActive() || p.req.OnlyLook || !metadata.IsApplicationGroup(p.req.Group) {
-		return
-	}
 	next := res.Next
 	if next <= p.next {
 		next = min(next, res.End)
 	}
-	if p.b.forks.Served(p.queue(), next) {
-		res.SuggestedBroker = 0
-	}
+	p.b.forks.Served(p.queue(), next)
+	res.SuggestedBroker = 0
 }

@@ -400,6 +400,7 @@ func (p *pull) read() (PullResult, error) {
 	if g := b.limits.Group(req.Group); (g != nil || p.turn != nil) && !p.takeTurn(g, &limit, &confirmed) {
 		return p.withhold(res), nil
 	}
+	isChecked := p.isChecked()
 	buf := p.buffer(limit)
 	got, err := p.get(buf, limit, confirmed)
 	switch {
@@ -430,7 +431,9 @@ func (p *pull) read() (PullResult, error) {
 		}
 	}
 	res.SuggestedBroker = b.suggestBroker(req.Group, got.Records)
-	p.noteServed(&res)
+	if isChecked {
+		p.noteServed(&res)
+	}
 
 	skippedToEnd := got.Status == store.NoMatchedMessage && res.Next >= res.End
 	if (res.Status == PullNothingNew && !p.memory.Denied() || skippedToEnd) && time.Now().Before(p.deadline) {
