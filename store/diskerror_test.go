@@ -246,48 +246,53 @@ func TestFailedSyncThenKillThenPower(t *testing.T) {
 func TestReadErrorAffectsOneMessage(t *testing.T) {
 	for _, v := range tierVariants(t, allVariants[:2]) {
 		t.Run(v.name, func(t *testing.T) {
-			c := newSite(t, v)
-			c.fault = faultfs.New(c.fs)
-			s := c.open()
-			c.putMany(s, "TopicTest", 0, 60)
-			waitDispatched(t, s)
-			must(t, s.Sync(context.Background()))
-			for bad, b := range c.acked {
-				_, at := c.logPlace(b.physical + 60) // inside the record
-				rule := c.fault.Inject(faultfs.Rule{
-					Ops: faultfs.OpRead | faultfs.OpMapRead, Name: c.path(firstLogFile), Err: faultfs.ErrIO,
-					Match: func(call faultfs.Call) bool { return call.Off <= at && at < call.Off+call.N },
-				})
-				for i, e := range c.acked {
-					wantErr := i == bad
-					res, err := s.Get(e.topic, e.queue, e.offset, GetOptions{Max: 1})
-					if wantErr != errors.Is(err, faultfs.ErrIO) || !wantErr && (len(res.Records) != 1 || res.Records[0].QueueOffset != e.offset) {
-						t.Errorf("get %d with %d unreadable: %+v, %v", i, bad, res, err)
-					}
-					if _, err := s.MessageAt(e.physical); wantErr != errors.Is(err, faultfs.ErrIO) {
-						t.Errorf("message at %d with %d unreadable: %v", i, bad, err)
-					}
-					if i < bad-1 || i > bad+1 {
-						continue
-					}
-					found, err := s.Query(context.Background(), e.topic, fmt.Sprintf("key%d", i), QueryOptions{})
-					if wantErr != errors.Is(err, faultfs.ErrIO) || wantErr != (len(found) == 0) {
-						t.Errorf("query %d with %d unreadable: %d messages, %v", i, bad, len(found), err)
-					}
-				}
-				// A consumer reads up to the bad message, and can continue after it.
-				if res, err := s.Get(b.topic, b.queue, 0, GetOptions{Max: 100}); bad > 0 && (err != nil || res.NextOffset != b.offset) {
-					t.Errorf("get from 0 with %d unreadable: next %d, %v", bad, res.NextOffset, err)
-				}
-				rule.Remove()
-			}
-			c.verify(s) // the error was temporary
-			if err := s.Writable(); err != nil {
-				t.Errorf("after read errors: %v", err)
-			}
-			mustClose(t, s)
+			// In real time a read may look slow. The next record is then read ahead, before its sector fails.
+			synctest.Test(t, func(t *testing.T) { testReadErrorAffectsOneMessage(t, v) })
 		})
 	}
+}
+
+func testReadErrorAffectsOneMessage(t *testing.T, v variant) {
+	c := newSite(t, v)
+	c.fault = faultfs.New(c.fs)
+	s := c.open()
+	c.putMany(s, "TopicTest", 0, 60)
+	waitDispatched(t, s)
+	must(t, s.Sync(context.Background()))
+	for bad, b := range c.acked {
+		_, at := c.logPlace(b.physical + 60) // inside the record
+		rule := c.fault.Inject(faultfs.Rule{
+			Ops: faultfs.OpRead | faultfs.OpMapRead, Name: c.path(firstLogFile), Err: faultfs.ErrIO,
+			Match: func(call faultfs.Call) bool { return call.Off <= at && at < call.Off+call.N },
+		})
+		for i, e := range c.acked {
+			wantErr := i == bad
+			res, err := s.Get(e.topic, e.queue, e.offset, GetOptions{Max: 1})
+			if wantErr != errors.Is(err, faultfs.ErrIO) || !wantErr && (len(res.Records) != 1 || res.Records[0].QueueOffset != e.offset) {
+				t.Errorf("get %d with %d unreadable: %+v, %v", i, bad, res, err)
+			}
+			if _, err := s.MessageAt(e.physical); wantErr != errors.Is(err, faultfs.ErrIO) {
+				t.Errorf("message at %d with %d unreadable: %v", i, bad, err)
+			}
+			if i < bad-1 || i > bad+1 {
+				continue
+			}
+			found, err := s.Query(context.Background(), e.topic, fmt.Sprintf("key%d", i), QueryOptions{})
+			if wantErr != errors.Is(err, faultfs.ErrIO) || wantErr != (len(found) == 0) {
+				t.Errorf("query %d with %d unreadable: %d messages, %v", i, bad, len(found), err)
+			}
+		}
+		// A consumer reads up to the bad message, and can continue after it.
+		if res, err := s.Get(b.topic, b.queue, 0, GetOptions{Max: 100}); bad > 0 && (err != nil || res.NextOffset != b.offset) {
+			t.Errorf("get from 0 with %d unreadable: next %d, %v", bad, res.NextOffset, err)
+		}
+		rule.Remove()
+	}
+	c.verify(s) // the error was temporary
+	if err := s.Writable(); err != nil {
+		t.Errorf("after read errors: %v", err)
+	}
+	mustClose(t, s)
 }
 
 // TestUnlinkFails: retention that cannot remove a name says so, removes nothing

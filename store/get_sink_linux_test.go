@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -200,6 +201,11 @@ func TestDamageAmongRecordsInPlace(t *testing.T) {
 
 // The filter shortens the file, so that its pages vanish after they were found cached.
 func TestFaultAmongRecordsInPlace(t *testing.T) {
+	// In real time the filter looks like a slow read, and records that may be read ahead are copied.
+	synctest.Test(t, testFaultAmongRecordsInPlace)
+}
+
+func testFaultAmongRecordsInPlace(t *testing.T) {
 	r := newInPlaceRig(t, vfs.OS())
 	want, _, err := r.AppendRecords(nil, "TopicTest", 0, 0, GetOptions{Max: 12})
 	must(t, err)
