@@ -217,12 +217,11 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 			ha.Close()
 		}
 	}()
-	if err := b.open(ctx); err != nil {
+	if err := b.openUnlessStarved(ctx); err != nil {
 		return nil, err
 	}
 	if err := b.serve(main, vip); err != nil {
-		b.clients.Close()
-		return nil, errors.Join(err, b.closeReplica(ctx), b.store.Close())
+		return nil, errors.Join(err, b.closeOpened(ctx))
 	}
 	b.replica.Serve(ha)
 	if err := b.serveGRPCPort(); err != nil {
@@ -326,12 +325,16 @@ func (b *Broker) Failed() <-chan error { return b.failed }
 // closes the store cleanly. When ctx ends first, connections are closed at
 // once; the store is closed cleanly all the same. It may be called more than
 // once and concurrently; every call returns the error of the first.
+//
+// If the process lacks descriptors for its files and still does some seconds after ctx has ended,
+// Shutdown returns that error. The stop then goes on when there are some. The process may exit
+// before that, which the next start takes for a crash.
 func (b *Broker) Shutdown(ctx context.Context) error {
 	b.shutdown.Lock()
 	defer b.shutdown.Unlock()
 	if !b.shutdown.done {
 		b.shutdown.done = true
-		b.shutdown.err = b.closeParts(ctx)
+		b.shutdown.err = b.closeUnlessStarved(ctx)
 	}
 	return b.shutdown.err
 }

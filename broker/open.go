@@ -85,6 +85,12 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	return nil
 }
 
+// closeOpened closes what open has made, for a broker that has not served.
+func (b *Broker) closeOpened(ctx context.Context) error {
+	b.clients.Close()
+	return errors.Join(b.closeReplica(ctx), b.store.Close())
+}
+
 // holdSources returns the parts outside the operations that need the log beyond its age.
 func (b *Broker) holdSources() (sources []lifetime.Source) {
 	if b.backup != nil {

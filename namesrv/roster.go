@@ -48,17 +48,20 @@ type rosterContent struct {
 	Began   int64         `json:"beganTimestamp,omitempty"`
 }
 
-func (s *Server) loadRoster(fsys vfs.FS, dir string) {
+func (s *Server) loadRoster(fsys vfs.FS, dir string) error {
 	f := &s.roster
 	f.began = s.routes.now().UnixMilli()
 	if dir == "" {
-		return
+		return nil
 	}
 	f.fsys, f.path = fsys, filepath.Join(dir, rosterFileName)
-	_, cause, err := javajson.Load(vfs.Patient(fsys, nil), f.path, func(c rosterContent) {
+	_, cause, err := javajson.Load(fsys, f.path, func(c rosterContent) {
 		f.began = min(f.began, c.Began) // the clock may have been ahead
 		s.routes.restoreRoster(c.Brokers)
 	})
+	if base.IsShortage(err) { // the file may be good
+		return err
+	}
 	f.mu.saver.Damaged = cause != nil || err != nil
 	if err != nil {
 		f.unread = fmt.Sprintf("%s could not be read at its start", rosterFileName)
@@ -66,6 +69,7 @@ func (s *Server) loadRoster(fsys vfs.FS, dir string) {
 	} else if cause != nil {
 		s.log.Warn("roster read from its backup", "file", f.path, "err", cause)
 	}
+	return nil
 }
 
 // keepRoster saves the roster after each change, until the server stops.

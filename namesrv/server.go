@@ -108,7 +108,9 @@ func newServer(opts Options) (*Server, error) {
 		failed:   make(chan error, 1),
 		stop:     make(chan struct{}),
 	}
-	s.loadRoster(opts.FS, opts.Dir)
+	if err := s.loadRoster(opts.FS, opts.Dir); err != nil {
+		return nil, fmt.Errorf("name server: %w", err)
+	}
 	s.keeper = settings.Keeper{ConfigFile: opts.ConfigFile, Overrides: opts.Overrides, FS: opts.FS, Dir: opts.Dir, Log: opts.Logger}
 	if err := s.keeper.Restore(opts.target()); err != nil {
 		return nil, fmt.Errorf("name server: %w", err)
