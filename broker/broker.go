@@ -18,6 +18,7 @@ import (
 	"github.com/gantrymq/gantry/internal/api/remotingapi"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/certs"
+	"github.com/gantrymq/gantry/internal/base/fdlimit"
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/base/memlimit"
 	"github.com/gantrymq/gantry/internal/cluster/failover"
@@ -220,6 +221,7 @@ func Start(ctx context.Context, opts Options) (_ *Broker, err error) {
 	if err := b.openUnlessStarved(ctx); err != nil {
 		return nil, err
 	}
+	fdlimit.Favour(main, b.replica.IsReplicaHost) // replicas compare their logs and copy tables on this port
 	if err := b.serve(main, vip); err != nil {
 		return nil, errors.Join(err, b.closeOpened(ctx))
 	}

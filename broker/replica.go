@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/gantrymq/gantry/internal/base/certs"
+	"github.com/gantrymq/gantry/internal/base/fdlimit"
 	"github.com/gantrymq/gantry/internal/cluster/forward"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -35,6 +36,7 @@ func (b *Broker) listenForReplicas() (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for replicas (haListenPort): %w", err)
 	}
+	fdlimit.Favour(l, nil)
 	b.haPort = l.Addr().(*net.TCPAddr).Port
 	if b.opts.TLS == nil {
 		return l, nil

@@ -9,8 +9,9 @@ import (
 // the index that are being read, and those that a checkpoint or a save has open for a moment.
 const otherDescriptors = 256
 
-// maxQueueFiles is Options.MaxOpenQueueFiles, within half of the largest reserve that the process can have.
-func (s *Store) maxQueueFiles() int { return min(s.opts.MaxOpenQueueFiles, fdlimit.Limit()/4) }
+// maxQueueFiles is Options.MaxOpenQueueFiles, within a quarter of the largest reserve that the process can
+// have. The rest is for the open files of the index, a few connections, and what is open for a moment.
+func (s *Store) maxQueueFiles() int { return min(s.opts.MaxOpenQueueFiles, fdlimit.Limit()/16) }
 
 // reserveDescriptors keeps the connections of the process from taking what the store needs.
 func (s *Store) reserveDescriptors() (release func()) {

@@ -73,8 +73,8 @@ func TestRealLackOfDescriptors(t *testing.T) {
 		must(t, err)
 		taken = append(taken, accepted)
 	}
-	if len(taken) < 400 || len(taken) > 512 {
-		t.Errorf("connections have taken %d descriptors, want nearly half", len(taken))
+	if len(taken) < 656 || len(taken) > 768 {
+		t.Errorf("connections have taken %d descriptors, want nearly three quarters", len(taken))
 	}
 	fill("Beside")
 	must(t, s.Sync(t.Context()))

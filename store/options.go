@@ -108,7 +108,7 @@ type Options struct {
 	// dataReadAheadEnable=false.
 	RandomAccess bool
 	// MaxOpenQueueFiles bounds the file handles for consume queues; 0 means
-	// 256. They get at most a quarter of the process's limit.
+	// 256. They get at most a sixteenth of the process's limit.
 	MaxOpenQueueFiles int
 	// AwaitDescriptors makes the look-ups of one message or queue wait while the process lacks
 	// descriptors, instead of failing: QueueRange, PhysicalOffsetOf, StoreTimeAt, RecordAt and

@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin/console"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/certs"
+	"github.com/gantrymq/gantry/internal/base/fdlimit"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -55,6 +56,7 @@ func startHTTP(p *Process) (*httpServer, error) {
 	if err != nil {
 		return nil, err
 	}
+	fdlimit.Favour(l, nil) // a probe that is refused would have the process restarted
 	h := &httpServer{
 		addr: l.Addr().String(), loopback: l.Addr().(*net.TCPAddr).IP.IsLoopback(),
 		failed: make(chan error, 1), done: make(chan struct{}), log: o.Logger,

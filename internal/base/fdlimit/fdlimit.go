@@ -3,12 +3,15 @@
 // The kernel gives out the lowest free descriptor. A connection whose descriptor is among the highest
 // that the limit allows is closed at once, so those numbers are left to files. That needs no count,
 // covers all listeners together, and also sees the descriptors of a program that embeds Gantry.
+// Only the few connections that keep a cluster together may use the reserve, and those are counted.
 package fdlimit
 
 import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -30,14 +33,31 @@ var ErrReserved = fmt.Errorf("the remaining descriptors are reserved for files; 
 var reserved atomic.Int64
 
 // Reserve keeps n more descriptors from connections until release is called. All reserves together
-// take at most half of the limit.
+// take at most a quarter of the limit.
 func Reserve(n int) (release func()) {
 	reserved.Add(int64(n))
 	return sync.OnceFunc(func() { reserved.Add(-int64(n)) })
 }
 
-// fits reports whether c leaves so many quarters of the reserve free.
-func fits(c net.Conn, quarters int) bool {
+// So many connections may be in the reserve: of each favoured listener, and of those that the process
+// opens itself. Neither kind gets more than a quarter of it.
+const (
+	listenerShare = 16
+	dialShare     = 32
+)
+
+// A share lists the connections of one kind that are in the reserve. It cannot be a range of numbers,
+// because the files that are opened after clients have taken the rest would fill that range.
+type share struct {
+	mu      sync.Mutex
+	sockets []syscall.RawConn // some may be closed
+}
+
+var dialed share
+
+// admits reports whether c may stay open: it is below the reserve, or fewer than most connections of s
+// are in the reserve.
+func (s *share) admits(c net.Conn, most int) bool {
 	socket, ok := c.(syscall.Conn)
 	if !ok {
 		return true
@@ -47,15 +67,27 @@ func fits(c net.Conn, quarters int) bool {
 		return true
 	}
 	limit := Limit()
-	reserve := min(leastReserve+int(reserved.Load()), limit/2)
-	_ = raw.Control(func(fd uintptr) { ok = fd < uintptr(limit-reserve/4*quarters) }) // a closed connection holds none
-	return ok
+	reserve := min(leastReserve+int(reserved.Load()), limit/4)
+	_ = raw.Control(func(fd uintptr) { ok = fd < uintptr(limit-reserve) }) // a closed connection holds none
+	if ok {
+		return true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sockets = slices.DeleteFunc(s.sockets, isClosed)
+	if len(s.sockets) >= min(most, reserve/4) {
+		return false
+	}
+	s.sockets = append(s.sockets, raw)
+	return true
 }
 
-// Dialed passes on the results of a dial, unless the connection leaves too little for files. It may use
-// a quarter of the reserve, so that a broker which is full of clients still reaches its name servers.
+func isClosed(raw syscall.RawConn) bool { return raw.Control(func(uintptr) {}) != nil }
+
+// Dialed passes on the results of a dial, unless the connection leaves too little for files. Some may
+// use the reserve, so that a broker which is full of clients still reaches its name servers.
 func Dialed(c net.Conn, err error) (net.Conn, error) {
-	if err != nil || fits(c, 3) {
+	if err != nil || dialed.admits(c, dialShare) {
 		return c, err
 	}
 	c.Close()
@@ -72,9 +104,32 @@ func Listener(l net.Listener) net.Listener {
 	return &listener{Listener: l}
 }
 
+// Favour lets a few connections of l use the reserve, so that probes and replicas reach a process that
+// is full of clients. from selects them by their source and must not block; nil selects all. Call it
+// before Accept. It does nothing unless l is a result of Listener.
+func Favour(l net.Listener, from func(netip.Addr) bool) {
+	if l, ok := l.(*listener); ok {
+		l.isFavoured, l.from = true, from
+	}
+}
+
 type listener struct {
 	net.Listener
+	isFavoured bool
+	from       func(netip.Addr) bool
+	share      share
 	reportedAt atomic.Pointer[time.Time]
+}
+
+// shareFor returns how many connections of l may be in the reserve if c is one of them.
+func (l *listener) shareFor(c net.Conn) int {
+	if !l.isFavoured {
+		return 0
+	}
+	if source, ok := c.RemoteAddr().(*net.TCPAddr); ok && l.from != nil && !l.from(source.AddrPort().Addr()) {
+		return 0
+	}
+	return listenerShare
 }
 
 func (l *listener) Accept() (net.Conn, error) {
@@ -83,7 +138,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		switch {
 		case base.IsShortage(err) || errors.Is(err, syscall.ENOBUFS):
 			return nil, temporary{err}
-		case err != nil || fits(c, 4):
+		case err != nil || l.share.admits(c, l.shareFor(c)):
 			return c, err
 		}
 		c.Close()

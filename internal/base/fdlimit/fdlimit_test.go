@@ -3,6 +3,7 @@ package fdlimit
 import (
 	"errors"
 	"net"
+	"net/netip"
 	"os"
 	"syscall"
 	"testing"
@@ -13,18 +14,25 @@ type socket struct {
 	net.Conn
 	fd     int
 	closed bool
+	from   net.IP
 }
 
-func (s *socket) SyscallConn() (syscall.RawConn, error) { return rawSocket{fd: s.fd}, nil }
+func (s *socket) SyscallConn() (syscall.RawConn, error) { return rawSocket{of: s}, nil }
 func (s *socket) Close() error                          { s.closed = true; return nil }
-func (s *socket) RemoteAddr() net.Addr                  { return new(net.TCPAddr) }
+func (s *socket) RemoteAddr() net.Addr                  { return &net.TCPAddr{IP: s.from} }
 
 type rawSocket struct {
 	syscall.RawConn
-	fd int
+	of *socket
 }
 
-func (r rawSocket) Control(f func(uintptr)) error { f(uintptr(r.fd)); return nil }
+func (r rawSocket) Control(f func(uintptr)) error {
+	if r.of.closed {
+		return net.ErrClosed
+	}
+	f(uintptr(r.of.fd))
+	return nil
+}
 
 // backlog accepts its sockets and then fails with err.
 type backlog struct {
@@ -61,20 +69,53 @@ func TestConnectionsLeaveTheReserve(t *testing.T) {
 	if c, err := l.Accept(); c != sockets[2] || !sockets[0].closed || !sockets[1].closed || sockets[2].closed {
 		t.Errorf("accepted %+v, %v", c, err)
 	}
-	if _, err := Dialed(&socket{fd: first + 19}, nil); err != nil {
-		t.Errorf("a dial into the first quarter of the reserve: %v", err)
+	// Files have taken the numbers in between.
+	for i := range 20 {
+		c, err := Dialed(&socket{fd: Limit() - 1 - i}, nil)
+		if err != nil {
+			t.Fatalf("dial %d within a quarter of the reserve: %v", i, err)
+		}
+		defer c.Close()
 	}
-	deep := &socket{fd: first + 20}
-	if _, err := Dialed(deep, nil); !errors.Is(err, ErrReserved) || !deep.closed {
-		t.Errorf("a dial into the second quarter: %v", err)
+	surplus := &socket{fd: first}
+	if _, err := Dialed(surplus, nil); !errors.Is(err, ErrReserved) || !surplus.closed {
+		t.Errorf("a dial beyond that quarter: %v", err)
 	}
 	release()
-	if !fits(&socket{fd: first}, 4) {
+	if !new(share).admits(&socket{fd: first}, 0) {
 		t.Error("a reserve that was released still counts")
 	}
 	defer Reserve(Limit() - leastReserve)()
-	if !fits(&socket{fd: Limit()/2 - 1}, 4) {
-		t.Error("the reserve takes more than half of the limit")
+	if !new(share).admits(&socket{fd: Limit() - Limit()/4 - 1}, 0) {
+		t.Error("the reserve takes more than a quarter of the limit")
+	}
+}
+
+func TestFavouredConnectionsHaveAShare(t *testing.T) {
+	replica, client := net.IP{10, 0, 0, 1}, net.IP{10, 0, 0, 2}
+	waiting := &backlog{err: net.ErrClosed}
+	l := Listener(waiting)
+	Favour(l, func(ip netip.Addr) bool { return replica.Equal(ip.AsSlice()) })
+	connect := func(from net.IP) *socket {
+		s := &socket{fd: Limit() - 1, from: from}
+		waiting.sockets = []*socket{s}
+		_, _ = l.Accept() // it closes what it refuses
+		return s
+	}
+	if !connect(client).closed {
+		t.Error("a client has got into the reserve")
+	}
+	var last *socket
+	for i := range listenerShare {
+		if last = connect(replica); last.closed {
+			t.Fatalf("connection %d of a replica is refused", i)
+		}
+	}
+	if !connect(replica).closed {
+		t.Error("the share has no bound")
+	}
+	if last.Close(); connect(replica).closed {
+		t.Error("a closed connection keeps its place")
 	}
 }
 

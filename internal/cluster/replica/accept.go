@@ -38,6 +38,9 @@ func (n *Node) Serve(l net.Listener) {
 		for ctx.Err() == nil {
 			socket, err := l.Accept()
 			if err != nil { // out of file descriptors, for example
+				if ctx.Err() == nil && !errors.Is(err, net.ErrClosed) {
+					n.refusals.Note(n.env.Logger, slog.LevelWarn, "accept", "accept failed on the replication port", "err", err)
+				}
 				base.Sleep(ctx, 100*time.Millisecond)
 				continue
 			}
@@ -99,6 +102,7 @@ func (n *Node) admit(ctx context.Context, rs *roleState, s *sender, from netip.A
 	if err != nil {
 		return err
 	}
+	n.group.hosts.note(from)
 	theirs, err := s.greet()
 	if err != nil {
 		return err

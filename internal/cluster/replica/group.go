@@ -35,6 +35,7 @@ type group struct {
 	view   view
 
 	introductions introductions
+	hosts         recentHosts
 }
 
 // view is the result of a lookup. Its maps and slices are not changed.
@@ -60,6 +61,7 @@ func openGroup(env *Env) *group {
 	for _, m := range g.view.Addresses {
 		env.Addresses.Add(m)
 	}
+	g.hosts.noteMembers(g.view)
 	return g
 }
 
@@ -196,6 +198,7 @@ func (g *group) update(next view) {
 			g.env.Logger.Warn("cannot save the list of replicas", "err", err)
 		}
 	}
+	g.hosts.noteMembers(next)
 	g.view = next
 }
 
