@@ -120,7 +120,9 @@ func (s *Server) elect(ctx context.Context, h *remoting.ElectMasterRequest) (*re
 		}
 		elect = func(g *group) error { return s.election(g).succeed(h.YieldEpoch, successors) }
 	} else if h.DesignateElect {
-		s.pauseMaster(ctx, h.BrokerName, h.BrokerID)
+		if refusal := s.pauseMaster(ctx, h.BrokerName, h.BrokerID); refusal != nil {
+			elect = func(*group) error { return refusal }
+		}
 	}
 	g, err := s.updateGroup(ctx, h.BrokerName, elect)
 	if err != nil && !errors.Is(err, errMasterAlive) {

@@ -17,10 +17,13 @@ const pauseTimeout = 2500 * time.Millisecond
 // pauseMaster lets a live master prepare for the election of a successor, if that election would
 // succeed. A master that cannot, such as a Java broker, is replaced all the same: that loses
 // nothing, but consumers get again what they committed in the last moments.
-func (s *Server) pauseMaster(ctx context.Context, name string, successor int64) {
+//
+// If the election would be refused, pauseMaster returns why, and the caller must not try it. The
+// successor's next heartbeat could otherwise let it succeed beside a master that has not paused.
+func (s *Server) pauseMaster(ctx context.Context, name string, successor int64) error {
 	state, err := s.read(ctx)
 	if err != nil {
-		return
+		return err
 	}
 	g := groupIn(state, name)
 	ctx, cancel := context.WithTimeout(ctx, pauseTimeout)
@@ -29,12 +32,16 @@ func (s *Server) pauseMaster(ctx context.Context, name string, successor int64) 
 		s.beats.awaitFirst(ctx, g.brokerKey(g.Master), g.brokerKey(successor))
 	}
 	master, alive := s.beats.lookup(g.brokerKey(g.Master))
-	if !alive || master.CannotWrite || s.election(g.clone()).request(successor, true) != nil {
-		return
+	if !alive || master.CannotWrite {
+		return nil
+	}
+	if err := s.election(g.clone()).request(successor, true); err != nil {
+		return err
 	}
 	if err := master.pause(ctx, &remoting.PauseMasterRequest{Epoch: g.Epoch, SuccessorID: successor}); err != nil {
 		s.log.Warn("the master is replaced without a hand-over, so some messages may be delivered twice", "broker", name, "err", err)
 	}
+	return nil
 }
 
 // firstBeatTimeout is a little more than the interval of heartbeats.
