@@ -58,7 +58,7 @@ func (r *Replication) endChange(err error, repeat func() error) error {
 	case !errors.Is(err, ErrDiskFull) && !base.IsShortage(err) || errors.Is(err, ErrReadOnly):
 		r.s.fail(err)
 	case r.interrupted.Swap(&interruption{err, repeat}) == nil:
-		r.s.opts.Logger.Error("the store takes no changes until its disk has room", "err", err)
+		r.s.opts.Logger.Error("the store takes no changes until its disk has room, or a file can be opened", "err", err)
 	}
 	return err
 }
