@@ -77,10 +77,17 @@ func (b *Broker) confirmedEnd(topic string, queueID int32) (message.QueueOffset,
 // part has expired.
 func (b *Broker) endAt(topic string, queueID int32, logEnd message.PhysicalOffset) message.QueueOffset {
 	first, end, _ := b.env.Store.QueueRange(topic, queueID) // a missing queue is empty
-	return first + message.QueueOffset(sort.Search(int(end-first), func(i int) bool {
+	isLater := func(i int) bool {
 		at, err := b.env.Store.PhysicalOffsetOf(topic, queueID, first+message.QueueOffset(i))
 		return err != nil || at >= logEnd
-	}))
+	}
+	// After a crash the first pull of every queue asks, and most queues have got no message since.
+	// A search would read many pages of each.
+	n := int(end - first)
+	if n > 0 && !isLater(n-1) {
+		return end
+	}
+	return first + message.QueueOffset(sort.Search(n, isLater))
 }
 
 // admitWrite asks the replica group whether a write that is promised to be safe may begin. The
