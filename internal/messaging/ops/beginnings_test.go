@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -114,5 +115,31 @@ func TestOnlyTheQueueThatIsBegunWaits(t *testing.T) {
 			t.Errorf("a later pull of another queue has waited %v", time.Since(began))
 		}
 		members.Wait()
+	})
+}
+
+func TestWokenPullDoesNotWaitForTheFirstPullsOfANewGroup(t *testing.T) {
+	withManyQueues(t, func(r *rig, disk *faultfs.FS, saves faultfs.Rule) {
+		r.skipBeginning()
+		held := pullAt("T", 0, 0)
+		held.Wait = MaxHold
+		results := []func() (PullResult, error){r.beginPull(held)}
+		reads := new(slowReads)
+		r.env.Observer = reads
+		saves.Hook = func(faultfs.Call) { time.Sleep(time.Millisecond) }
+		disk.Inject(saves)
+		for id := range int32(manyQueues) {
+			req := pullAt("T", id, 0)
+			req.Group = "New"
+			results = append(results, r.beginPull(req))
+		}
+		time.Sleep(time.Second / 2) // the offsets are saved, and the first reads have begun
+		r.send("new")
+		for _, result := range results {
+			must(result())
+		}
+		if before := slices.Index(reads.groups, "G"); before < 0 || before > 2*MaxPulls {
+			t.Errorf("the woken pull has waited for %d first pulls", before)
+		}
 	})
 }

@@ -39,6 +39,9 @@ type holds struct {
 
 	fresh  freshPulls
 	wakers wakers
+	// firstPulls resumes the pulls that have waited for beginnings. A new group has one for each of its
+	// queues, and all may read from the disk. Among the wakers, every woken pull would wait behind them.
+	firstPulls wakers
 }
 
 func (p *pull) queueKey() base.Queue { return base.Queue{Topic: p.req.Topic, ID: p.req.QueueID} }
@@ -111,12 +114,12 @@ func (h *holds) wakeLocked(p *pull) {
 	}
 }
 
-// queue has a pull resumed that is not held. It returns false after StopHolding.
-func (h *holds) queue(p *pull) bool {
+// queue has w resume a pull that is not held. It returns false after StopHolding.
+func (h *holds) queue(w *wakers, p *pull) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.closed {
-		h.wakers.add(p)
+		w.add(p)
 	}
 	return !h.closed
 }
@@ -219,6 +222,7 @@ func (b *Broker) StopHolding() {
 	b.AfterArrivals()
 	h.fresh.wg.Wait()
 	h.wakers.wait()
+	h.firstPulls.wait()
 	h.wg.Wait()
 }
 

@@ -78,7 +78,7 @@ func (p *pull) begin() (waits bool) {
 	}
 	return b.beginnings.isPending(q) && b.beginnings.notify(q, func() {
 		p.queued = true
-		if !b.holds.queue(p) { // the broker is shutting down
+		if !b.holds.queue(&b.holds.firstPulls, p) { // the broker is shutting down
 			p.resume(nil)
 		}
 	})

@@ -299,7 +299,7 @@ func (p *pull) answerOrQueue(end message.QueueOffset) (PullResult, error) {
 		}
 	}
 	p.queued = true
-	if !p.b.holds.queue(p) { // the broker is shutting down
+	if !p.b.holds.queue(&p.b.holds.wakers, p) { // the broker is shutting down
 		return p.answerOrHold()
 	}
 	return PullResult{Status: PullHeld}, nil
