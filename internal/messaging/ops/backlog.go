@@ -19,6 +19,8 @@ const (
 )
 
 // A backlogGate limits the pulls of a backlog. A pop of a group with a backlog counts as such a pull.
+// So does a pull that does not keep up and finds its group's line full: a backlog that is spread
+// over thousands of queues is short in each of them.
 //
 // Reads of a fast disk cost more CPU than waiting, in the kernel, where Go's scheduler does not
 // see it. Many at once keep every processor busy, and a send waits behind them. So only one

@@ -116,3 +116,61 @@ func TestPullDoesNotWaitForAllPullsOfAnotherGroup(t *testing.T) {
 		})
 	}
 }
+
+// overlappingReads is an Observer that makes each read take less than a turn, and notes how many
+// were running when it began.
+type overlappingReads struct {
+	unobserved
+	mu      sync.Mutex
+	running int
+	beside  []int
+}
+
+func (o *overlappingReads) PulledTo(string, string, int32, int64) {
+	o.mu.Lock()
+	o.beside = append(o.beside, o.running)
+	o.running++
+	o.mu.Unlock()
+	time.Sleep(backlogTurn / 8)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.running--
+}
+
+func TestCrowdOfShortBacklogsTakesTurns(t *testing.T) {
+	for name, c := range map[string]struct {
+		pulls      int
+		lag        message.QueueOffset
+		takesTurns bool
+	}{
+		"a crowd":               {10 * MaxPulls, keepUpLag + 1, true},
+		"a crowd that keeps up": {10 * MaxPulls, keepUpLag, false},
+		"a few pulls":           {maxBacklogPulls, keepUpLag + 1, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t)
+				r.backlogs = newBacklogGate(1)
+				r.skipBeginning()
+				for range c.lag {
+					r.send("old")
+				}
+				reads := new(overlappingReads)
+				r.env.Observer = reads
+				var pulling sync.WaitGroup
+				for range c.pulls {
+					pulling.Go(func() {
+						if res, err := r.Pull(t.Context(), pullAt("T", 0, 0), nil); err != nil || res.Status != PullFound {
+							t.Errorf("got %v, %v", res.Status, err)
+						}
+					})
+					synctest.Wait()
+				}
+				pulling.Wait()
+				if most := slices.Max(reads.beside[c.pulls/2:]); (most == 0) != c.takesTurns {
+					t.Errorf("one of the later reads has begun beside %d others", most)
+				}
+			})
+		})
+	}
+}

@@ -157,20 +157,21 @@ func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResul
 		return p.answerOrQueue(end)
 	}
 	isBacklog := p.next < end-backlogLag
-	if isBacklog || len(b.pulls) >= maxBacklogPulls {
-		line := b.lines.of(req.Group)
+	line := b.lines.of(req.Group)
+	inCrowd := len(line) == cap(line)
+	if isBacklog || inCrowd || len(b.pulls) >= maxBacklogPulls {
 		if !line.Acquire(p.done) {
 			return PullResult{}, ctx.Err()
 		}
 		defer line.Release()
 	}
-	if isBacklog {
+	if isBacklog || inCrowd && p.next < end-keepUpLag {
 		turn, ok := b.backlogs.enter(p.done)
 		if !ok {
 			return PullResult{}, ctx.Err()
 		}
 		defer b.backlogs.leave(turn)
-		p.ofBacklog = true
+		p.ofBacklog = isBacklog
 	}
 	if req.TakesMapped {
 		return p.answerInPlace()
