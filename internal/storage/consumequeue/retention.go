@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
@@ -105,20 +107,28 @@ func (t *Table) CorrectMin(ctx context.Context, minPhy message.PhysicalOffset) e
 // A file that cannot be removed, or a queue that cannot be read, is an error,
 // and is tried again by the next call; the other queues are dealt with all the
 // same. The result lists what was removed, also beside an error.
+//
+// After the log has lost a file, each queue is searched on the disk. As in SyncGently,
+// the queues that are left after gentleTime are dealt with in parallel.
 func (t *Table) DeleteBefore(minPhy message.PhysicalOffset) ([]RemovedFile, error) {
 	if err := t.failure(); err != nil {
 		return nil, err
 	}
+	qs := t.snapshot()
+	var mu sync.Mutex
 	var removed []RemovedFile
 	var errs []error
-	for _, q := range t.snapshot() {
-		gone, err := q.expire(minPhy)
+	err := t.spread(context.Background(), time.Now().Add(gentleTime), len(qs), func(i int) error {
+		gone, err := qs[i].expire(minPhy)
+		mu.Lock()
+		defer mu.Unlock()
 		removed = append(removed, gone...)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("delete from consume queue %s: %w", q, err))
+			errs = append(errs, fmt.Errorf("delete from consume queue %s: %w", qs[i], err))
 		}
-	}
-	return removed, errors.Join(errs...)
+		return nil
+	})
+	return removed, errors.Join(append(errs, err)...)
 }
 
 func (q *Queue) expire(minPhy message.PhysicalOffset) (removed []RemovedFile, err error) {

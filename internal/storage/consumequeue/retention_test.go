@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
@@ -228,4 +230,32 @@ func TestRemoveTopicRetries(t *testing.T) {
 		putRange(t, queue(t, table, "T", 0), 0, 3)
 		must(t, table.Close())
 	}
+}
+
+func TestDeleteBeforeSearchesManyQueuesAtOnceOnASlowDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const queues, read = 640, 10 * time.Millisecond
+		disk := faultfs.New(memfs.New())
+		opt := small(disk)
+		opt.manyFiles = queues
+		table, _ := openTable(t, opt, all)
+		for id := range int32(queues) {
+			putRange(t, queue(t, table, "T", id), 0, 8)
+		}
+		must(t, table.Sync(t.Context()))
+		slow, began := disk.SlowReads(read), time.Now()
+		removed, err := table.DeleteBefore(unit(6).Physical)
+		must(t, err)
+		if took, inTurn := time.Since(began), time.Duration(slow.Hits())*read; took > gentleTime+inTurn/(manyWorkers/2) {
+			t.Errorf("it took %v, and one read after the other would take %v", took, inTurn)
+		}
+		if n := len(slices.Compact(deleted(removed))); n != queues {
+			t.Errorf("%d files were removed, want the first of each queue", n)
+		}
+		for q := range table.All() {
+			if q.Min() != 6 {
+				t.Fatalf("%s begins at %d", q, q.Min())
+			}
+		}
+	})
 }
