@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"log"
 	"sync/atomic"
 	"time"
 
@@ -107,9 +108,11 @@ func (p *replay) againAndAgain(ctx context.Context) error {
 // readCold measures two ways to read what is not in the page cache.
 func (l *largeRun) readCold(ctx context.Context) error {
 	for _, name := range []string{wideTopic, narrowTopic} {
+		began := time.Now()
 		if err := (&replay{marks: &l.marks}).begin(ctx, name); err != nil {
 			return err
 		}
+		log.Printf("step %s: the first pulls of %s took %v", largeStep, name, time.Since(began).Round(time.Millisecond))
 	}
 	longest := min(l.large.duration, time.Minute)
 	err := l.measureCold(ctx, coldAllMode, func(p *replay) error { return p.read(ctx, wideTopic, p.keptRanges(wideTopic), longest) })
