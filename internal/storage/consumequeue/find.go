@@ -112,6 +112,7 @@ func (f *finder) use(i int) error {
 	if err != nil {
 		return err
 	}
+	vfs.ExpectSearch(file)
 	f.open, f.n = file, n
 	return nil
 }
