@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/admin/doctor"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -136,10 +138,12 @@ func (g *group) moments(r *rand.Rand, count int) (moments []int64) {
 func (n *nemesis) checkBackup(g *group) {
 	ctx, b := context.Background(), g.openBackup(g.backup)
 	checked, err := b.Check(ctx)
-	if err == nil && len(checked.Findings) > 0 {
-		err = fmt.Errorf("the back-up is damaged from copy %d on: %s", checked.Findings[0].Point, checked.Findings[0].Detail)
-	}
 	g.must(model.Restoring, err)
+	for _, f := range checked.Findings {
+		if !g.explainsLack(f.Detail) {
+			g.must(model.Restoring, fmt.Errorf("the back-up is damaged from copy %d on: %s", f.Point, f.Detail))
+		}
+	}
 	var restored volume
 	for _, by := range g.moments(n.random, 3) {
 		restored = volume{memfs.New(), "/restored"}
@@ -155,6 +159,20 @@ func (n *nemesis) checkBackup(g *group) {
 		}))
 	}
 	g.must(model.Restoring, errors.Join(restored.verify(), diff(g.master.volume(), restored, true, !g.hasSkippedIndex)))
+}
+
+// lackBeforeLog is how a back-up reports archived messages that it could not copy.
+var lackBeforeLog = regexp.MustCompile(`^topic (\S+), queue \d+: the restore point lacks the offsets [^:]*, which are older than its log$`)
+
+// explainsLack reports whether a back-up's report repeats a true finding of the doctor: the archive of
+// that topic lacks messages, so no copy can have them.
+func (g *group) explainsLack(report string) bool {
+	m := lackBeforeLog.FindStringSubmatch(report)
+	if m == nil || !g.explains(doctor.Finding{Cause: doctor.ArchiveLacks, Topic: m[1]}) {
+		return false
+	}
+	g.use(model.TrueFinding)
+	return true
 }
 
 // idAt returns the id at an offset of Faults, and whether the offset is before the queue's end. The
