@@ -412,9 +412,17 @@ func (s *Store) watchClaims(ctx context.Context) {
 }
 
 // withdrawObsolete withdraws the claims in memberLedger.Obsolete. The present master would take them for foreign.
+// So would a check that has listed one just before it is withdrawn and forgotten, which is why none may run meanwhile.
 func (s *Store) withdrawObsolete(ctx context.Context) error {
 	var obsolete map[string]string
 	s.ledger.use(func(c *ledgerContent) { obsolete = maps.Clone(c.Member.Obsolete) })
+	if len(obsolete) == 0 {
+		return nil
+	}
+	if !s.claiming.Acquire(ctx.Done()) {
+		return ctx.Err()
+	}
+	defer s.claiming.Release()
 	for _, id := range base.SortedKeys(obsolete) {
 		if !s.ledger.Has(id) {
 			if err := s.registerOf(obsolete[id]).Withdraw(ctx, id); err != nil {
