@@ -43,6 +43,12 @@ func (b *distantBucket) Create(ctx context.Context, name string, data []byte) er
 	return b.Store.Create(ctx, name, data)
 }
 
+func (b *distantBucket) arrived() []time.Time {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.arrivals
+}
+
 func (b *distantBucket) Read(ctx context.Context, name string, off, n int64) ([]byte, error) {
 	time.Sleep(roundTrip)
 	return b.Store.Read(ctx, name, off, n)
@@ -75,15 +81,15 @@ func copyQueues(t *testing.T, queues int, memory int64, size int) (took time.Dur
 			}
 			r.closeLogFile()
 			r.pass(time.Second)
-			b.arrivals = nil
+			before := len(b.arrived())
 			r.ahead.Add(int64(logTime))
 			began := time.Now()
-			for r.TopicsChanged(); len(b.arrivals) < queues; r.pass(10 * time.Second) {
+			for r.TopicsChanged(); len(b.arrived()) < before+queues; r.pass(10 * time.Second) {
 				if time.Since(began) > 5*time.Minute {
-					t.Fatalf("%d segments have arrived: %+v", len(b.arrivals), r.Status())
+					t.Fatalf("%d segments have arrived: %+v", len(b.arrived())-before, r.Status())
 				}
 			}
-			took = b.arrivals[queues-1].Sub(began) + roundTrip // with the end note
+			took = b.arrived()[before+queues-1].Sub(began) + roundTrip // with the end note
 		}
 	})
 	return took, b
