@@ -284,7 +284,7 @@ func TestOpeningLeavesASlowCheckpointForLater(t *testing.T) {
 				c.cutLog(end)
 
 				s = c.open()
-				if _, ext := s.checkpoint.Load(); (ext.DispatchedTo < end) != tc.later {
+				if ext := savedCheckpoint(s); (ext.DispatchedTo < end) != tc.later {
 					t.Errorf("opening left a checkpoint at %d of %d", ext.DispatchedTo, end)
 				}
 				c.verify(s)
@@ -293,13 +293,20 @@ func TestOpeningLeavesASlowCheckpointForLater(t *testing.T) {
 				s = c.open()
 				c.verify(s)
 				time.Sleep(2 * time.Second)
-				if _, ext := s.checkpoint.Load(); ext.DispatchedTo != s.log.End() {
+				if ext := savedCheckpoint(s); ext.DispatchedTo != s.log.End() {
 					t.Errorf("after two seconds the checkpoint is at %d of %d", ext.DispatchedTo, s.log.End())
 				}
 				mustClose(t, s)
 			})
 		})
 	}
+}
+
+func savedCheckpoint(s *Store) checkpoint.Ext {
+	s.checkpointMu.Lock()
+	defer s.checkpointMu.Unlock()
+	_, ext := s.checkpoint.Load()
+	return *ext
 }
 
 // A store whose checkpoint is slow is refused like any other if replay cannot write the index.
