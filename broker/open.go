@@ -125,7 +125,7 @@ func (b *Broker) openStore(ctx context.Context) (err error) {
 
 // earlierCrash returns ops.Env.CrashedAt. Call it before anything saves consumer offsets.
 func (b *Broker) earlierCrash() *message.PhysicalOffset {
-	if end, ok := checkpoint.ReadRecoveredEnd(b.opts.FS, b.opts.Dir, nil); ok && end.HasSameOffsets(b.opts.FS, b.opts.Dir) {
+	if end, ok := checkpoint.ReadRecoveredEnd(b.opts.FS, b.opts.Dir, nil); ok && !end.IsClean && end.HasSameOffsets(b.opts.FS, b.opts.Dir) {
 		return &end.At
 	}
 	return nil

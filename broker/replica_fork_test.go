@@ -124,17 +124,6 @@ func (m *groupMember) stopAsJava() *memfs.FS {
 	return disk
 }
 
-func TestTakeoverOfAJavaMasterIsNoFork(t *testing.T) {
-	withGroup(t, func(t *testing.T, g *replicaGroup) {
-		const settings = "listenPort=10911"
-		m := g.start(nil, settings)
-		m.storeUpToFork()
-		m = g.start(m.stopAsJava(), settings)
-		m.sendAll("c", "d", "e")
-		wantTexts(t, consumeFrom(m.Peer, 4), "e")
-	})
-}
-
 // putByTool adds messages to the store of a broker that is down, and returns the disk. A tool that is
 // killed does not close the store.
 func (g *replicaGroup) putByTool(disk *memfs.FS, isKilled bool, texts ...string) *memfs.FS {

@@ -116,6 +116,8 @@ func (s *Store) recover(ctx context.Context) error {
 			s.keepsAbort = true
 			s.warn("the end of the log cannot be noted for the consumers: %v", err)
 		}
+	} else if !s.opts.ReadOnly {
+		_ = checkpoint.NoteCleanEnd(s.fs, s.dir, tail.End) // a disk that refuses this also refuses a tool's messages
 	}
 	if plan.queuesDiffer {
 		if err := s.withdrawFingerprint(); err != nil {

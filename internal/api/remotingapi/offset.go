@@ -75,7 +75,8 @@ func (a *API) updateConsumerOffset(ctx context.Context, c *remoting.Conn, cmd *r
 	if cmd.Ext.Value(ownfield.Reset) == "true" {
 		moved = a.Ops.BeginReset(h.ConsumerGroup, h.Topic, h.QueueID)
 	} else {
-		h.CommitOffset = a.Ops.OffsetToCommit(addrOf(c), h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)
+		isRunning := cmd.IsOneway() // as consumers commit by themselves; a tool waits for the response
+		h.CommitOffset = a.Ops.OffsetToCommit(addrOf(c), h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset, isRunning)
 	}
 	resetPending, err := a.Ops.CommitOffset(h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)
 	if err == nil && !resetPending {

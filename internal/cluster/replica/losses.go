@@ -40,7 +40,21 @@ type Forks struct {
 	// Began is when the last one began, if this broker has been the master ever since and has not
 	// restarted. Otherwise it is the zero time.
 	Began time.Time
+	// Restart is nil unless the master has started within forkHours, and has seen no sign of a loss.
+	Restart *Restart
 }
+
+// A Restart is where a master has begun after a clean stop. It is hardly ever a fork. But an older copy
+// of the directory, or that of a Java slave, looks the same, and only running consumers can show it.
+// It is not saved: a consumer that is ahead shows itself at once, and a later master could not tell it
+// from one that this master has served.
+type Restart struct {
+	At    offset
+	Began time.Time
+}
+
+// IsEmpty reports whether no offset can have been given twice.
+func (f *Forks) IsEmpty() bool { return len(f.List) == 0 && f.Restart == nil }
 
 // Forks returns the forks of the log. The pointer changes with them, and with the node's role.
 func (n *Node) Forks() *Forks { return n.forks.Load() }
@@ -72,14 +86,27 @@ func withFork(forks []Fork, f Fork) []Fork {
 func (n *Node) beginForks(mayHaveLost, hasMissedMaster bool) {
 	end := n.inheritedEnd()
 	if !mayHaveLost && !n.wasRestoredTo(end) {
-		n.publishForks(time.Time{})
+		n.forks.Store(&Forks{List: n.version.current().Forks, Restart: n.restartAt(end)})
 		return
 	}
-	f := Fork{At: end, MayBeEarlier: hasMissedMaster || n.hasGrownSince && !n.caughtUp.Load()}
+	f := Fork{At: end, MayBeEarlier: hasMissedMaster || n.stoppedAt < n.env.OpenedAt && !n.caughtUp.Load()}
 	if err := n.version.setForks(withFork(n.version.current().Forks, f)); err != nil {
 		n.env.Logger.Warn("cannot save where the log may have lost its end", "err", err)
 	}
 	n.publishForks(time.Now())
+}
+
+// restartAt returns the Restart of a promotion with this inherited end. There is none if this node or a slave
+// has followed the last master and has kept running, since nobody can have exchanged that one's directory.
+// Consumers may also read on at that slave, of which the master does not learn.
+func (n *Node) restartAt(end offset) *Restart {
+	if n.caughtUp.Load() || n.hasWitness.Load() || end == 0 {
+		return nil
+	}
+	if n.stoppedAt < n.env.OpenedAt { // a tool has added messages, which no consumer has read
+		end = n.stoppedAt
+	}
+	return &Restart{At: end, Began: time.Now()}
 }
 
 // inheritedEnd returns the end of the log before this master's own records. The store of a lone broker
@@ -113,6 +140,7 @@ func (n *Node) copyForks(master VersionResponse) error {
 //
 // Forks returns the same list until all have ended, because a new one makes the broker forget what it has served.
 func (n *Node) expireForks(ctx context.Context, q *Quorum) {
+	restart := n.Forks().Restart
 	for forks := n.version.current().Forks; len(forks) > 0; {
 		next := time.Now().Add(time.Hour)
 		for n.version.setForks(forks) != nil && time.Now().Before(next) { // a restart would forget an unsaved fork
@@ -130,7 +158,9 @@ func (n *Node) expireForks(ctx context.Context, q *Quorum) {
 		}
 		forks = older
 	}
-	n.publishForks(time.Time{})
+	if restart == nil || base.Sleep(ctx, time.Until(restart.Began.Add(forkHours*time.Hour))) {
+		n.publishForks(time.Time{})
+	}
 }
 
 // anHourOlder returns the forks that are left after a further hour.
@@ -167,16 +197,21 @@ func (n *Node) loadRecoveredEnd() {
 			n.env.Logger.Warn("cannot save where the log may have lost its end", "err", err)
 		}
 	}
-	isNoted := statefile.RecoveredEnd.In(n.env.FS, n.env.Dir).Exists()
+	n.wasRecovered, n.stoppedAt = n.env.Crashed || isFromSlave, n.env.OpenedAt
+	if !statefile.RecoveredEnd.In(n.env.FS, n.env.Dir).Exists() {
+		return
+	}
 	end, isKnown := checkpoint.ReadRecoveredEnd(n.env.FS, n.env.Dir, n.env.Logger)
-	n.wasRecovered = n.env.Crashed || isFromSlave || isNoted
-	n.hasGrownSince = isNoted && (!isKnown || end.At < n.env.OpenedAt)
+	if !isKnown {
+		end = checkpoint.RecoveredEnd{}
+	}
+	n.wasRecovered, n.stoppedAt = n.wasRecovered || !end.IsClean, end.At
 }
 
 // noteCaughtUp records that the node has caught up with a master, or has become one. The forks of its
 // log then stand for the recovered end, unless they could not be saved.
 func (n *Node) noteCaughtUp() {
-	if !n.caughtUp.Swap(true) && n.wasRecovered && n.version.hasSavedForks() {
+	if !n.caughtUp.Swap(true) && n.version.hasSavedForks() {
 		_ = statefile.RecoveredEnd.In(n.env.FS, n.env.Dir).Remove() // one that stays causes a needless fork
 	}
 }

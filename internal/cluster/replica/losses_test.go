@@ -51,7 +51,7 @@ func TestLaterForksGiveWayButKeepTheirDoubt(t *testing.T) {
 // startLone returns a lone master whose log ends at 300, with its quorum.
 func startLone(t *testing.T, env *Env) (*Node, *Quorum) {
 	env.Log, env.OpenedAt = stalledLog{end: 300}, 300
-	n := &Node{env: *env}
+	n := &Node{env: *env, stoppedAt: env.OpenedAt}
 	n.version.load(&n.env)
 	n.publishForks(time.Time{})
 	if n.version.isShared() {
@@ -64,6 +64,21 @@ func expireFor(t *testing.T, n *Node, q *Quorum, d time.Duration) {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
 	n.expireForks(ctx, q)
+}
+
+func TestRestartEndsAfterADay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, q := startLone(t, testEnv(nil))
+		n.beginForks(false, false)
+		expireFor(t, n, q, 23*time.Hour)
+		if r := n.Forks().Restart; r == nil || r.At != 300 {
+			t.Fatalf("within the day the restart is %v", r)
+		}
+		expireFor(t, n, q, 2*time.Hour)
+		if !n.Forks().IsEmpty() {
+			t.Errorf("after the day there is %v", n.Forks())
+		}
+	})
 }
 
 func TestForkEndsWhenMastersHaveRunForADay(t *testing.T) {

@@ -75,8 +75,11 @@ type Node struct {
 	confirmed       atomic.Int64 // see lastConfirmed
 	forks           base.Atomic[*Forks]
 	// wasRecovered says that the log may have lost its end since a broker last had a role in the store.
-	// hasGrownSince says that a tool or a failed start may have added messages after that.
-	wasRecovered, hasGrownSince bool
+	wasRecovered bool
+	// stoppedAt is where the log ended then, or 0 if that is unknown. A tool or a failed start may have added messages.
+	stoppedAt offset
+	// hasWitness says that this starting master has compared its log with that of a slave which has kept running.
+	hasWitness atomic.Bool
 	// openCut is a cut of the log that the broker's state and the epoch file have not followed yet, or nil.
 	openCut base.Atomic[*openCut]
 	// diskCheck is when the running check of the disk began, or nil.
@@ -315,7 +318,7 @@ func (n *Node) enterRole(role Role, q *Quorum) *roleState {
 	if role.Master && !n.version.isPromoted() {
 		rs.tasks.run(func(ctx context.Context) { n.savePromotion(ctx, q) })
 	}
-	if role.Master && len(n.Forks().List) > 0 {
+	if role.Master && !n.Forks().IsEmpty() {
 		rs.tasks.run(func(ctx context.Context) { n.expireForks(ctx, q) })
 	}
 	return rs

@@ -34,13 +34,17 @@ type VersionResponse struct {
 	// Unproven marks a classic master that confirms nothing without a slave, and has never had one
 	// that knows versions.
 	Unproven bool `json:"unproven,omitempty"`
+	// HasRestarted marks a slave that has not caught up with a master since it started.
+	HasRestarted bool `json:"restarted,omitempty"`
 }
 
 // TablesVersion responds to a VersionRequest.
 func (n *Node) TablesVersion(ctx context.Context, req VersionRequest) (VersionResponse, error) {
 	rs := n.state.Load()
 	if !rs.Master {
-		return n.version.current(), nil
+		v := n.version.current()
+		v.HasRestarted = !n.caughtUp.Load()
+		return v, nil
 	}
 	v, err := n.masterVersion(ctx, rs.quorum, req)
 	if err == nil && v.Version != req.Saved {

@@ -9,6 +9,9 @@
 // this broker has given it out: in the response to a pull, by an administrator's seek, or to a client
 // that has looked it up. A [Guard] remembers those offsets, and sets the others back.
 //
+// After a clean restart the directory may be an older copy. That is rare, and a script must be able to
+// choose its offsets. So there the rule holds only for the requests of a running consumer.
+//
 // All methods may be called concurrently.
 package forks
 
@@ -52,6 +55,8 @@ type Request struct {
 	// IsCommit marks a commit, and not a pull. It may lag behind the consumer's pulls, or be left over
 	// from before they were set back, so it is never taken for a seek.
 	IsCommit bool
+	// IsRunning marks a request that only a consumer makes which goes on by itself from what it has read.
+	IsRunning bool
 }
 
 // A Guard knows which offsets after the forks are of the present history.
@@ -74,8 +79,8 @@ type queueAt struct {
 // New returns a Guard.
 func New(env Env) *Guard { return &Guard{env: env} }
 
-// IsActive reports whether there is a fork. Without one, the other methods have no effect.
-func (g *Guard) IsActive() bool { return len(g.env.Forks().List) > 0 }
+// IsActive reports whether there is a fork or a restart. Without one, the other methods have no effect.
+func (g *Guard) IsActive() bool { return !g.env.Forks().IsEmpty() }
 
 // lock takes g.mu, and forgets what was given out before the forks have changed.
 func (g *Guard) lock() {
@@ -93,11 +98,11 @@ func (g *Guard) lock() {
 // messages begin, and those whose retries were lost. A higher one was checked when it was committed.
 func (g *Guard) Check(r Request) (to message.QueueOffset, isAhead bool) {
 	stored, hasStored := g.env.Stored(r.GroupQueue)
-	fork, mayBeEarlier, ok := g.forkOf(r.GroupQueue, stored)
-	if !ok {
+	fork, kind := g.forkOf(r.GroupQueue, stored)
+	if kind == passed || kind == restart && !r.IsRunning {
 		return 0, false
 	}
-	if mayBeEarlier && hasStored { // only the stored offset is known to be of this history
+	if kind == mayBeEarlier && hasStored { // only the stored offset is known to be of this history
 		fork = min(fork, stored)
 	}
 	g.lock()
@@ -120,20 +125,39 @@ func (g *Guard) Check(r Request) (to message.QueueOffset, isAhead bool) {
 	return stored, true
 }
 
-// forkOf returns the queue offset of the first fork that a group is not known to have passed, and
-// whether it or a later one may be earlier.
+// A forkKind says what a group must prove of its offsets in a queue.
+type forkKind int
+
+const (
+	passed       forkKind = iota // nothing
+	restart                      // those of running consumers after the fork
+	known                        // all after the fork
+	mayBeEarlier                 // all after the stored offset; see replica.Fork
+)
+
+// forkOf returns the queue offset and the kind of the first fork that a group is not known to have passed.
 //
 // Commits are checked, so a stored offset after a fork shows that the group has joined the history
 // after it. That holds across restarts and fail-overs, which forget what was served.
-func (g *Guard) forkOf(q metadata.GroupQueue, stored message.QueueOffset) (fork message.QueueOffset, mayBeEarlier, ok bool) {
+func (g *Guard) forkOf(q metadata.GroupQueue, stored message.QueueOffset) (message.QueueOffset, forkKind) {
 	forks := g.env.Forks()
 	for i, f := range forks.List {
 		overlaps := i == len(forks.List)-1 && time.Since(forks.Began) < overlap
-		if end := g.endAt(queueAt{q.Queue, f.At}); stored <= end || overlaps {
-			return end, slices.ContainsFunc(forks.List[i:], func(f replica.Fork) bool { return f.MayBeEarlier }), true
+		end := g.endAt(queueAt{q.Queue, f.At})
+		switch {
+		case stored > end && !overlaps:
+		case slices.ContainsFunc(forks.List[i:], func(f replica.Fork) bool { return f.MayBeEarlier }):
+			return end, mayBeEarlier
+		default:
+			return end, known
 		}
 	}
-	return 0, false, false
+	if r := forks.Restart; r != nil {
+		if end := g.endAt(queueAt{q.Queue, r.At}); stored <= end || time.Since(r.Began) < overlap {
+			return end, restart
+		}
+	}
+	return 0, passed
 }
 
 // endAt is Env.EndAt, which reads the disk, with a cache.
@@ -155,12 +179,15 @@ func (g *Guard) endAt(q queueAt) message.QueueOffset {
 	return end
 }
 
-// IsChecked reports whether a group's requests for a queue are still checked. The group should then
-// not read at another replica, and the Guard must be told what it is served. It may wait for the store.
-func (g *Guard) IsChecked(q metadata.GroupQueue) bool {
+// IsChecked reports whether a group's requests for a queue are still checked, so that the Guard must
+// be told what it is served. It may wait for the store.
+//
+// After a fork the group also needs the master, which learns nothing of reads at another replica. After
+// a restart it may go there, if it is taken to be served everything.
+func (g *Guard) IsChecked(q metadata.GroupQueue) (isChecked, needsMaster bool) {
 	stored, _ := g.env.Stored(q)
-	_, _, ok := g.forkOf(q, stored)
-	return ok
+	_, kind := g.forkOf(q, stored)
+	return kind != passed, kind > restart
 }
 
 // Served notes that a group that IsChecked may go on at an offset, because of a pull or a seek.

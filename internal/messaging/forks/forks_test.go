@@ -94,9 +94,9 @@ func TestGuard(t *testing.T) {
 		r.env.EndAt = endAt
 		r.want(14, 14)
 		time.Sleep(overlap)
-		before := r.IsChecked(queue)
+		before, _ := r.IsChecked(queue)
 		r.stored = 11
-		if after := r.IsChecked(queue); !before || after {
+		if after, _ := r.IsChecked(queue); !before || after {
 			r.t.Errorf("checked before the fork: %v, after it: %v", before, after)
 		}
 	})

@@ -2,6 +2,7 @@ package ops
 
 import (
 	"log/slog"
+	"math"
 	"net/netip"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
@@ -51,8 +52,8 @@ func (b *Broker) isAhead(r forks.Request) (to message.QueueOffset, isAhead bool)
 }
 
 // OffsetToCommit returns what to store when a client commits an offset. That is another offset if the
-// client may be a consumer that is ahead; see package forks.
-func (b *Broker) OffsetToCommit(client netip.AddrPort, group, topic string, queueID int32, offset int64) int64 {
+// client may be a consumer that is ahead; see package forks, also for isRunning.
+func (b *Broker) OffsetToCommit(client netip.AddrPort, group, topic string, queueID int32, offset int64, isRunning bool) int64 {
 	if !b.forks.IsActive() {
 		return offset
 	}
@@ -60,7 +61,7 @@ func (b *Broker) OffsetToCommit(client netip.AddrPort, group, topic string, queu
 		return offset // the commit will be refused
 	}
 	q := metadata.GroupQueueOf(group, topic, queueID)
-	to, isAhead := b.isAhead(forks.Request{GroupQueue: q, Offset: message.QueueOffset(offset), Client: client, IsCommit: true})
+	to, isAhead := b.isAhead(forks.Request{GroupQueue: q, Offset: message.QueueOffset(offset), Client: client, IsCommit: true, IsRunning: isRunning})
 	if !isAhead {
 		return offset
 	}
@@ -86,7 +87,8 @@ func (p *pull) isAhead() (to message.QueueOffset, isAhead bool) {
 	}
 	// A pull consumer sends its subscription with each pull, and commits by other requests.
 	maySeek := p.req.OwnSubscription && !p.req.Commit
-	to, isAhead = p.b.isAhead(forks.Request{GroupQueue: p.queue(), Offset: p.next, Client: p.req.Consumer, MaySeek: maySeek})
+	isRunning := p.req.Commit || p.req.IsLitePull
+	to, isAhead = p.b.isAhead(forks.Request{GroupQueue: p.queue(), Offset: p.next, Client: p.req.Consumer, MaySeek: maySeek, IsRunning: isRunning})
 	if isAhead && p.req.Commit && p.req.CommitOffset >= 0 { // the group may have lost its stored offset too
 		to = min(to, message.QueueOffset(p.req.CommitOffset))
 	}
@@ -106,17 +108,24 @@ func (p *pull) setBack(res PullResult, to message.QueueOffset) PullResult {
 
 // isChecked reports whether the pull has to call noteServed. It may wait for the store, so it
 // comes before the read, whose records may pin the log.
-func (p *pull) isChecked() bool {
-	return p.b.forks.IsActive() && !p.req.OnlyLook && metadata.IsApplicationGroup(p.req.Group) && p.b.forks.IsChecked(p.queue())
+func (p *pull) isChecked() (isChecked, needsMaster bool) {
+	if !p.b.forks.IsActive() || p.req.OnlyLook || !metadata.IsApplicationGroup(p.req.Group) {
+		return false, false
+	}
+	return p.b.forks.IsChecked(p.queue())
 }
 
 // noteServed tells the guard where the consumer goes on. A pull that has advanced may have passed res.End,
 // because messages arrive during a read. One that has not may be beyond the queue, as at a slave that lags.
-func (p *pull) noteServed(res *PullResult) {
+func (p *pull) noteServed(res *PullResult, needsMaster bool) {
+	if needsMaster {
+		res.SuggestedBroker = 0
+	}
 	next := res.Next
-	if next <= p.next {
+	if res.SuggestedBroker != 0 {
+		next = math.MaxInt64
+	} else if next <= p.next {
 		next = min(next, res.End)
 	}
 	p.b.forks.Served(p.queue(), next)
-	res.SuggestedBroker = 0
 }

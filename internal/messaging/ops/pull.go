@@ -47,6 +47,8 @@ type PullRequest struct {
 	Commit       bool
 	CommitOffset int64
 
+	// IsLitePull marks the pull of a DefaultLitePullConsumer.
+	IsLitePull bool
 	// OnlyLook marks the pull of a tool, which says nothing of where the group is.
 	OnlyLook bool
 
@@ -140,7 +142,7 @@ func (b *Broker) Pull(ctx context.Context, req PullRequest, later func(PullResul
 	}
 	_, isAhead := p.isAhead()
 	if req.Commit && !isAhead && !metadata.HasOwnOffsets(req.Group) {
-		b.commit(req.Group, req.Topic, req.QueueID, b.OffsetToCommit(req.Consumer, req.Group, req.Topic, req.QueueID, req.CommitOffset))
+		b.commit(req.Group, req.Topic, req.QueueID, b.OffsetToCommit(req.Consumer, req.Group, req.Topic, req.QueueID, req.CommitOffset, true))
 	}
 	if req.Wait > 0 {
 		wait := min(req.Wait, MaxHold)
@@ -401,7 +403,7 @@ func (p *pull) read() (PullResult, error) {
 	if g := b.limits.Group(req.Group); (g != nil || p.turn != nil) && !p.takeTurn(g, &limit, &confirmed) {
 		return p.withhold(res), nil
 	}
-	isChecked := p.isChecked()
+	isChecked, needsMaster := p.isChecked()
 	buf := p.buffer(limit)
 	got, err := p.get(buf, limit, confirmed)
 	switch {
@@ -433,7 +435,7 @@ func (p *pull) read() (PullResult, error) {
 	}
 	res.SuggestedBroker = b.suggestBroker(req.Group, got.Records)
 	if isChecked {
-		p.noteServed(&res)
+		p.noteServed(&res, needsMaster)
 	}
 
 	skippedToEnd := got.Status == store.NoMatchedMessage && res.Next >= res.End

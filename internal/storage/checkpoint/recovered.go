@@ -21,18 +21,36 @@ type RecoveredEnd struct {
 	At message.PhysicalOffset `json:"at"`
 	// Offsets is the checksum of the consumer offsets that the crash has left.
 	Offsets uint32 `json:"offsets"`
+	// IsClean says that there was no crash. The directory may be an older copy all the same.
+	IsClean bool `json:"clean,omitempty"`
 }
 
-// NoteRecoveredEnd saves an end if the store in dir has consumers, unless an end before it is noted.
+// NoteRecoveredEnd saves the end after a crash if the store in dir has consumers. A noted end before it stays.
 func NoteRecoveredEnd(fsys vfs.FS, dir string, at message.PhysicalOffset) error {
-	if noted, ok := ReadRecoveredEnd(fsys, dir, nil); ok && noted.At <= at {
+	return noteEnd(fsys, dir, RecoveredEnd{At: at})
+}
+
+// NoteCleanEnd is NoteRecoveredEnd after a clean stop.
+func NoteCleanEnd(fsys vfs.FS, dir string, at message.PhysicalOffset) error {
+	return noteEnd(fsys, dir, RecoveredEnd{At: at, IsClean: true})
+}
+
+func noteEnd(fsys vfs.FS, dir string, e RecoveredEnd) error {
+	noted, ok := ReadRecoveredEnd(fsys, dir, nil)
+	isCrashNoted := !noted.IsClean && statefile.RecoveredEnd.In(fsys, dir).Exists() // a damaged note may be of a crash
+	if isCrashNoted && (e.IsClean || ok && noted.At <= e.At) {
 		return nil
 	}
 	sum, hasConsumers, err := sumOfOffsets(fsys, dir)
 	if err != nil || !hasConsumers {
 		return err
 	}
-	data, err := json.Marshal(RecoveredEnd{at, sum})
+	e.Offsets = sum
+	// With other offsets, a broker that does not know the note has served consumers since.
+	if ok && noted.Offsets == sum {
+		e.At = min(e.At, noted.At)
+	}
+	data, err := json.Marshal(e)
 	if err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ var (
 		Damage: Warns, Text: "the version of the tables is unknown"})
 	// MayLack is an empty file by which a broker knows that its log may lack messages that it has acknowledged.
 	MayLack = add(Row{Name: "mayLackMessages", Opaque: true, By: Broker, Method: Atomic, Slave: Own, Backup: Left, Damage: Unread})
-	// RecoveredEnd says where a crash has left the log, until a broker has taken its role.
+	// RecoveredEnd says where a crash or a stop has left the log, until a broker has taken its role.
 	RecoveredEnd = add(Row{Name: "recoveredEnd.json", By: Store, Method: Atomic, Slave: Own, Backup: Left,
 		Damage: Warns, Text: "it is unknown where a crash has left the commit log; running consumers go back to their stored offsets"})
 )

@@ -1,0 +1,117 @@
+package broker
+
+import (
+	"testing"
+	"time"
+
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+const atOnePort = "listenPort=10911"
+
+// stoppedAtFork returns the disk of a lone broker that was stopped after a and b.
+func (g *replicaGroup) stoppedAtFork(stop func(*groupMember) *memfs.FS) *memfs.FS {
+	m := g.start(nil, atOnePort)
+	m.storeUpToFork()
+	return stop(m)
+}
+
+// commitAsConsumer commits as a consumer does every few seconds.
+func (m *groupMember) commitAsConsumer(offset int64) {
+	m.Post(remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: "CG", Topic: "T", CommitOffset: offset}, nil)
+	time.Sleep(10 * time.Millisecond)
+}
+
+// The consumer has read up to 4 in a history that none of these directories knows of.
+func TestOlderDirectoryMakesNoConsumerSkip(t *testing.T) {
+	for name, start := range map[string]func(g *replicaGroup) *groupMember{
+		"an older copy": func(g *replicaGroup) *groupMember {
+			m := g.start(g.stoppedAtFork((*groupMember).stop), atOnePort)
+			m.sendAll("c", "d", "e")
+			return m
+		},
+		"a Java slave's at its master's address": func(g *replicaGroup) *groupMember {
+			m := g.start(g.stoppedAtFork((*groupMember).stopAsJava), atOnePort)
+			m.sendAll("c", "d", "e")
+			return m
+		},
+		"a Java slave's after a tool": func(g *replicaGroup) *groupMember {
+			return g.start(g.putByTool(g.stoppedAtFork((*groupMember).stopAsJava), false, "c", "d", "e"), "")
+		},
+		"an older copy after two tools": func(g *replicaGroup) *groupMember {
+			return g.start(g.putByTool(g.putByTool(g.stoppedAtFork((*groupMember).stop), false, "c", "d"), false, "e"), "")
+		},
+		"an older copy after a tool that was killed": func(g *replicaGroup) *groupMember {
+			return g.start(g.putByTool(g.stoppedAtFork((*groupMember).stop), true, "c", "d", "e"), "")
+		},
+		"older copies of a pair, the slave first": func(g *replicaGroup) *groupMember {
+			master, slave := g.start(nil, asAsyncMaster), g.start(nil, asSlave)
+			master.storeUpToFork()
+			slave.awaitOffset(1)
+			disk := master.stop()
+			g.start(slave.stop(), asSlave)
+			master = g.start(disk, asAsyncMaster)
+			master.sendAll("c", "d", "e")
+			return master
+		},
+	} {
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			m := start(g)
+			m.commitAsConsumer(4)
+			m.awaitOffset(1)
+			wantTexts(t, consumeFrom(m.Peer, 4), "b", "c", "d", "e")
+			m.sendAll("f")
+			m.commitAsConsumer(5)
+			wantTexts(t, consumeFrom(m.Peer, 5), "f")
+			if statefile.RecoveredEnd.In(m.stop(), "/store").Exists() {
+				t.Error("the next start would set consumers back again")
+			}
+		})
+	}
+}
+
+func TestOlderDirectoryMakesNoLitePullConsumerSkip(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		m := g.start(g.stoppedAtFork((*groupMember).stop), atOnePort)
+		m.sendAll("c", "d", "e")
+		h := PullHeader("T", 0, 4)
+		h.SysFlag |= remoting.PullLite
+		resp := m.Call(remoting.ReqPullMessage, h, nil)
+		if next := Decode(t, resp, new(remoting.PullMessageResponse)).NextBeginOffset; resp.Code != remoting.CodePullOffsetMoved || next != 2 {
+			t.Fatalf("got code %d and the offset %d, want to be moved to 2", resp.Code, next)
+		}
+	})
+}
+
+func TestRestartSetsNobodyBack(t *testing.T) {
+	for from, stop := range map[string]func(*groupMember) *memfs.FS{"Gantry": (*groupMember).stop, "Java": (*groupMember).stopAsJava} {
+		for name, use := range map[string]func(m *groupMember){
+			"a consumer beyond its stored offset": func(m *groupMember) { wantTexts(m.t, consumeFrom(m.Peer, 2), "c", "d", "e") },
+			"a script that pulls":                 func(m *groupMember) { wantTexts(m.t, m.Bodies("T", 0, 4), "e") },
+			"a script that commits": func(m *groupMember) {
+				m.Commit("CG", "T", 0, 4)
+				wantTexts(m.t, consumeFrom(m.Peer, 4), "e")
+			},
+		} {
+			runWithGroup(t, from+", "+name, func(t *testing.T, g *replicaGroup) {
+				m := g.start(g.stoppedAtFork(stop), atOnePort)
+				m.sendAll("c", "d", "e")
+				use(m)
+			})
+		}
+	}
+}
+
+func TestConsumerMayReadAtASlaveThatOutlastsTheRestart(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master, slave := g.start(nil, asAsyncMaster), g.start(nil, asSlave)
+		master.storeUpToFork()
+		slave.awaitOffset(1)
+		master = g.start(master.stop(), asAsyncMaster)
+		master.sendAll("c", "d", "e")
+		wantTexts(t, consumeFrom(master.Peer, 4), "e")
+	})
+}
