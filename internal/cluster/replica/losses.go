@@ -139,8 +139,11 @@ func (n *Node) copyForks(master VersionResponse) error {
 // learn of that by a new version. They would otherwise bring an old fork back at their promotion.
 //
 // Forks returns the same list until all have ended, because a new one makes the broker forget what it has served.
+// So a Restart ends with the list, or it would prolong the forks. Without a list it has a day of its own.
 func (n *Node) expireForks(ctx context.Context, q *Quorum) {
-	restart := n.Forks().Restart
+	if f := n.Forks(); len(f.List) == 0 && f.Restart != nil && !base.Sleep(ctx, time.Until(f.Restart.Began.Add(forkHours*time.Hour))) {
+		return
+	}
 	for forks := n.version.current().Forks; len(forks) > 0; {
 		next := time.Now().Add(time.Hour)
 		for n.version.setForks(forks) != nil && time.Now().Before(next) { // a restart would forget an unsaved fork
@@ -158,9 +161,7 @@ func (n *Node) expireForks(ctx context.Context, q *Quorum) {
 		}
 		forks = older
 	}
-	if restart == nil || base.Sleep(ctx, time.Until(restart.Began.Add(forkHours*time.Hour))) {
-		n.publishForks(time.Time{})
-	}
+	n.publishForks(time.Time{})
 }
 
 // anHourOlder returns the forks that are left after a further hour.

@@ -94,6 +94,7 @@ func TestForkEndsWhenMastersHaveRunForADay(t *testing.T) {
 			t.Fatalf("within the day the forks are %v, and then %v in version %d", forks, n.Forks(), q.tables.version)
 		}
 		n, q = startLone(t, env)
+		n.beginForks(false, false)
 		began := time.Now()
 		n.expireForks(t.Context(), q)
 		if left := n.Forks().List; len(left) > 0 || time.Since(began) != time.Hour {
