@@ -2,6 +2,7 @@ package broker
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
@@ -86,11 +87,31 @@ func TestOlderDirectoryMakesNoLitePullConsumerSkip(t *testing.T) {
 	})
 }
 
+func TestOlderDirectoryMakesNoConsumerSkipThatCommitsApart(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		m := g.start(g.stoppedAtFork((*groupMember).stop), atOnePort)
+		m.sendAll("c", "d", "e")
+		m.ID = "consumer"
+		m.Heartbeat("CG", "T")
+		h := PullHeader("T", 0, 4)
+		h.SysFlag = 0
+		resp := m.Call(remoting.ReqPullMessage, h, nil)
+		if next := Decode(t, resp, new(remoting.PullMessageResponse)).NextBeginOffset; resp.Code != remoting.CodePullOffsetMoved || next != 1 {
+			t.Fatalf("got code %d and the offset %d, want to be moved to 1", resp.Code, next)
+		}
+	})
+}
+
 func TestRestartSetsNobodyBack(t *testing.T) {
 	for from, stop := range map[string]func(*groupMember) *memfs.FS{"Gantry": (*groupMember).stop, "Java": (*groupMember).stopAsJava} {
 		for name, use := range map[string]func(m *groupMember){
 			"a consumer beyond its stored offset": func(m *groupMember) { wantTexts(m.t, consumeFrom(m.Peer, 2), "c", "d", "e") },
 			"a script that pulls":                 func(m *groupMember) { wantTexts(m.t, m.Bodies("T", 0, 4), "e") },
+			"a script that seeks and commits one-way": func(m *groupMember) {
+				m.OK(remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: "T"}, nil)
+				m.commitAsConsumer(4)
+				m.awaitOffset(4)
+			},
 			"a script that commits": func(m *groupMember) {
 				m.Commit("CG", "T", 0, 4)
 				wantTexts(m.t, consumeFrom(m.Peer, 4), "e")
@@ -113,5 +134,23 @@ func TestConsumerMayReadAtASlaveThatOutlastsTheRestart(t *testing.T) {
 		master = g.start(master.stop(), asAsyncMaster)
 		master.sendAll("c", "d", "e")
 		wantTexts(t, consumeFrom(master.Peer, 4), "e")
+	})
+}
+
+func TestOlderDirectoryMakesNoConsumerOfAStaticTopicSkip(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newStaticCluster(t)
+		c.a.Send("T", 0, "a")
+		c.a.dispatched()
+		c.want(c.a, "a@0")
+		c.a.Commit("CG", "T", 0, 1)
+		stopBroker(t, c.a.b)
+		m := &groupMember{rig: c.start(c.a.b.opts)}
+		m.Send("T", 0, "b")
+		m.Send("T", 0, "c")
+		m.commitAsConsumer(2)
+		if got, _ := m.b.offsets.Query("CG", "T", 0); got != 1 {
+			t.Errorf("the stored offset is %d, want 1", got)
+		}
 	})
 }

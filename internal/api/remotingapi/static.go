@@ -53,7 +53,11 @@ func (a *API) mappingFor(cmd *remoting.Command) *statictopic.Mapping {
 func (a *API) orLogical(physical remoting.Handler) remoting.Handler {
 	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 		if m := a.mappingFor(cmd); m != nil {
-			return m.Answer(ctx, a.askSegmentFor(c), cmd)
+			ask := a.askSegmentFor(c)
+			return m.Answer(ctx, func(ctx context.Context, broker string, req *remoting.Command) (*remoting.Command, error) {
+				req.Flag |= cmd.Flag & remoting.FlagOneway // it tells this broker a consumer's commit from a script's
+				return ask(ctx, broker, req)
+			}, cmd)
 		}
 		return physical(ctx, c, cmd)
 	}

@@ -53,7 +53,7 @@ type Request struct {
 	// messages that it has pulled when it is set back, which a push consumer drops.
 	MaySeek bool
 	// IsCommit marks a commit, and not a pull. It may lag behind the consumer's pulls, or be left over
-	// from before they were set back, so it is never taken for a seek.
+	// from before they were set back, so only after a restart can it be taken for a seek.
 	IsCommit bool
 	// IsRunning marks a request that only a consumer makes which goes on by itself from what it has read.
 	IsRunning bool
@@ -114,7 +114,8 @@ func (g *Guard) Check(r Request) (to message.QueueOffset, isAhead bool) {
 			g.lookups.add(r.lookup(anyOffset))
 		}
 		return 0, false
-	case g.lookups.has(r.lookup(r.Offset)), maySeek && g.lookups.has(r.lookup(anyOffset)):
+	case g.lookups.has(r.lookup(r.Offset)), maySeek && g.lookups.has(r.lookup(anyOffset)),
+		kind == restart && r.MaySeek && g.lookups.showSeek(r):
 		g.serveLocked(r.GroupQueue, r.Offset)
 		return 0, false
 	case !hasStored:
@@ -214,6 +215,10 @@ func (g *Guard) LookedUp(client netip.AddrPort, topic string, queueID int32, off
 		q := base.Queue{Topic: topic, ID: queueID}
 		g.lookups.add(lookup{client, q, offset})
 		g.lookups.add(lookup{client, q, anyOffset})
+		if g.forks.Restart != nil {
+			g.lookups.add(lookup{client, q, someOffset})
+			g.lookups.add(lookup{hostOf(client), q, offset})
+		}
 	}
 }
 

@@ -67,6 +67,39 @@ func (r *rig) want(at, want offset) {
 	r.wantOf(Request{GroupQueue: queue, Offset: at, Client: consumer}, want)
 }
 
+func TestPullConsumerMaySeekAfterARestart(t *testing.T) {
+	restarted := func(name string, test func(r *rig, pull, commit Request)) {
+		run(t, name, func(r *rig) {
+			r.forks = &replica.Forks{Restart: &replica.Restart{At: 10, Began: time.Now()}}
+			pull := Request{GroupQueue: queue, Offset: 14, Client: consumer, MaySeek: true, IsRunning: true}
+			commit := pull
+			commit.IsCommit = true
+			test(r, pull, commit)
+		})
+	}
+	restarted("it commits before it pulls", func(r *rig, _, commit Request) {
+		r.LookedUp(consumer, "T", 0, 20)
+		r.wantOf(commit, 14)
+	})
+	restarted("a proxy has asked on another connection", func(r *rig, pull, _ Request) {
+		r.LookedUp(stranger, "T", 0, 20)
+		r.LookedUp(netip.MustParseAddrPort("10.0.0.2:1"), "T", 0, 14)
+		r.wantOf(pull, 10)
+		r.LookedUp(stranger, "T", 0, 14)
+		r.wantOf(pull, 14)
+	})
+	restarted("a commit from before the set-back is no seek", func(r *rig, pull, commit Request) {
+		pull.Offset = 10
+		r.wantOf(pull, 10)
+		r.wantOf(commit, 10)
+	})
+	restarted("a push consumer does not seek", func(r *rig, _, commit Request) {
+		r.LookedUp(consumer, "T", 0, 20)
+		commit.MaySeek = false
+		r.wantOf(commit, 7)
+	})
+}
+
 func TestGuard(t *testing.T) {
 	run(t, "only an offset after the fork is set back", func(r *rig) {
 		r.want(10, 10)

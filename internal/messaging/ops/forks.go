@@ -61,7 +61,7 @@ func (b *Broker) OffsetToCommit(client netip.AddrPort, group, topic string, queu
 		return offset // the commit will be refused
 	}
 	q := metadata.GroupQueueOf(group, topic, queueID)
-	to, isAhead := b.isAhead(forks.Request{GroupQueue: q, Offset: message.QueueOffset(offset), Client: client, IsCommit: true, IsRunning: isRunning})
+	to, isAhead := b.isAhead(forks.Request{GroupQueue: q, Offset: message.QueueOffset(offset), Client: client, MaySeek: true, IsCommit: true, IsRunning: isRunning})
 	if !isAhead {
 		return offset
 	}
@@ -82,12 +82,14 @@ func (p *pull) queue() metadata.GroupQueue {
 
 // isAhead reports whether the pull must not read where it is, and where its consumer should go on.
 func (p *pull) isAhead() (to message.QueueOffset, isAhead bool) {
-	if p.req.OnlyLook {
+	if p.req.OnlyLook || !p.b.forks.IsActive() {
 		return 0, false
 	}
 	// A pull consumer sends its subscription with each pull, and commits by other requests.
 	maySeek := p.req.OwnSubscription && !p.req.Commit
-	isRunning := p.req.Commit || p.req.IsLitePull
+	// Gantry's push consumer never commits by a pull, and Java's not while its offset is 0. Both rely on the
+	// subscription of their heartbeat. Without a stored offset they may be choosing where to begin.
+	isRunning := p.req.Commit || p.req.IsLitePull || !p.req.OwnSubscription && p.b.HasOffset(p.req.Group, p.req.Topic, p.req.QueueID)
 	to, isAhead = p.b.isAhead(forks.Request{GroupQueue: p.queue(), Offset: p.next, Client: p.req.Consumer, MaySeek: maySeek, IsRunning: isRunning})
 	if isAhead && p.req.Commit && p.req.CommitOffset >= 0 { // the group may have lost its stored offset too
 		to = min(to, message.QueueOffset(p.req.CommitOffset))
