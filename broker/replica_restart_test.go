@@ -93,6 +93,7 @@ func TestOlderDirectoryMakesNoConsumerSkipThatCommitsApart(t *testing.T) {
 		m.sendAll("c", "d", "e")
 		m.ID = "consumer"
 		m.Heartbeat("CG", "T")
+		m.Commit("CG", "T", 0, 4)
 		h := PullHeader("T", 0, 4)
 		h.SysFlag = 0
 		resp := m.Call(remoting.ReqPullMessage, h, nil)

@@ -67,9 +67,22 @@ func (cs *Consumer) commitLocked(ctx context.Context, q *queue, offset int64) er
 	}
 	if cs.opts.Broadcast {
 		cs.local.Store(q.mq, offset)
-	} else if err := cs.c.CommitOffset(context.WithoutCancel(ctx), cs.opts.Group, q.mq, offset); err != nil {
+	} else if err := cs.commitAsMember(context.WithoutCancel(ctx), q.mq, offset); err != nil {
 		return err
 	}
 	q.committed = offset
 	return nil
+}
+
+// commitAsMember begins a new connection with a heartbeat. A broker that has restarted would otherwise
+// take the commit for a script's, and store it although the messages before it may have been lost.
+func (cs *Consumer) commitAsMember(ctx context.Context, mq remoting.MessageQueue, offset int64) error {
+	addr, err := cs.c.masterOf(ctx, mq)
+	if err != nil {
+		return err
+	}
+	if err := cs.c.beat(ctx, addr, false); err != nil {
+		return err
+	}
+	return cs.c.CommitOffset(ctx, cs.opts.Group, mq, offset)
 }

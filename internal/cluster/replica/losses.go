@@ -19,6 +19,9 @@ const (
 	// count, so no wrong clock can shorten it.
 	forkHours = 24
 	maxForks  = 64
+	// restartTime is how long a master keeps a Restart. Running consumers return within a minute, and
+	// restarts are too common for their pulls to be checked for a day.
+	restartTime = time.Hour
 	// forkSaveInterval is the time between two attempts to save the forks on a full disk.
 	forkSaveInterval = time.Second
 )
@@ -40,7 +43,7 @@ type Forks struct {
 	// Began is when the last one began, if this broker has been the master ever since and has not
 	// restarted. Otherwise it is the zero time.
 	Began time.Time
-	// Restart is nil unless the master has started within forkHours, and has seen no sign of a loss.
+	// Restart is nil unless the master has started within restartTime, and has seen no sign of a loss.
 	Restart *Restart
 }
 
@@ -139,9 +142,9 @@ func (n *Node) copyForks(master VersionResponse) error {
 // learn of that by a new version. They would otherwise bring an old fork back at their promotion.
 //
 // Forks returns the same list until all have ended, because a new one makes the broker forget what it has served.
-// So a Restart ends with the list, or it would prolong the forks. Without a list it has a day of its own.
+// So a Restart ends with the list, or it would prolong the forks. Without a list it lasts for restartTime.
 func (n *Node) expireForks(ctx context.Context, q *Quorum) {
-	if f := n.Forks(); len(f.List) == 0 && f.Restart != nil && !base.Sleep(ctx, time.Until(f.Restart.Began.Add(forkHours*time.Hour))) {
+	if f := n.Forks(); len(f.List) == 0 && f.Restart != nil && !base.Sleep(ctx, time.Until(f.Restart.Began.Add(restartTime))) {
 		return
 	}
 	for forks := n.version.current().Forks; len(forks) > 0; {

@@ -66,17 +66,17 @@ func expireFor(t *testing.T, n *Node, q *Quorum, d time.Duration) {
 	n.expireForks(ctx, q)
 }
 
-func TestRestartEndsAfterADay(t *testing.T) {
+func TestRestartEndsAfterAnHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, q := startLone(t, testEnv(nil))
 		n.beginForks(false, false)
-		expireFor(t, n, q, 23*time.Hour)
+		expireFor(t, n, q, 59*time.Minute)
 		if r := n.Forks().Restart; r == nil || r.At != 300 {
-			t.Fatalf("within the day the restart is %v", r)
+			t.Fatalf("within the hour the restart is %v", r)
 		}
 		expireFor(t, n, q, 2*time.Hour)
 		if !n.Forks().IsEmpty() {
-			t.Errorf("after the day there is %v", n.Forks())
+			t.Errorf("after the hour there is %v", n.Forks())
 		}
 	})
 }

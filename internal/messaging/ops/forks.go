@@ -39,6 +39,7 @@ func (b *Broker) isAhead(r forks.Request) (to message.QueueOffset, isAhead bool)
 	g, isConnected := b.env.Clients.Members.Group(r.Group)
 	if isConnected {
 		r.MaySeek = g.PullsActively()
+		r.IsRunning = r.IsRunning || r.IsCommit // the relay and slaves pass a one-way commit on as an ordinary one
 	}
 	choosesBeginning := r.MaySeek && !r.IsCommit && !b.HasOffset(r.Group, r.Topic, r.ID)
 	if choosesBeginning || isConnected && g.Broadcasts() {
