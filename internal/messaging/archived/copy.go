@@ -136,6 +136,9 @@ func (q *queue) reachLog(ctx context.Context) error {
 	if err := q.askSlaves(ctx, from, firstInLog); err != nil {
 		return err
 	}
+	if err := q.s.checkSlavesListWants(ctx, q.archive); err != nil {
+		return err
+	}
 	if err := q.archive.NoteEnd(ctx, firstInLog); err != nil {
 		return err
 	}
@@ -181,10 +184,6 @@ func (q *queue) mayAppend() bool {
 
 // flush is the flusher that adds a segment at the end of the archive.
 func (q *queue) flush(ctx context.Context, w *archive.Writer, end message.QueueOffset) error {
-	// A reader that found the segment, but not the note that skips the offsets before it, would meet a hole.
-	if err := q.archive.AwaitNotes(ctx, w.State().Notes.Skipping()...); err != nil {
-		return err
-	}
 	if !q.mayAppend() {
 		return errNotMaster
 	}

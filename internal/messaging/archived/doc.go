@@ -61,8 +61,7 @@
 //  1. Env.MayWrite is true, and its replicas can reach the archive too (Env.CheckShared).
 //  2. Its claim is in the archive, no foreign claim is, and no operator has dismissed the group
 //     (Store.checkOwner). Otherwise it changes only claims, and keeps its whole log. An archive
-//     within the store's directory has no claims. In a bucket, which may list late, a new master also
-//     waits until listings show the last changes of its predecessor (listings.go).
+//     within the store's directory has no claims.
 //  3. The topic's newest generation exists, and this log continues it (topic.prepare).
 //  4. The queue is checked.
 //

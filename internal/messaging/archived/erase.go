@@ -123,8 +123,7 @@ func (q *queue) erase(ctx context.Context) error {
 			if err := q.addNote(ctx, again); err != nil {
 				return err
 			}
-			again.Claim = q.s.ownership().claim
-			return q.deleteReplacedNote(ctx, n, again)
+			return q.deleteNotes(ctx, archive.Notes{n})
 		}
 		if n.To > due.To && q.isErasable(n) {
 			due = n
@@ -173,19 +172,11 @@ func (q *queue) makeNotesFinal(ctx context.Context) error {
 			return err
 		}
 		q.setState(q.view.Load().state.With(final))
-		if err := q.deleteReplacedNote(ctx, n, final); err != nil {
+		if err := q.deleteNotes(ctx, archive.Notes{n}); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// deleteReplacedNote deletes a note when listings show its replacement. Another broker could otherwise find neither.
-func (q *queue) deleteReplacedNote(ctx context.Context, n, replacement archive.Note) error {
-	if err := q.archive.AwaitNotes(ctx, replacement); err != nil {
-		return err
-	}
-	return q.deleteNotes(ctx, archive.Notes{n})
 }
 
 // sweep deletes the objects of messages that are erased, and of deleted topics. On any member, it also withdraws the

@@ -13,7 +13,6 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/archive"
-	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -142,12 +141,8 @@ func (s *Store) beginGenerations(ctx context.Context, topics []*topic, try func(
 	if !slices.ContainsFunc(begun, func(g archive.Generation) bool { return g.ID != "" }) {
 		return cmp.Or(errs...)
 	}
-	// Slaves read the notes as soon as a topic names the generation. The waits overlap, so all topics take one lag.
 	for i, g := range begun {
-		if g.ID == "" || len(topics[i].lineage()) == 0 {
-			continue
-		}
-		if err := objects.Settle(ctx, s.env.Objects, g.Folder()); err != nil {
+		if err := topics[i].awaitSlavesListWants(ctx, g); err != nil {
 			return err // nothing names the generations, so they do no harm
 		}
 	}

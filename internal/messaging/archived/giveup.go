@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
 	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -49,10 +50,11 @@ func (s *Store) GiveUp(ctx context.Context, name string, confirm, continues bool
 	var list rangeList
 	var listedAt time.Time
 	if t := s.topicOf(name); t != nil && confirm {
-		listedAt = t.awaitPutBack(ctx, continues)
-	}
-	if time.Now().Before(listedAt) {
-		return archivewire.Lacking{}, ctx.Err()
+		w, err := t.awaitPutBack(ctx, continues)
+		if err != nil || !w.isListed {
+			return archivewire.Lacking{}, cmp.Or(err, ctx.Err())
+		}
+		listedAt = w.at
 	}
 	if t := s.topicOf(name); t != nil && archive.IsID(t.generation.ID) {
 		if described, err := t.recreateDescription(ctx, confirm, &list); !described || err != nil {
@@ -88,6 +90,44 @@ func (s *Store) GiveUp(ctx context.Context, name string, confirm, continues bool
 		s.forgetAbsences(name)
 	}
 	return archivewire.Lacking{Ranges: list.sorted(), Complete: !incomplete.Load()}, err
+}
+
+// A witness is an empty object that is newer than all that an operator has put back.
+type witness struct {
+	name     string
+	isListed bool
+	at       time.Time // when it was created, or with isListed when it was found listed
+}
+
+// awaitPutBack waits briefly for a bucket to list what an operator has put back before asking to give up the rest. A
+// segment in the middle of a hole has a name that cannot be guessed, and no writer has noted it. So the master creates a
+// witness. Until that is listed, GiveUp is incomplete and the command asks again.
+func (t *topic) awaitPutBack(ctx context.Context, continues bool) (witness, error) {
+	place, w := t.s.env.Objects, t.witness.Load()
+	if !objects.MayListLate(place) {
+		return witness{isListed: true}, nil
+	}
+	if w == nil || !continues {
+		if w != nil && !w.isListed {
+			_ = place.Delete(ctx, w.name) // what stays does no harm
+		}
+		w = &witness{name: t.generation.NewWitnessName(), at: time.Now()}
+		if err := place.Create(ctx, w.name, nil); err != nil {
+			return witness{}, err
+		}
+		t.witness.Store(w)
+	}
+	if w.isListed {
+		return *w, nil
+	}
+	base.Sleep(ctx, scanTimeout/2)
+	listed, err := objects.IsListed(ctx, place, w.name)
+	if !listed || time.Since(w.at) < objects.UsualLag { // an older change may be listed later
+		return *w, err
+	}
+	w = &witness{name: w.name, isListed: true, at: time.Now()}
+	t.witness.Store(w)
+	return *w, place.Delete(ctx, w.name)
 }
 
 // recreateDescription creates a topic.json that is missing. Without confirm it lists the offsets that depend on it.

@@ -74,13 +74,13 @@ func (q *queue) keepFrom(v *view) message.PhysicalOffset {
 
 // mayReleaseLog reports whether the log may be deleted as far as a view has it archived. An archive that is ahead of
 // the queue, or was when it was read, may be of another log. So may one that was read before a promotion. In an
-// archive without a certain owner, another broker may erase the only copy. A new master may have read late listings.
+// archive without a certain owner, another broker may erase the only copy.
 func (q *queue) mayReleaseLog(v *view, end message.QueueOffset) bool {
 	if v == nil || v.state.End > end || v.aheadOfLog || v.diverged || v.viewEpoch != q.s.viewEpoch.Load() {
 		return false
 	}
 	st := q.s.ownership()
-	return !q.s.env.IsMaster() || st.isKnown && st.dispute == nil && st.claimedAt.IsZero()
+	return !q.s.env.IsMaster() || st.isKnown && st.dispute == nil
 }
 
 // positionFrom returns the position of the log's first message between two offsets, or lifetime.Nothing.

@@ -178,18 +178,13 @@ func (q *queue) repair(ctx context.Context) error {
 }
 
 // askSlaves writes a wanted note, which makes the members that have these offsets keep and copy them. A promoted slave
-// does not know its group yet, so the note is written also without replicas. askSlaves returns when they can list it.
+// does not know its group yet, so the note is written also without replicas.
 func (q *queue) askSlaves(ctx context.Context, from, to message.QueueOffset) error {
-	if from >= to {
+	if from >= to || q.view.Load().state.Notes.Of(archive.Wanted).Cover(from, to) {
 		return nil
 	}
-	if !q.view.Load().state.Notes.Of(archive.Wanted).Cover(from, to) {
-		defer q.s.mustNotifySlaves.Store(true)
-		if err := q.addNote(ctx, archive.Note{Kind: archive.Wanted, From: from, To: to}); err != nil {
-			return err
-		}
-	}
-	return q.archive.AwaitNotes(ctx, q.view.Load().state.Notes.Of(archive.Wanted)...)
+	defer q.s.mustNotifySlaves.Store(true)
+	return q.addNote(ctx, archive.Note{Kind: archive.Wanted, From: from, To: to})
 }
 
 // oldWantedRanges returns the offsets for which slaves are asked in the generations that the topic names.
@@ -238,8 +233,8 @@ func (q *queue) closeEvictedHoles(ctx context.Context, holes []archive.Gap, evic
 			continue
 		}
 		to := q.lostTo(ctx, d)
-		if overlaps(holes, d.From, to) && d.From < to {
-			if holes, err = q.confirmHoles(ctx, holes); err != nil {
+		if overlaps(holes, d.From, to) && d.From < to { // a slave may have copied the offsets just before it has released them
+			if holes, err = findHoles(ctx, q.view.Load().history, holes); err != nil {
 				return err
 			}
 		}
@@ -287,6 +282,9 @@ func (q *queue) refill(ctx context.Context, holes []archive.Gap) error {
 		from, to := max(p.From, firstInLog), min(p.To, end)
 		if err != nil || from >= to {
 			continue
+		}
+		if err := p.Queue.NoteRefill(ctx, from, to); err != nil {
+			return err
 		}
 		w := p.Queue.NewWriter(archive.State{End: from}, q.s.env.Limits)
 		if _, err := q.copyRecords(ctx, w, q.flushedBefore(to), math.MaxInt, func(ctx context.Context, w *archive.Writer, end message.QueueOffset) error {
@@ -339,7 +337,13 @@ func (q *queue) copyWantedOffsets(ctx context.Context, v *view) error {
 func (q *queue) releaseRefilled(v *view, holes []archive.Gap) {
 	// A hole in an absent old generation could not be filled, and the log may have its only copy.
 	awaitsGeneration := slices.ContainsFunc(v.history.Absences(), func(a archive.Gap) bool { return overlaps(holes, a.From, a.To) })
-	if !awaitsGeneration {
-		q.changeView(func(v *view) { v.suspectFrom = noOffset })
+	if awaitsGeneration {
+		return
 	}
+	q.changeView(func(v *view) {
+		v.suspectFrom = noOffset
+		if len(q.unscanned) > 0 {
+			v.suspectFrom = q.unscanned[0].From
+		}
+	})
 }

@@ -505,7 +505,7 @@ func TestMasterAsksItsSlavesAlsoBeforeATopicHasAnArchive(t *testing.T) {
 		away.Remove()
 		r.NoteSlaveLog("slave", 0, nil)
 		r.pass(10 * time.Second)
-		r.passLags(2) // after the claim and after the wanted note
+		r.passLags(1) // until the wanted note is listed
 		r.wantError(nil, "offset 0")
 		if r.Status().Dropped != 0 || len(r.objects("wanted_0_5")) != 1 {
 			t.Errorf("the status is %+v, with the notes %q", r.Status(), r.objects("notes/"))
@@ -513,7 +513,6 @@ func TestMasterAsksItsSlavesAlsoBeforeATopicHasAnArchive(t *testing.T) {
 		start, _ := r.Range()
 		r.NoteSlaveLog("slave", start, nil)
 		r.pass(10 * time.Second)
-		r.passLags(1) // before the hole is given up
 		r.want(numbers(5, 10))
 		if r.Status().Dropped != 5 {
 			t.Errorf("the status is %+v", r.Status())

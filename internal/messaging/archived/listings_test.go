@@ -44,7 +44,7 @@ func withOneKindLate(t *testing.T, part, attributes string, f func(*rig)) {
 // passLags lets the time pass that a master needs for so many waits for late listings, if its bucket has those.
 func (r *rig) passLags(n int) {
 	if r.contents != nil {
-		r.pass(time.Duration(n) * objects.MinLag)
+		r.pass(time.Duration(n) * listingLag)
 	}
 }
 
@@ -55,12 +55,6 @@ func withLateListings(t *testing.T, test func(*testing.T)) {
 
 func withLateRig(t *testing.T, attributes string, f func(*rig)) {
 	withLateListings(t, func(t *testing.T) { withRig(t, attributes, f) })
-}
-
-// restartAtOnce does not wait until the master may write.
-func (r *rig) restartAtOnce() {
-	r.stop()
-	r.launch()
 }
 
 func (r *rig) wantNoComplaint() {
@@ -97,7 +91,7 @@ func TestSegmentsAreReadBeforeTheyAreListed(t *testing.T) {
 		if read != 30 {
 			r.t.Errorf("a tool reads %d messages", read)
 		}
-		r.restartAtOnce()
+		r.restart()
 		r.want(numbers(0, 30))
 		r.archiveNumbers(30, 40)
 		r.want(numbers(0, 40))
@@ -112,7 +106,7 @@ func TestUndoHoldsAcrossARestartWithinTheLag(t *testing.T) {
 		r.check(r.purge(Purge{}))
 		r.pass(time.Minute)
 		r.undo()
-		r.restartAtOnce()
+		r.restart()
 		r.want(numbers(0, 20))
 		r.pass(2 * time.Hour) // the purge would have been erased
 		r.want(numbers(0, 20))
@@ -130,12 +124,12 @@ func TestUndoHoldsForAReaderThatComesBeforeTheClaim(t *testing.T) {
 		r.pass(time.Minute)
 		r.undo()
 		r.slavesSilent.Store(true) // the claim waits for them
-		r.restartAtOnce()
+		r.restart()
 		r.want(numbers(0, 20))
 	})
 }
 
-// A slave that lists the end note without the wanted note releases the only copy of those messages.
+// A slave of an earlier release that lists the end note without the wanted note releases the only copy of those messages.
 func TestSlavesCanListWhatIsWantedBeforeTheEndMoves(t *testing.T) {
 	withOneKindLate(t, "wanted_", forADay, func(r *rig) {
 		r.hasReplicas = true
@@ -146,7 +140,7 @@ func TestSlavesCanListWhatIsWantedBeforeTheEndMoves(t *testing.T) {
 		r.cleanByForce()
 		refused.Remove()
 		g := r.topicOf("T").generation
-		g.Objects = objects.Corrected(r.bucket)
+		g.Objects = earlierRelease{r.bucket}
 		var state archive.State
 		for began := time.Now(); state.End < 15 && time.Since(began) < time.Minute; r.pass(100 * time.Millisecond) {
 			state = must(g.Queue(0).State(background))
@@ -198,9 +192,9 @@ func TestPromotedSlaveDiscardsAClaimThatIsListedAfterItsOwn(t *testing.T) {
 		r.archiveNumbers(0, 10)
 		r.check(r.TakeLedger(nil)) // the copy is a slave's
 		slave := r.copyOfDirectory()
-		r.restartAtOnce()
+		r.restart()
 		r.stop()
-		slave.launch()
+		slave.open()
 		slave.archiveNumbers(10, 20)
 		slave.want(numbers(0, 20))
 		slave.wantNoComplaint()

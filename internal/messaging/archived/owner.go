@@ -13,7 +13,6 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/archive"
-	"github.com/gantrymq/gantry/internal/storage/objects"
 )
 
 // This file decides whether this broker's replica group owns its archive.
@@ -53,10 +52,6 @@ type ownership struct {
 	failure      error // why the last check is incomplete
 	// graceEndsAt is when the grace period ends. It is zero while that has not begun.
 	graceEndsAt time.Time
-	// claimedAt is when the claim was added, while the master waits for listings to show that; otherwise it is zero.
-	claimedAt time.Time
-	// wasSlave says that the master was promoted, and that listings may yet show claims which it has missed.
-	wasSlave bool
 }
 
 // ownership returns the zero value before the first check since the promotion.
@@ -107,7 +102,7 @@ func (s *Store) checkOwner(ctx context.Context) error {
 	return cmp.Or(st.dispute, st.failure)
 }
 
-// awaitOwner is checkOwner for an operator's request, which waits for the slaves and the listings to have a new claim.
+// awaitOwner is checkOwner for an operator's request, which waits for the slaves to have a new claim.
 func (s *Store) awaitOwner(ctx context.Context) error {
 	for {
 		if err := s.checkOwner(ctx); !isDelay(err) || !base.Sleep(ctx, archive.RetryAfter) {
@@ -131,10 +126,9 @@ func (s *Store) refreshOwnership(ctx context.Context, st *ownership) error {
 		st.isKnown, st.dispute, st.graceEndsAt = true, nil, cmp.Or(st.graceEndsAt, time.Now())
 		return nil
 	}
-	began := time.Now()
-	active, dismissed, err := register.ListFor(ctx, s.ledger.Has)
+	active, dismissed, err := register.List(ctx)
 	if err == nil {
-		err = s.discardMissedClaims(ctx, register, st, active)
+		err = s.discardMissedClaims(ctx, register, active)
 	}
 	if err != nil {
 		return err
@@ -157,15 +151,8 @@ func (s *Store) refreshOwnership(ctx context.Context, st *ownership) error {
 		if err := s.makeClaim(ctx, register, st, foreign); err != nil {
 			return err
 		}
-		st.isInArchive = true
-		if err := s.noteClaimed(ctx, register, st, isNew); err != nil {
-			return err
-		}
 	}
 	st.isInArchive = true
-	if s.awaitsListings(st, began) {
-		return errAwaitsListings
-	}
 	for _, id := range active {
 		if id == st.claim || !s.isGroupClaim(id) {
 			continue
@@ -180,8 +167,7 @@ func (s *Store) refreshOwnership(ctx context.Context, st *ownership) error {
 	if st.dispute == nil && st.graceEndsAt.IsZero() {
 		st.graceEndsAt = time.Now()
 		if !isNew { // no other directory can know a new group
-			// The original sees the withdrawal late, and this master sees the original's new claim late.
-			st.graceEndsAt = st.graceEndsAt.Add(gracePeriod + 2*objects.SafeLag(s.env.Objects))
+			st.graceEndsAt = st.graceEndsAt.Add(gracePeriod)
 		}
 	}
 	return nil
@@ -348,9 +334,9 @@ func areUncontrolled(ctx context.Context, register archive.Register, ids []strin
 // errAwaitsSlaves delays the first write of a master. It is no failure of the archive.
 var errAwaitsSlaves = errors.New("the archive is not written until the slaves know this master's claim; try again")
 
-// isDelay reports whether an error only delays the first write of a master.
+// isDelay reports whether an error only delays a write, which a later pass repeats.
 func isDelay(err error) bool {
-	return errors.Is(err, errAwaitsSlaves) || errors.Is(err, errAwaitsListings)
+	return errors.Is(err, errAwaitsSlaves) || errors.Is(err, archive.ErrUnlisted)
 }
 
 // publishLedger changes and saves the ledger on a master. It waits for the slaves, but succeeds without their acks.
@@ -370,24 +356,17 @@ func (s *Store) publishLedger(ctx context.Context, change func(*ledgerContent)) 
 // discardMissedClaims is for a promoted slave, which may have missed the last claims of its master. If one claim in
 // the archive lists all others as earlier, a single master has made them. There is then no dispute, and the unknown
 // claims are withdrawn. Their notes never count: they are changes that the fail-over has lost, or those of a copy.
-//
-// Such a claim may be listed only after this master has made its own. One that knows this master's is a successor's.
-func (s *Store) discardMissedClaims(ctx context.Context, register archive.Register, st *ownership, active []string) error {
+func (s *Store) discardMissedClaims(ctx context.Context, register archive.Register, active []string) error {
 	followed := false
 	s.ledger.use(func(c *ledgerContent) { followed = c.Member.Followed })
-	st.wasSlave = st.wasSlave || followed
-	if mayBeListedLate := st.wasSlave && !st.claimedAt.IsZero(); !followed && !mayBeListedLate {
+	if !followed {
 		return nil
 	}
-	active = slices.DeleteFunc(slices.Clone(active), func(id string) bool { return id == st.claim })
 	unknown, isOneChain := slices.DeleteFunc(slices.Clone(active), s.ledger.Has), false
 	for _, id := range unknown {
 		c, err := register.Read(ctx, id)
 		if err != nil && !archive.IsDamage(err) {
 			return err
-		}
-		if st.claim != "" && slices.Contains(c.Earlier, st.claim) {
-			continue
 		}
 		isOneChain = isOneChain || err == nil && !slices.ContainsFunc(active, func(other string) bool { return other != id && !slices.Contains(c.Earlier, other) })
 	}
@@ -464,7 +443,7 @@ func (s *Store) dismissForeignClaims(ctx context.Context) (names string, err err
 	if err != nil {
 		return "", err
 	}
-	active, dismissed, err := register.ListFor(ctx, s.ledger.Has)
+	active, dismissed, err := register.List(ctx)
 	foreign := slices.DeleteFunc(active, s.ledger.Has)
 	for _, id := range foreign {
 		err = cmp.Or(err, register.Dismiss(ctx, id))

@@ -149,7 +149,6 @@ func TestRestartsAndMovesNeedNoOperator(t *testing.T) {
 		}
 		r.check(r.purge(Purge{Erase: true}))
 		r.pass(20 * time.Second)
-		r.passLags(3) // two in the grace period, and one before the sweep
 		if left, claims := r.objects(".seg"), r.objects("=owner"); len(left) > 0 || len(claims) != 1 {
 			t.Errorf("the archive has %q and %q", left, claims)
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/archive"
-	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -109,16 +108,15 @@ func (q *queue) purge(ctx context.Context, p Purge, copyUntil time.Time) (messag
 	return messages, q.finishPurge(ctx, n)
 }
 
-// finishPurge erases what is due, and makes sure that the purge survives a fail-over. A full archive is no failure:
-// the messages have ended, and a later pass sets the mark.
+// finishPurge erases what is due, and makes sure that the purge survives a fail-over. A full archive and a late
+// listing are no failures: the messages have ended, and a later pass erases them.
 func (q *queue) finishPurge(ctx context.Context, n archive.Note) error {
 	err := q.erase(ctx)
-	sweepWouldWait := objects.Lag(q.s.env.Objects) > 0 // for longer than a tool does, so a later pass sweeps
-	if err == nil && n.Ran == archive.Erased && !sweepWouldWait {
+	if err == nil && n.Ran == archive.Erased {
 		// The purge of the log may need the room. Only segments before the mark go, and the mark is final.
 		err = q.archive.Sweep(ctx, q.view.Load().state.Kept)
 	}
-	if err != nil && !q.s.noteIfFull(err) {
+	if err != nil && !isDelay(err) && !q.s.noteIfFull(err) {
 		return err
 	}
 	v := q.view.Load()

@@ -48,6 +48,8 @@ type rig struct {
 	dir     string        // of the store
 	fs      vfs.FS        // disk, unless a test wraps it
 	bucket  objects.Store // nil: the archive is in the store's directory
+	// lag is how late bucket lists, in the tests that choose that themselves.
+	lag time.Duration
 	// contents is what bucket has, if that lists late.
 	contents objects.Store
 	values   atomic.Pointer[settings.Values]
@@ -103,15 +105,7 @@ func newRig(t *testing.T, disk *memfs.FS, bucket objects.Store) *rig {
 
 func (r *rig) set(name, value string) { r.values.Store(must(r.values.Load().WithText(name, value))) }
 
-// open starts the broker. In a bucket that lists late, it waits until a master may write.
 func (r *rig) open() {
-	r.launch()
-	for r.contents != nil && errors.Is(r.ownership().failure, errAwaitsListings) {
-		r.pass(100 * time.Millisecond)
-	}
-}
-
-func (r *rig) launch() {
 	var opened atomic.Pointer[Store]
 	log := r.log
 	now := func() int64 { return time.Now().Add(time.Duration(r.ahead.Load())).UnixMilli() }
@@ -331,7 +325,9 @@ func (r *rig) GiveUp(ctx context.Context, name string, confirm, continues bool) 
 func (r *rig) undo() archivewire.Restored { return must(r.Undo(background, "T", "", false)) }
 
 func (r *rig) objects(part string) []string {
-	return slices.DeleteFunc(objectstest.Walk(r.t, cmp.Or(r.contents, r.env.Objects), ""), func(name string) bool { return !strings.Contains(name, part) })
+	return slices.DeleteFunc(objectstest.Walk(r.t, cmp.Or(r.contents, r.env.Objects), ""), func(name string) bool {
+		return !strings.Contains(name, part) || strings.Contains(name, "/-index-")
+	})
 }
 
 // takeAway removes objects while the broker is stopped, and starts it.

@@ -74,7 +74,6 @@ type Store struct {
 	wake       chan struct{}
 	// logEndAtPromotion is where the log ended when this broker became the master.
 	logEndAtPromotion atomic.Int64
-	promotedAt        base.Atomic[*time.Time] // see awaitRestoredNotes
 
 	ledger        *ledger
 	ledgerChanged atomic.Bool // the ledger has changes that saveChangedLedger is to save
@@ -166,7 +165,6 @@ func (s *Store) Promoted() error {
 	}
 	s.ledgerChanged.Store(true)
 	s.logEndAtPromotion.Store(int64(end))
-	s.promotedAt.Store(new(time.Now()))
 	s.promotions.Add(1)
 	s.viewEpoch.Add(1)
 	s.TopicsChanged()

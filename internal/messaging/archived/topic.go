@@ -28,7 +28,7 @@ type topic struct {
 	description     base.Atomic[*archive.Description] // of generation, once that was found
 	writable        atomic.Bool                       // the last call of prepare has succeeded
 	needsGeneration atomic.Bool                       // a queue has diverged from generation
-	giveUpAskedAt   base.Atomic[*time.Time]           // see awaitPutBack
+	witness         base.Atomic[*witness]             // see awaitPutBack
 	// listedIn is Store.promotions plus 1 when reportUnstoredQueues last succeeded. Only listTopics uses it.
 	listedIn uint64
 }

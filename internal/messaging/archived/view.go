@@ -128,9 +128,6 @@ func (q *queue) currentView() *view {
 // readView reads the view from the archive, and publishes it. The caller holds q.work.
 func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 	v := &view{viewEpoch: q.s.viewEpoch.Load(), suspectFrom: noOffset}
-	if err := q.awaitRestoredNotes(ctx); err != nil {
-		return nil, err
-	}
 	q.mustReread.Store(false)
 	// The log's end is read first. A record that arrives after the comparison must not clear aheadOfLog.
 	firstInLog, logEnd, _ := q.s.Store.QueueRange(q.name, q.id)
@@ -158,6 +155,9 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 		v.history = v.old.History.Within(0, firstInLog)
 	}
 	if err := q.blockIfKeysMayLack(ctx, v, firstInLog); err != nil {
+		return nil, err
+	}
+	if err := q.findUnlistedWants(ctx, v, firstInLog); err != nil {
 		return nil, err
 	}
 	q.findSuspect(v, firstInLog)
@@ -201,10 +201,10 @@ func (q *queue) findSuspect(v *view, firstInLog message.QueueOffset) {
 	hasGrownByItself := known != nil && known.viewEpoch == v.viewEpoch && q.s.env.IsMaster() && max(known.state.End, firstInLog) < v.state.End
 	if hasGrownByItself {
 		from := max(known.state.End, firstInLog)
-		v.suspectFrom, q.unscanned = min(v.suspectFrom, from), append(q.unscanned, archive.Gap{From: from, To: v.state.End})
-		q.repairedAt = time.Time{}
-	} else if len(q.unscanned) > 0 {
-		v.suspectFrom = min(v.suspectFrom, q.unscanned[0].From)
+		q.unscanned, q.repairedAt = append(q.unscanned, archive.Gap{From: from, To: v.state.End}), time.Time{}
+	}
+	for _, g := range q.unscanned {
+		v.suspectFrom = min(v.suspectFrom, g.From)
 	}
 }
 

@@ -29,7 +29,7 @@ func (q Queue) NoteBegun(ctx context.Context, m Mark) error {
 	if noted, err := q.HasBegun(ctx); noted || err != nil {
 		return err
 	}
-	if err := q.writeMark(ctx, q.beginNote(), m); !errors.Is(err, objects.ErrExists) {
+	if err := q.objects.Create(ctx, q.beginNote(), m.encode()); !errors.Is(err, objects.ErrExists) {
 		return err
 	}
 	return nil

@@ -47,55 +47,19 @@ func (r Register) folder() string {
 	return objects.Escape(r.Broker) + "/" + claimsFolder + r.Group + "/"
 }
 
+func (r Register) index() objects.Index { return objects.Index{Store: r.Objects, Folder: r.folder()} }
+
 // List returns the ids of the claims that stand, and of those that an operator has dismissed.
 func (r Register) List(ctx context.Context) (standing, dismissed []string, err error) {
-	for o, err := range r.Objects.List(ctx, r.folder(), "") {
-		if err != nil {
-			return nil, nil, err
-		}
-		if id, ok := strings.CutSuffix(o.Name, claimSuffix); ok && IsID(id) {
+	names, err := r.index().List(ctx, nil)
+	for _, name := range names {
+		if id, ok := strings.CutSuffix(name, claimSuffix); ok && IsID(id) {
 			standing = append(standing, id)
-		} else if id, ok := strings.CutSuffix(o.Name, dismissedSuffix); ok && IsID(id) {
+		} else if id, ok := strings.CutSuffix(name, dismissedSuffix); ok && IsID(id) {
 			dismissed = append(dismissed, id)
 		}
 	}
-	return slices.DeleteFunc(standing, func(id string) bool { return slices.Contains(dismissed, id) }), dismissed, nil
-}
-
-// ListFor is List for a group that knows some claims as its own. It checks by name what speaks against that group: a
-// foreign claim that stands, and an own one that is dismissed. A late listing may have a claim that is withdrawn, lack
-// a dismissal, or have one that is undone.
-func (r Register) ListFor(ctx context.Context, isOwn func(id string) bool) (standing, dismissed []string, _ error) {
-	listedStanding, listedDismissed, err := r.List(ctx)
-	if err != nil || !objects.MayListLate(r.Objects) {
-		return listedStanding, listedDismissed, err
-	}
-	for _, id := range slices.Concat(listedStanding, listedDismissed) {
-		switch isListedAsDismissed := slices.Contains(listedDismissed, id); {
-		case isOwn(id) && !isListedAsDismissed:
-			standing = append(standing, id)
-			continue
-		case !isOwn(id) && isListedAsDismissed:
-			dismissed = append(dismissed, id)
-			continue
-		}
-		isDismissed, err := objects.Exists(ctx, r.Objects, r.folder()+id+dismissedSuffix)
-		if err != nil {
-			return nil, nil, err
-		}
-		if isDismissed {
-			dismissed = append(dismissed, id)
-			continue
-		}
-		stands, err := objects.Exists(ctx, r.Objects, r.folder()+id+claimSuffix)
-		if err != nil {
-			return nil, nil, err
-		}
-		if stands {
-			standing = append(standing, id)
-		}
-	}
-	return standing, dismissed, nil
+	return slices.DeleteFunc(standing, func(id string) bool { return slices.Contains(dismissed, id) }), dismissed, err
 }
 
 // Read returns a claim.
@@ -116,7 +80,7 @@ func (r Register) Add(ctx context.Context, c Claim) error {
 	if err != nil {
 		return err
 	}
-	return r.Objects.Create(ctx, r.folder()+c.ID+claimSuffix, append(data, '\n'))
+	return r.index().Create(ctx, c.ID+claimSuffix, append(data, '\n'))
 }
 
 // Withdraw deletes a claim.
@@ -126,7 +90,7 @@ func (r Register) Withdraw(ctx context.Context, id string) error {
 
 // Dismiss says that a claim is not the owner's. That holds for all who know it as their own.
 func (r Register) Dismiss(ctx context.Context, id string) error {
-	return r.Objects.Create(ctx, r.folder()+id+dismissedSuffix, nil)
+	return r.index().Create(ctx, id+dismissedSuffix, nil)
 }
 
 // Readmit undoes Dismiss.

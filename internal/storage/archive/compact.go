@@ -121,9 +121,6 @@ func (q Queue) noteCompacted(ctx context.Context, n Note) error {
 	if err := q.AddNote(ctx, n); err != nil {
 		return err
 	}
-	if err := q.AwaitNotes(ctx, n); err != nil {
-		return err
-	}
 	return q.DeleteNotes(ctx, notes)
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/objects"
@@ -68,12 +69,16 @@ func (p Part) findHoles(ctx context.Context, limit *int) (holes []Gap, reached m
 	// suspect adds what no segment covers from an offset to before reached. One that starts earlier
 	// than its successors may reach beyond them, after a compaction.
 	suspect := func(from message.QueueOffset) error {
-		for from < reached {
+		for newer := len(holes); from < reached; {
 			s, err := p.Queue.Locate(ctx, from)
 			switch {
 			case errors.Is(err, objects.ErrNotFound):
-				holes = append(holes, Gap{from, reached, err})
-				return nil
+				to, endErr := p.Queue.endOfHole(ctx, from, reached)
+				if endErr != nil {
+					return endErr
+				}
+				holes, from = slices.Insert(holes, newer, Gap{from, to, err}), to
+				continue
 			case errors.Is(err, base.ErrCorrupt):
 				return nil
 			case err != nil:

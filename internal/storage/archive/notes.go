@@ -1,12 +1,15 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -38,6 +41,8 @@ const (
 	Restored Kind = "restored"
 	// Wanted asks the members of the group to copy offsets that no segment has.
 	Wanted Kind = "wanted"
+	// Refilled says that a segment may start at From, in the middle of a hole. Only a bucket has such notes.
+	Refilled Kind = "refilled"
 	// Lost gives offsets up. Readers skip them.
 	Lost Kind = "lost"
 	// CompactedTo says that records before To may have replaced older values of their keys.
@@ -105,17 +110,46 @@ func (all Notes) Of(kinds ...Kind) (some Notes) {
 	return some
 }
 
-// Skipping returns those whose offsets readers skip.
-func (all Notes) Skipping() Notes {
-	return slices.DeleteFunc(slices.Clone(all), func(n Note) bool { return !n.skips() })
-}
-
 // Cover reports whether one note has all offsets from one to before another.
 func (all Notes) Cover(from, to message.QueueOffset) bool {
 	return slices.ContainsFunc(all, func(n Note) bool { return n.From <= from && to <= n.To })
 }
 
-func (q Queue) notes(ctx context.Context) (all Notes, err error) {
+func (q Queue) noteIndex() objects.Index {
+	return objects.Index{Store: q.objects, Folder: q.folder + noteFolder}
+}
+
+// notes returns the notes of all writers.
+//
+// A queue may have thousands of expiries, and the highest one that counts covers the others. So a bucket is asked only
+// for that one by name, and lower ones may have been taken back.
+func (q Queue) notes(ctx context.Context) (all Notes, _ error) {
+	onlyMovesFirst := func(n Note) bool { return n.Kind == Expired && !n.skips() && q.counts(n) }
+	names, err := q.noteIndex().List(ctx, func(name string) bool {
+		n, ok := parseNote(name)
+		return !ok || onlyMovesFirst(n)
+	})
+	for _, name := range names {
+		if n, ok := parseNote(name); ok {
+			all = append(all, n)
+		}
+	}
+	if err != nil || !objects.MayListLate(q.objects) {
+		return all, err
+	}
+	expiries := slices.DeleteFunc(slices.Clone(all), func(n Note) bool { return !onlyMovesFirst(n) })
+	base.SortStableFunc(expiries, func(a, b Note) int { return cmp.Compare(b.To, a.To) })
+	for _, n := range expiries {
+		if exists, err := objects.Exists(ctx, q.objects, q.noteName(n)); exists || err != nil {
+			return all, err
+		}
+		all = slices.DeleteFunc(all, func(other Note) bool { return other == n })
+	}
+	return all, nil
+}
+
+// listedNotes returns the notes of one listing, which may be late.
+func (q Queue) listedNotes(ctx context.Context) (all Notes, _ error) {
 	for o, err := range q.objects.List(ctx, q.folder+noteFolder, "") {
 		if err != nil {
 			return nil, err
@@ -144,7 +178,7 @@ func (q Queue) noteName(n Note) string { return q.folder + noteFolder + n.name()
 
 // AddNote creates a note.
 func (q Queue) AddNote(ctx context.Context, n Note) error {
-	return q.objects.Create(ctx, q.noteName(n), nil)
+	return q.noteIndex().Create(ctx, n.name(), nil)
 }
 
 // DeleteNotes takes notes back.

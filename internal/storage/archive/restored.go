@@ -50,40 +50,41 @@ func (g Generation) undisputedClaims(ctx context.Context, d Description) (_ clai
 			return nil, err
 		}
 	}
+	// A group that was restored itself has the time of that after its name. Only a listing shows such a name.
+	names := []string{d.Group}
 	for o, err := range g.Objects.List(ctx, objects.Escape(g.Broker)+"/"+claimsFolder, "") {
 		if err != nil {
 			return nil, err
 		}
-		// A group that was restored itself has the time of that after its name.
-		if name, isFolder := strings.CutSuffix(o.Name, "/"); isFolder && strings.HasPrefix(name, d.Group) {
-			register, gone := Register{g.Objects, g.Broker, name}, make(claimSet)
-			claims, err := register.commonClaims(ctx, gone)
-			for attempt := 1; errors.Is(err, errClaimsChange) && attempt < readAttempts; attempt++ {
-				claims, err = register.commonClaims(ctx, gone)
-			}
-			if claims != nil || err != nil {
-				return claims, err
-			}
+		if name, isFolder := strings.CutSuffix(o.Name, "/"); isFolder && strings.HasPrefix(name, d.Group) && name != d.Group {
+			names = append(names, name)
+		}
+	}
+	for _, name := range names {
+		register := Register{g.Objects, g.Broker, name}
+		claims, err := register.commonClaims(ctx)
+		for attempt := 1; errors.Is(err, errClaimsChange) && attempt < readAttempts; attempt++ {
+			claims, err = register.commonClaims(ctx)
+		}
+		if claims != nil || err != nil {
+			return claims, err
 		}
 	}
 	return nil, nil
 }
 
 // commonClaims returns the claims that each standing claim is or lists as earlier, or nil if none stands.
-// It adds a claim that is withdrawn to gone, and fails. If a later listing has that claim again, it is late and is skipped.
-func (r Register) commonClaims(ctx context.Context, gone claimSet) (claimSet, error) {
+func (r Register) commonClaims(ctx context.Context) (claimSet, error) {
 	var common claimSet
 	standing, _, err := r.List(ctx)
 	if err != nil || len(standing) == 0 {
 		return nil, err
 	}
-	var changed error
-	for _, id := range slices.DeleteFunc(standing, func(id string) bool { return gone[id] }) {
+	for _, id := range standing {
 		c, err := r.Read(ctx, id)
 		switch {
 		case errors.Is(err, objects.ErrNotFound):
-			gone[id], changed = true, errClaimsChange
-			continue
+			return nil, errClaimsChange
 		case errors.Is(err, base.ErrCorrupt): // its earlier claims are unknown, so their notes hide nothing
 			c = Claim{}
 		case err != nil:
@@ -94,9 +95,6 @@ func (r Register) commonClaims(ctx context.Context, gone claimSet) (claimSet, er
 			shared[id] = common == nil || common[id]
 		}
 		common = shared
-	}
-	if common == nil || changed != nil { // a claim is withdrawn for another, which this listing lacks
-		return nil, errClaimsChange
 	}
 	return common, nil
 }

@@ -37,6 +37,11 @@ func (m Mark) stored() storedMark {
 	return storedMark{m, checksum(text)}
 }
 
+func (m Mark) encode() []byte {
+	data, _ := json.Marshal(m.stored()) // it has only numbers and text
+	return append(data, '\n')
+}
+
 // State is the extent of a queue.
 type State struct {
 	Begun bool // it has a mark
@@ -100,7 +105,7 @@ func (s State) WithEnded() State {
 var ErrNoMark = errors.New("the mark is missing")
 
 // State reads the extent of the queue, with six requests as a rule, and up to nine if it is compacted. In a bucket,
-// a few more check the listings by name.
+// about as many again read by name what the listings may lack.
 //
 // The order matters. A note that precedes an end note is found if that end note is. A note that a
 // mark has replaced is missed only if that mark is found.
@@ -109,7 +114,7 @@ func (q Queue) State(ctx context.Context) (State, error) {
 	if err != nil {
 		return State{}, err
 	}
-	notes, err := q.currentNotes(ctx)
+	notes, err := q.notes(ctx)
 	if err != nil {
 		return State{}, err
 	}
@@ -135,7 +140,7 @@ func (q Queue) State(ctx context.Context) (State, error) {
 	case !begun:
 		return State{}, nil
 	case last != nil && last.Start > max(noted, marked): // the writer has gone on meanwhile, maybe after a note
-		if notes, err = q.currentNotes(ctx); err != nil {
+		if notes, err = q.notes(ctx); err != nil {
 			return State{}, err
 		}
 	}
@@ -154,11 +159,15 @@ func (q Queue) Peek(ctx context.Context, known State) (State, error) {
 	)
 	reads := []func() error{
 		func() (err error) { noted, err = q.notedEnd(ctx); return err },
-		func() (err error) { notes, err = q.notes(ctx); return err },
-		func() (err error) { mark, begun, err = q.mark(ctx); return err },
+		func() (err error) { notes, err = q.listedNotes(ctx); return err },
+		func() (err error) { mark, begun, err = q.listedMark(ctx); return err },
 		func() (err error) { last, err = q.lastSegment(ctx, known.End, known.End); return err },
 	}
-	if err := base.Parallel(ctx, len(reads), len(reads), func(_, i int) error { return reads[i]() }); err != nil || !begun {
+	err := base.Parallel(ctx, len(reads), len(reads), func(_, i int) error { return reads[i]() })
+	if isReplaced(err) && objects.MayListLate(q.objects) {
+		return State{}, nil
+	}
+	if err != nil || !begun {
 		return State{}, err
 	}
 	return q.stateOf(mark, last, noted, notes), nil
@@ -232,18 +241,45 @@ func (q Queue) lastListed(ctx context.Context, noted, marked message.QueueOffset
 
 const highestOffset message.QueueOffset = 1<<63 - 1
 
+func (q Queue) markIndex() objects.Index {
+	return objects.Index{Store: q.objects, Folder: q.folder + markFolder}
+}
+
 // mark returns the highest mark.
-func (q Queue) mark(ctx context.Context) (_ Mark, found bool, err error) {
+func (q Queue) mark(ctx context.Context) (_ Mark, found bool, _ error) {
+	names, err := q.markIndex().List(ctx, nil)
+	if err != nil {
+		return Mark{}, false, err
+	}
+	for _, name := range names {
+		if m, found, err := q.markNamed(ctx, name); found || err != nil {
+			return m, found, err
+		}
+	}
+	return q.unlistedMark(ctx)
+}
+
+// listedMark returns the highest mark of one listing, which may be late.
+func (q Queue) listedMark(ctx context.Context) (_ Mark, found bool, _ error) {
 	for o, err := range q.objects.List(ctx, q.folder+markFolder, "") {
 		if err != nil {
 			return Mark{}, false, err
 		}
-		if first, ok := parseOffsetName(strings.TrimSuffix(o.Name, markSuffix)); ok {
-			m, err := q.readMark(ctx, q.folder+markFolder+o.Name, first)
-			return m, err == nil, err
+		if m, found, err := q.markNamed(ctx, o.Name); found || err != nil {
+			return m, found, err
 		}
 	}
-	return q.unlistedMark(ctx)
+	return Mark{}, false, nil
+}
+
+// markNamed reads an object in the folder of the marks, unless its name is not that of a mark.
+func (q Queue) markNamed(ctx context.Context, name string) (_ Mark, found bool, _ error) {
+	first, ok := parseOffsetName(strings.TrimSuffix(name, markSuffix))
+	if !ok {
+		return Mark{}, false, nil
+	}
+	m, err := q.readMark(ctx, q.folder+markFolder+name, first)
+	return m, err == nil, err
 }
 
 func (q Queue) markName(first message.QueueOffset) string {
@@ -262,20 +298,11 @@ func (q Queue) readMark(ctx context.Context, name string, first message.QueueOff
 	return m.Mark, err
 }
 
-func (q Queue) writeMark(ctx context.Context, name string, m Mark) error {
-	data, err := json.Marshal(m.stored())
-	if err != nil {
-		return err
-	}
-	return q.objects.Create(ctx, name, append(data, '\n'))
-}
-
 // SetMark ends the messages before m.First for good. Sweep deletes them.
 func (q Queue) SetMark(ctx context.Context, m Mark) error {
-	name := q.markName(m.First)
-	err := q.writeMark(ctx, name, m)
+	err := q.markIndex().Create(ctx, offsetName(m.First)+markSuffix, m.encode())
 	if errors.Is(err, objects.ErrExists) { // a former master's write may have arrived late
-		if found, readErr := q.readMark(ctx, name, m.First); readErr == nil && found.Began == m.Began && found.Last == m.Last {
+		if found, readErr := q.readMark(ctx, q.markName(m.First), m.First); readErr == nil && found.Began == m.Began && found.Last == m.Last {
 			return nil
 		}
 	}
@@ -283,12 +310,10 @@ func (q Queue) SetMark(ctx context.Context, m Mark) error {
 }
 
 // Sweep deletes the segments and notes that end before the mark at first, and then the lower marks.
+// It may fail with ErrUnlisted.
 func (q Queue) Sweep(ctx context.Context, first message.QueueOffset) error {
 	if first == 0 {
 		return nil
-	}
-	if err := objects.AwaitListed(ctx, q.objects, q.markName(first)); err != nil { // a reader without the mark would miss them
-		return err
 	}
 	if err := q.DeleteSegments(ctx, first); err != nil {
 		return err
@@ -304,9 +329,13 @@ func (q Queue) Sweep(ctx context.Context, first message.QueueOffset) error {
 }
 
 // DeleteSegments deletes the segments that end before an offset. Until a mark says so, they are missing.
+// It may fail with ErrUnlisted.
 func (q Queue) DeleteSegments(ctx context.Context, first message.QueueOffset) error {
 	if first == 0 {
 		return nil
+	}
+	if err := q.checkListedAt(ctx, first); err != nil {
+		return err
 	}
 	passed := false // the segment that has first
 	for name, err := range q.namesFrom(ctx, first-1) {

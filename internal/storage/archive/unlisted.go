@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -12,24 +13,54 @@ import (
 )
 
 // A bucket may list late: a listing then lacks the newest objects of other processes, and has some that they have
-// deleted. This file finds by name what has a name that can be guessed: the first mark, and the segments that were
-// appended. For all else the writer waits until listings show it:
+// deleted. Notes, marks and claims are therefore in an objects.Index. Segments are too many for that, and this file
+// finds them by name. A segment starts at the end of the one before it, or at an offset that the mark or a note gives
+// (restarts). So a writer deletes segments only when a listing has shown the one from which readers go on:
 //
-//   - for a compacted segment, before it deletes the inputs;
-//   - for a mark, before it deletes what that erases or replaces;
-//   - for a note, before a step that would mislead a reader who lacks it (AwaitNotes).
+//   - the compacted segment that replaces them;
+//   - the segment that has the offset of the mark.
 
-// AwaitNotes returns when other brokers can list some notes that this process has created.
-func (q Queue) AwaitNotes(ctx context.Context, notes ...Note) error {
-	for _, n := range notes {
-		if err := objects.Settle(ctx, q.objects, q.noteName(n)); err != nil {
-			return err
-		}
+// ErrUnlisted says that a step has to wait for the bucket's listings. It is no failure of the archive.
+var ErrUnlisted = errors.New("the bucket does not list the last changes of the archive yet; try again")
+
+func (q Queue) checkListed(ctx context.Context, name string) error {
+	listed, err := objects.IsListed(ctx, q.objects, name)
+	if err == nil && !listed {
+		return ErrUnlisted
 	}
-	return nil
+	return err
 }
 
-// unlistedMark returns the mark that the begin note repeats, if it exists.
+// checkListedAt fails with ErrUnlisted while listings lack the segment with the last offset before a mark. If that goes
+// on after the mark, readers could not guess its name without the earlier ones. Otherwise a sweep would miss it.
+func (q Queue) checkListedAt(ctx context.Context, first message.QueueOffset) error {
+	if !objects.MayListLate(q.objects) {
+		return nil
+	}
+	s, err := q.Locate(ctx, first-1)
+	if IsDamage(err) { // it is swept already, or leads to no other segment
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return q.checkListed(ctx, s.Name())
+}
+
+// NewWitnessName returns a name for a temporary object that no reader of the archive looks at.
+func (g Generation) NewWitnessName() string {
+	return objects.Escape(g.Broker) + "/" + claimsFolder + "witness-" + NewID()
+}
+
+// NoteRefill must precede the segments with which a writer fills some offsets of a hole.
+func (q Queue) NoteRefill(ctx context.Context, from, to message.QueueOffset) error {
+	if !objects.MayListLate(q.objects) {
+		return nil
+	}
+	return q.AddNote(ctx, Note{Kind: Refilled, From: from, To: to})
+}
+
+// unlistedMark returns the mark that the begin note repeats, if it exists. An earlier release puts none into the index.
 func (q Queue) unlistedMark(ctx context.Context) (_ Mark, found bool, _ error) {
 	if !objects.MayListLate(q.objects) {
 		return Mark{}, false, nil
@@ -44,38 +75,12 @@ func (q Queue) unlistedMark(ctx context.Context) (_ Mark, found bool, _ error) {
 	return m, err == nil, err
 }
 
-// currentNotes is notes without the purges and expiries that were taken back, and are still listed. Readers would
-// skip their messages. Of the notes that only move First, the highest one that exists hides the others.
-func (q Queue) currentNotes(ctx context.Context) (Notes, error) {
-	notes, err := q.notes(ctx)
-	if err != nil || !objects.MayListLate(q.objects) {
-		return notes, err
-	}
-	ending := notes.Of(Purged, Expired)
-	base.SortStableFunc(ending, func(a, b Note) int { return cmp.Compare(b.To, a.To) })
-	isFirstKnown := false
-	for _, n := range ending {
-		if isFirstKnown && !n.skips() {
-			continue
-		}
-		exists, err := objects.Exists(ctx, q.objects, q.noteName(n))
-		if err != nil {
-			return nil, err
-		}
-		isFirstKnown = isFirstKnown || exists && q.counts(n)
-		if !exists {
-			notes = slices.DeleteFunc(notes, func(other Note) bool { return other == n })
-		}
-	}
-	return notes, nil
-}
-
 // restarts returns the offsets at which a writer begins a segment that follows no other one.
 func restarts(m Mark, notes Notes) []message.QueueOffset {
 	starts := []message.QueueOffset{m.Began, max(m.First, m.Began)}
 	for _, n := range notes {
 		switch {
-		case n.Kind == Wanted:
+		case n.Kind == Wanted, n.Kind == Refilled:
 			starts = append(starts, n.From, n.To)
 		case n.skips():
 			starts = append(starts, n.To)
@@ -120,18 +125,44 @@ func (q Queue) locateUnlisted(ctx context.Context, off message.QueueOffset, befo
 	if err != nil || s != nil && s.covers(off) {
 		return s, err
 	}
+	starts, err := q.readRestarts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if s, err = q.appendedUpTo(ctx, off, s, starts); s == nil || !s.covers(off) {
+		return nil, err
+	}
+	return s, nil
+}
+
+func (q Queue) readRestarts(ctx context.Context) ([]message.QueueOffset, error) {
 	mark, _, err := q.mark(ctx)
 	if err != nil && !IsDamage(err) {
 		return nil, err
 	}
 	notes, err := q.notes(ctx)
+	return restarts(mark, notes), err
+}
+
+// endOfHole returns the start of the first segment after the missing offset from. No listed one starts before listed.
+func (q Queue) endOfHole(ctx context.Context, from, listed message.QueueOffset) (message.QueueOffset, error) {
+	if !objects.MayListLate(q.objects) {
+		return listed, nil
+	}
+	starts, err := q.readRestarts(ctx)
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
-	if s, err = q.appendedUpTo(ctx, off, s, restarts(mark, notes)); s == nil || !s.covers(off) {
-		return nil, err
+	base.SortFunc(starts, cmp.Compare[message.QueueOffset])
+	for _, start := range slices.Compact(starts) {
+		if start <= from || start >= listed {
+			continue
+		}
+		if exists, err := objects.Exists(ctx, q.objects, q.folder+segmentName{start: start}.String()); exists || err != nil {
+			return start, err
+		}
 	}
-	return s, nil
+	return listed, nil
 }
 
 // withUnlistedQueues adds the queues with a begin note that follow a listed one, or begin at the id 0.

@@ -12,24 +12,26 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 )
 
-// Corrected returns a store whose listings show the changes that were made through it, however late
-// those of store are.
+// rememberFor is how long Corrected remembers a change.
+const rememberFor = time.Minute
+
+// Corrected returns a store whose listings show the recent changes that were made through it. That saves requests and
+// leaves less garbage; nothing would be lost without it.
 //
-// It remembers its changes for MaxLag. Where a listing contradicts one, it asks for the object by name,
-// because another process may have changed it since. A store that lists at once gets no read for that.
-// A listing that turns out wrong shows how late the store is; see Lag.
+// Where a listing contradicts a change, it asks for the object by name, because another process may have changed it
+// since. A store that lists at once gets no read for that.
 func Corrected(store Store) Store {
 	return &corrected{Store: store, changes: make(map[string]map[string]change)}
 }
 
 type corrected struct {
 	Store
+	hints hintTable
 
 	mu sync.Mutex
 	// changes are by folder and base name. A subfolder has an entry for the last change below it.
 	changes  map[string]map[string]change
 	prunedAt time.Time
-	lag      time.Duration
 }
 
 // A change is a call of Create or Delete.
@@ -38,8 +40,6 @@ type change struct {
 	isDelete bool
 	failed   bool  // it may have taken effect all the same
 	size     int64 // of an object that it has created
-	// createdAt is when the last Create of the name, or below it, returned.
-	createdAt time.Time
 }
 
 func (c *corrected) Create(ctx context.Context, name string, data []byte) error {
@@ -73,22 +73,18 @@ func (c *corrected) remember(name string, made change) {
 		if c.changes[folder] == nil {
 			c.changes[folder] = make(map[string]change)
 		}
-		made.createdAt = made.at
-		if made.isDelete {
-			made.createdAt = c.changes[folder][part].createdAt
-		}
 		c.changes[folder][part] = made
 		name = folder
 	}
 }
 
 func (c *corrected) forgetOldLocked() {
-	if time.Since(c.prunedAt) < MaxLag/4 {
+	if time.Since(c.prunedAt) < rememberFor/4 {
 		return
 	}
 	c.prunedAt = time.Now()
 	for folder, changes := range c.changes {
-		maps.DeleteFunc(changes, func(_ string, made change) bool { return c.prunedAt.Sub(made.at) > MaxLag })
+		maps.DeleteFunc(changes, func(_ string, made change) bool { return c.prunedAt.Sub(made.at) > rememberFor })
 		if len(changes) == 0 {
 			delete(c.changes, folder)
 		}
@@ -107,14 +103,14 @@ func (c *corrected) changesAfter(folder, after string) map[string]change {
 
 func (c *corrected) List(ctx context.Context, folder, after string) iter.Seq2[Info, error] {
 	return func(yield func(Info, error) bool) {
-		changes, began := c.changesAfter(folder, after), time.Now()
+		changes := c.changesAfter(folder, after)
 		// offer yields an entry if it exists, and reports whether the listing goes on.
 		offer := func(info Info, isListed bool) bool {
 			made, isChanged := changes[info.Name]
 			if !isChanged {
 				return yield(info, nil)
 			}
-			exists, err := c.judge(ctx, folder+info.Name, made, isListed, began)
+			exists, err := c.judge(ctx, folder+info.Name, made, isListed)
 			if err != nil {
 				yield(Info{}, err)
 				return false
@@ -147,7 +143,7 @@ func (c *corrected) List(ctx context.Context, folder, after string) iter.Seq2[In
 }
 
 // judge reports whether a name exists that was changed before a listing began.
-func (c *corrected) judge(ctx context.Context, name string, made change, isListed bool, began time.Time) (bool, error) {
+func (c *corrected) judge(ctx context.Context, name string, made change, isListed bool) (bool, error) {
 	// A deletion below a folder does not say that the folder is gone.
 	isFolder := strings.HasSuffix(name, "/")
 	if isCertain := !made.failed && !(isFolder && made.isDelete); isCertain && isListed != made.isDelete {
@@ -159,26 +155,12 @@ func (c *corrected) judge(ctx context.Context, name string, made change, isListe
 		}
 		return false, nil
 	}
-	exists, err := Exists(ctx, c.Store, name)
-	if err == nil && exists != isListed && !made.failed {
-		c.noteLate(began.Sub(made.at))
-	}
-	return exists, err
+	return Exists(ctx, c.Store, name)
 }
 
-// noteLate is told that a listing has lacked a change of some age. The next may be later still, so the lag is twice that.
-func (c *corrected) noteLate(age time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.lag = min(max(c.lag, MinLag, 2*age), MaxLag)
-}
-
-func (c *corrected) Lateness(name string) Lateness {
-	l := LatenessOf(c.Store, name)
-	folder, part := splitName(name)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	l.Lag, l.CreatedAt = max(l.Lag, c.lag), c.changes[folder][part].createdAt
+func (c *corrected) Lateness() Lateness {
+	l := LatenessOf(c.Store)
+	l.uncorrected, l.hints = c.Store, &c.hints
 	return l
 }
 

@@ -33,7 +33,7 @@ func TestCorrectedListingsKeepThePromises(t *testing.T) {
 	objectstest.Run(t, func(*testing.T) objects.Store { return objects.Corrected(lateBucket(3 * time.Second)) })
 }
 
-func TestOwnChangesAreListedAtOnceAndOthersAfterSettle(t *testing.T) {
+func TestOwnChangesAreListedAtOnceAndForOthersAfterAwaitListed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, bucket := t.Context(), lateBucket(3*time.Second)
 		s := objects.Sub(objects.Corrected(bucket), "")
@@ -50,25 +50,21 @@ func TestOwnChangesAreListedAtOnceAndOthersAfterSettle(t *testing.T) {
 		}
 		wantWalk(t, bucket, "a/old")
 		wantWalk(t, s, "a/arrives", "a/b/new")
-		if lag := objects.Lag(objects.Sub(s, "a")); lag != objects.MinLag {
-			t.Errorf("the lag is %v", lag)
-		}
-		succeed(t, objects.Settle(ctx, s, "a/b/"))
+		succeed(t, objects.AwaitListed(ctx, objects.Sub(s, "a"), "b/new"))
 		wantWalk(t, bucket, "a/arrives", "a/b/new")
 	})
 }
 
-func TestLagFollowsABucketThatIsLaterThanUsual(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := objects.Corrected(lateBucket(20 * time.Second))
-		succeed(t, s.Create(t.Context(), "a", nil))
-		for began := time.Now(); time.Since(began) <= objects.Lag(s); time.Sleep(time.Second) {
-			wantWalk(t, s, "a")
-		}
-		if lag := objects.Lag(s); lag < 20*time.Second || lag > 40*time.Second {
-			t.Errorf("the lag is %v", lag)
-		}
-	})
+func TestAwaitListedOutlastsAnyLag(t *testing.T) {
+	for _, lag := range []time.Duration{30 * time.Second, 10 * time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			bucket := lateBucket(lag)
+			s := objects.Patient(objects.Corrected(bucket), time.Minute, nil)
+			succeed(t, s.Create(t.Context(), "a", nil))
+			succeed(t, objects.AwaitListed(t.Context(), s, "a"))
+			wantWalk(t, bucket, "a")
+		})
+	}
 }
 
 func TestBucketThatListsAtOnceCostsNothingMore(t *testing.T) {
@@ -80,8 +76,8 @@ func TestBucketThatListsAtOnceCostsNothingMore(t *testing.T) {
 		succeed(t, s.Delete(t.Context(), "a/1"))
 		wantWalk(t, s, "a/2")
 		succeed(t, objects.AwaitListed(t.Context(), s, "a/2"))
-		if n := bucket.Counts(); n.Reads > 0 || objects.Lag(s) != 0 || time.Since(began) != 0 {
-			t.Errorf("%+v and a lag of %v, after %v", n, objects.Lag(s), time.Since(began))
+		if n := bucket.Counts(); n.Reads > 0 || time.Since(began) != 0 {
+			t.Errorf("%+v after %v", n, time.Since(began))
 		}
 	})
 }

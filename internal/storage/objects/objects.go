@@ -37,7 +37,7 @@ type Store interface {
 	// List yields the objects directly in a folder, in the order of their names' bytes, beginning
 	// after the base name after. folder is "" or ends with "/"; a missing one is empty. Subfolders
 	// are yielded with a final "/". The sequence ends after an error. A bucket's listing may
-	// lack the changes of the last seconds; see Lateness.
+	// lack recent changes; see MayListLate.
 	List(ctx context.Context, folder, after string) iter.Seq2[Info, error]
 	// Delete removes an object, durably. A missing one is no error.
 	Delete(ctx context.Context, name string) error

@@ -33,18 +33,23 @@ func (u Unavailable) Unwrap() error { return u.Err }
 // after it has given up, until a call gets through again.
 // waiting is called before each repetition, perhaps concurrently.
 func Patient(store Store, patience time.Duration, waiting func(cause error, left time.Duration)) Store {
-	return &patient{Store: store, patience: patience, waiting: waiting}
+	return &patient{store, &waiter{patience: patience, waiting: waiting}}
 }
 
 type patient struct {
 	Store
+	*waiter
+}
+
+// A waiter repeats the calls to one endpoint.
+type waiter struct {
 	patience time.Duration
 	waiting  func(error, time.Duration)
 
 	reached, gaveUp atomic.Bool
 }
 
-func (p *patient) repeat(ctx context.Context, call func() error) error {
+func (p *waiter) repeat(ctx context.Context, call func() error) error {
 	began := time.Now()
 	for delay := firstPatientDelay; ; delay = min(2*delay, lastPatientDelay) {
 		err := call()
@@ -90,7 +95,9 @@ func (p *patient) Recall(folder, after string, n int) []string {
 	return Recall(p.Store, folder, after, n)
 }
 
-func (p *patient) Lateness(name string) Lateness { return LatenessOf(p.Store, name) }
+func (p *patient) Lateness() Lateness {
+	return LatenessOf(p.Store).through(func(plain Store) Store { return &patient{plain, p.waiter} })
+}
 
 func (p *patient) Versioned(ctx context.Context) (bool, error) { return Versioned(ctx, p.Store) }
 

@@ -35,7 +35,9 @@ func (s sub) Recall(folder, after string, n int) []string {
 	return Recall(s.store, s.folder+folder, after, n)
 }
 
-func (s sub) Lateness(name string) Lateness { return LatenessOf(s.store, s.folder+name) }
+func (s sub) Lateness() Lateness {
+	return LatenessOf(s.store).through(func(plain Store) Store { return sub{plain, s.folder} })
+}
 
 func (s sub) Versioned(ctx context.Context) (bool, error) { return Versioned(ctx, s.store) }
 

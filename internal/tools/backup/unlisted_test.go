@@ -10,6 +10,32 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
+func TestPruningHidesNoRestorePointHoweverLateTheListings(t *testing.T) {
+	for _, lag := range []time.Duration{30 * time.Second, 10 * time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			disk, s, late := memfs.NewCrashable(1), newSource(t), time.Duration(0)
+			// The restore points after the first are listed late, and the deletions at once.
+			bucket := objectstest.Late(objects.Dir(disk, "/backup"), func(string) time.Duration { return late })
+			writer, reader := targetOn(t, disk, disk), targetOn(t, disk, disk)
+			writer.objects, reader.objects = objects.Corrected(bucket), objects.Corrected(bucket)
+			for range 4 {
+				s.put("T", 12)
+				must(t, s.Sync(t.Context()))
+				_, err := writer.Take(t.Context(), "/store", s.options())
+				must(t, err)
+				late = lag
+			}
+			late = 0
+			_, err := writer.keepNewest(1)
+			must(t, err)
+			if from, to, err := reader.bounds(t.Context()); err != nil || from != 4 || to != 4 {
+				t.Fatalf("the restore points are from %d to %d, %v", from, to, err)
+			}
+			reader.wantValid()
+		})
+	}
+}
+
 // Each command is a process of its own, and begins before listings show what the last one has done.
 func TestCommandsFollowEachOtherWithinTheLagOfListings(t *testing.T) {
 	for name, lag := range map[string]func(string) time.Duration{"even": objectstest.Evenly(3 * time.Second), "uneven": objectstest.Unevenly(3 * time.Second)} {

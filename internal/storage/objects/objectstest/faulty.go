@@ -233,7 +233,7 @@ func (f *Faulty) Recall(folder, after string, n int) []string {
 }
 
 // Lateness implements objects.LatenessTeller. It is no request either.
-func (f *Faulty) Lateness(name string) objects.Lateness { return objects.LatenessOf(f.store, name) }
+func (f *Faulty) Lateness() objects.Lateness { return objects.LatenessOf(f.store) }
 
 // Delete implements objects.Store.
 func (f *Faulty) Delete(ctx context.Context, name string) error {

@@ -28,15 +28,6 @@ func (b *bucket) List(ctx context.Context, folder, after string) iter.Seq2[objec
 	}
 }
 
-// Lateness implements objects.LatenessTeller. Most listings of a vendor that lists late may be on time, so
-// objects.Corrected could not be relied on to notice it.
-func (b *bucket) Lateness(string) (l objects.Lateness) {
-	if v := b.vendor.Load(); v != nil && v.listsLate {
-		l.Lag = objects.MinLag
-	}
-	return l
-}
-
 // list yields the entries below prefix in order. Amazon sorts a folder with its final "/". Servers
 // that keep directories sort it without, so that "a/" comes before "a-b", which may be on the next
 // page. An entry is therefore yielded only when no later page can precede it in either order.

@@ -17,8 +17,6 @@ type vendor struct {
 	mark, server string
 	// virtual says that the vendor refuses a bucket's name in the path.
 	virtual bool
-	// listsLate says that the vendor does not promise that a listing shows the latest changes.
-	listsLate bool
 	// conditions are tried in their order, and before the standard one.
 	conditions []*condition
 }
@@ -56,7 +54,7 @@ var (
 			conditions: []*condition{forbidOverwrite("x-oss")},
 		},
 		{
-			name: "cos", title: "Tencent COS", mark: "X-Cos-Request-Id", server: "tencent-cos", virtual: true, listsLate: true,
+			name: "cos", title: "Tencent COS", mark: "X-Cos-Request-Id", server: "tencent-cos", virtual: true,
 			hosts:      regexp.MustCompile(`\.(myqcloud\.com|tencentcos\.cn)$`),
 			region:     regexp.MustCompile(`(?:^|\.)cos(?:-internal)?\.([a-z]{2}-[a-z0-9-]+)\.`),
 			conditions: []*condition{forbidOverwrite("x-cos")},

@@ -63,7 +63,7 @@ func Run(ctx context.Context, s place.Scratch, timeout time.Duration, report fun
 		_ = step(ctx, "overwrite", "an object cannot be overwritten", overwrite)
 		_ = step(ctx, "race", "of simultaneous writers of one name, one wins", race)
 		_ = step(ctx, "range", "a part of an object can be read", readRanges)
-		l := lister{patience: min(timeout*2/3, objects.MaxLag)}
+		l := lister{patience: min(timeout*2/3, time.Minute)}
 		_ = step(ctx, "list", "listings are complete and in order", l.list)
 		_ = step(ctx, "delete", "deleted objects are gone", l.remove)
 	}
@@ -211,7 +211,7 @@ func (l lister) await(ctx context.Context, check func() error) error {
 		case !isWrong:
 			return err
 		case time.Since(began) >= l.patience || !base.Sleep(ctx, interval):
-			return fmt.Errorf("%w, also after %v; a listing must show every change within %v", err, time.Since(began).Round(interval), objects.MaxLag)
+			return fmt.Errorf("%w, also after %v; compaction, erasing and pruning wait until listings show a change", err, time.Since(began).Round(interval))
 		}
 	}
 }
