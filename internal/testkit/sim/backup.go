@@ -28,9 +28,17 @@ import (
 const toolMemory = 256 << 20
 
 // openBackup opens the back-up in a directory of the share.
-func (g *group) openBackup(dir string) *backup.Backup {
+func (g *group) openBackup(dir string) *backup.Backup { return backup.New(g.location(dir), toolMemory) }
+
+// location opens a directory of the share for a tool.
+func (g *group) location(dir string) objects.Store {
+	if w, ok := g.world.(VirtualWorld); ok {
+		if bucket := w.Bucket(dir); bucket != nil {
+			return objects.Corrected(bucket)
+		}
+	}
 	fsys, _ := g.world.Share()
-	return backup.New(objects.Dir(fsys, dir), toolMemory)
+	return objects.Dir(fsys, dir)
 }
 
 // sharedArchive returns nil for an archive in the store's directory.
@@ -38,8 +46,7 @@ func (g *group) sharedArchive() objects.Store {
 	if !g.plan.has(Archive) {
 		return nil
 	}
-	fsys, _ := g.world.Share()
-	return objects.Dir(fsys, g.shared("archive"))
+	return g.location(g.shared("archive"))
 }
 
 // awaitBackup waits until the continuous back-up has a copy of what the master has now, and

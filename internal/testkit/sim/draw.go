@@ -91,32 +91,33 @@ func Draw(seed uint64, known []Known) *Plan {
 		p.drawLong(r)
 	}
 	if seed > regularSeeds {
-		p.drawShortages(rand.New(rand.NewPCG(seed, 1)))
+		p.drawBeside(rand.New(rand.NewPCG(seed, 1)), faultNamed("descriptors-short"), 6)
+		p.drawBeside(rand.New(rand.NewPCG(seed, 2)), faultNamed("listings-late"), 5)
 	}
 	return p
 }
 
-// regularSeeds are run before each push, beside a scenario for what drawShortages adds to the others.
+// regularSeeds are run before each push, beside scenarios for what drawBeside adds to the others.
 const regularSeeds = 80
 
-// drawShortages gives one plan in six a lack of descriptors during about half of its rounds. It has
-// random numbers of its own, so the other steps of a seed do not depend on it.
-func (p *Plan) drawShortages(r *rand.Rand) {
-	if r.IntN(6) > 0 {
+// drawBeside gives an outage to one in so many of the plans that allow it, during about half of their rounds.
+// It has random numbers of its own, so the other steps of a seed do not depend on it.
+func (p *Plan) drawBeside(r *rand.Rand, f fault, oneIn int) {
+	if r.IntN(oneIn) > 0 || !p.allows(f) {
 		return
 	}
-	steps, isShort := p.Steps, false
+	steps, hasBegun := p.Steps, false
 	p.Steps = nil
 	for _, s := range steps {
 		if s.Fault == "heal" || faultNamed(s.Fault).class == episode { // these end all outages
-			isShort = false
-		} else if !isShort && r.IntN(2) == 0 {
-			isShort = true
-			p.addStep(r, faultNamed("descriptors-short"), "")
+			hasBegun = false
+		} else if !hasBegun && r.IntN(2) == 0 {
+			hasBegun = true
+			p.addStep(r, f, "")
 		}
 		p.Steps = append(p.Steps, s)
 	}
-	if isShort {
+	if hasBegun {
 		p.addStep(r, faultNamed("heal"), "")
 	}
 }

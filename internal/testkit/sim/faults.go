@@ -85,12 +85,13 @@ var faults = []fault{
 	{name: "disk-full", class: outage, weight: 2, targets: anyStore, cause: fill(100)},
 	{name: "disk-nearly-full", class: outage, weight: 1, targets: anyStore, cause: fill(93)}, // a broker refuses sends above 90 %
 	{name: "disk-slow", class: outage, weight: 2, targets: anyStore, cause: (*nemesis).slowDisk, virtual: true},
-	{name: "descriptors-short", class: outage, targets: anyStore, cause: (*nemesis).refuseOpens, virtual: true}, // see drawShortages
+	{name: "descriptors-short", class: outage, targets: anyStore, cause: (*nemesis).refuseOpens, virtual: true}, // see drawBeside
 	{name: "clock-wrong", class: outage, weight: 2, targets: anyServer, cause: (*nemesis).wrongClock, virtual: true},
 	{name: "clock-far-wrong", class: outage, weight: 1, targets: anyBroker, cause: (*nemesis).farWrongClock, virtual: true, needs: with(ByAge)},
 	{name: "location-slow", class: outage, weight: 1, cause: impair(ShareSlow), virtual: true, needs: aShare},
 	{name: "location-full", class: outage, weight: 1, cause: impair(ShareFull), virtual: true, needs: aShare},
 	{name: "location-away", class: outage, weight: 1, cause: impair(ShareAway), virtual: true, needs: aShare},
+	{name: "listings-late", class: outage, cause: (*nemesis).delayListings, virtual: true, needs: aShare}, // see drawBeside
 	{name: "object-lost", class: outage, weight: 1, cause: (*nemesis).loseObject, virtual: true, needs: with(Archive)},
 
 	{name: "heal", class: event, cause: (*nemesis).heal},

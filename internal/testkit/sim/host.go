@@ -38,7 +38,8 @@ const (
 	disk
 	clock
 	share
-	hearing // of the controllers' responses
+	hearing  // of the controllers' responses
+	listings // of the buckets, which all hosts have in common
 	resources
 )
 

@@ -37,6 +37,24 @@ func impair(how Impairment) func(*nemesis, *host) {
 	}
 }
 
+// usualListingLag is how late a bucket lists at most without an outage. Episodes meet only that.
+const usualListingLag = 8 * time.Second
+
+// hasBucket reports whether archive and back-up are in buckets, which they are for a whole run.
+func (p *Plan) hasBucket() bool {
+	return slices.ContainsFunc(p.Steps, func(s Step) bool { return s.Fault == "listings-late" })
+}
+
+// delayListings makes the buckets list much later than they have so far.
+func (n *nemesis) delayListings(*host) {
+	w, most := n.world.(VirtualWorld), pick(n.random, 30*time.Second, 10*time.Minute)
+	n.impair(n.master, listings, func() func() {
+		n.count(nil, "by up to", most)
+		w.SetListingLag(most)
+		return func() { w.SetListingLag(usualListingLag) }
+	})
+}
+
 func archiveOfBroker(g *group) []string {
 	return []string{filepath.Join(g.shared("archive"), objects.Escape(g.name))}
 }

@@ -132,7 +132,7 @@ func (n *nemesis) endOutages() {
 	}
 }
 
-var resourceNames = [resources]string{"process", "links", "bandwidth", "disk", "clock", "share", "hearing"}
+var resourceNames = [resources]string{"process", "links", "bandwidth", "disk", "clock", "share", "hearing", "listings"}
 
 // heal lets the outages last a little, and ends them. Most of the time the next ones then hit a
 // cluster that is still recovering.

@@ -37,8 +37,8 @@ func TestSeedsDrawEverything(t *testing.T) {
 			t.Errorf("no seed has the fault %s", f.name)
 		}
 	}
-	if !drawn["descriptors-short"] {
-		t.Error("no seed has a lack of descriptors")
+	if !drawn["descriptors-short"] || !drawn["listings-late"] {
+		t.Error("no seed has a lack of descriptors, or none has late listings")
 	}
 	for _, w := range workloads {
 		if !drawn[w.name] {

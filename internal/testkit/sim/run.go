@@ -105,6 +105,9 @@ func Run(w World, p *Plan, o Options) (outcome Outcome) {
 			g.operator.close()
 		}
 	}()
+	if virtual, ok := w.(VirtualWorld); ok && p.hasBucket() {
+		virtual.SetListingLag(usualListingLag)
+	}
 	for _, h := range c.hosts() {
 		h.start()
 	}

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vnet"
 )
@@ -58,6 +59,11 @@ type VirtualWorld interface {
 	World
 	// PassTime sets all wall clocks forward, those of the clients too.
 	PassTime(time.Duration)
+	// SetListingLag makes each directory of the share a bucket for the servers that start later. Its listings show each
+	// change after a random time up to most, and the changes so far within that time.
+	SetListingLag(most time.Duration)
+	// Bucket returns such a bucket for a tool, or nil before SetListingLag.
+	Bucket(dir string) objects.Store
 }
 
 // A VirtualMachine is a machine of a VirtualWorld.

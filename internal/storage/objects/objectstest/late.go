@@ -17,7 +17,7 @@ import (
 // Late returns a store whose listings show each change of a name only after lag(name). Reads are not late.
 // It stands for the server, so each process wraps it in objects.Corrected of its own.
 func Late(store objects.Store, lag func(name string) time.Duration) objects.Store {
-	return &late{Store: store, lag: lag, calls: make(base.Semaphore, 1)}
+	return NewListings(lag).Of(store)
 }
 
 // Evenly is the lag of a store that shows all changes after d, and so in their order.
@@ -37,12 +37,42 @@ func Unevenly(d time.Duration) func(string) time.Duration {
 	}
 }
 
-type late struct {
-	objects.Store
+// Listings are the late listings of one bucket.
+type Listings struct {
 	lag func(string) time.Duration
 
-	calls    base.Semaphore // guards unlisted, and is held across the calls of Store
+	mu       sync.Mutex
 	unlisted []unlistedChange
+}
+
+// NewListings returns listings that show each change of a name only after lag(name).
+func NewListings(lag func(name string) time.Duration) *Listings { return &Listings{lag: lag} }
+
+// Of returns the bucket as one client reaches it. The stores of all clients must have the same objects.
+func (l *Listings) Of(store objects.Store) objects.Store { return &late{store, l} }
+
+// CatchUp shows all changes so far within d.
+func (l *Listings) CatchUp(d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i, c := range l.unlisted {
+		if time.Until(c.until) > d {
+			l.unlisted[i].until = time.Now().Add(d)
+		}
+	}
+}
+
+// pending returns the changes that listings do not show yet.
+func (l *Listings) pending() []unlistedChange {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.unlisted = slices.DeleteFunc(l.unlisted, func(c unlistedChange) bool { return !time.Now().Before(c.until) })
+	return slices.Clone(l.unlisted)
+}
+
+type late struct {
+	objects.Store
+	*Listings
 }
 
 // An unlistedChange has what listings show of a name until some time. The oldest one of a name counts.
@@ -62,22 +92,19 @@ func (l *late) Delete(ctx context.Context, name string) error {
 }
 
 func (l *late) change(ctx context.Context, name string, call func() error) error {
-	l.calls.Acquire(nil)
-	defer l.calls.Release()
 	before, err := l.Store.Read(ctx, name, 0, -1)
 	if err != nil && !errors.Is(err, objects.ErrNotFound) {
 		return err
 	}
+	l.mu.Lock()
 	l.unlisted = append(l.unlisted, unlistedChange{name, time.Now().Add(l.lag(name)), err == nil, int64(len(before))})
+	l.mu.Unlock()
 	return call()
 }
 
 func (l *late) List(ctx context.Context, folder, after string) iter.Seq2[objects.Info, error] {
 	return func(yield func(objects.Info, error) bool) {
-		l.calls.Acquire(nil)
-		l.unlisted = slices.DeleteFunc(l.unlisted, func(c unlistedChange) bool { return !time.Now().Before(c.until) })
 		sizes, err := l.shown(ctx, folder)
-		l.calls.Release()
 		if err != nil {
 			yield(objects.Info{}, err)
 			return
@@ -99,7 +126,7 @@ func (l *late) shown(ctx context.Context, folder string) (map[string]int64, erro
 		}
 		sizes[info.Name] = info.Size
 	}
-	for _, c := range slices.Backward(l.unlisted) {
+	for _, c := range slices.Backward(l.pending()) {
 		rest, isBelow := strings.CutPrefix(c.name, folder)
 		switch sub, _, isDeeper := strings.Cut(rest, "/"); {
 		case !isBelow:
@@ -111,7 +138,7 @@ func (l *late) shown(ctx context.Context, folder string) (map[string]int64, erro
 			delete(sizes, rest)
 		}
 	}
-	for sub := range changedFolders {
+	for _, sub := range base.SortedKeys(changedFolders) {
 		below, err := l.shown(ctx, folder+sub)
 		if err != nil {
 			return nil, err

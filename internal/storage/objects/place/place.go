@@ -19,11 +19,22 @@ import (
 // scheme matches the beginning of a URL, also with too few slashes, but not a Windows drive.
 var scheme = regexp.MustCompile(`^(?i)(s3|file):|^([a-z][a-z0-9+.-]+):/`)
 
+// A BucketFS is a file system whose directories may stand for buckets, as in the simulator.
+type BucketFS interface {
+	// Bucket returns nil for a plain directory.
+	Bucket(dir string) objects.Store
+}
+
 // Open returns the store at a location: a path, file:///PATH, or s3://BUCKET/PREFIX?PARAMETERS.
 // It neither touches the directory nor makes a request, so it fails only for a wrong location.
 // The error does not repeat a URL, in which a user may have put a secret.
 func Open(fsys vfs.FS, network vnet.Network, location string) (objects.Store, error) {
 	if dir, ok := Directory(location); ok {
+		if b, ok := fsys.(BucketFS); ok {
+			if bucket := b.Bucket(dir); bucket != nil {
+				return objects.Corrected(bucket), nil
+			}
+		}
 		return objects.Dir(fsys, dir), nil
 	}
 	switch name := schemeOf(location); name {

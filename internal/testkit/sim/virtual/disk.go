@@ -110,10 +110,13 @@ func (m *machine) mounts() vfs.FS {
 		fsys.Inject(faultfs.Rule{Ops: faultfs.OpOpening, Match: m.refusesOpen, Err: faultfs.ErrNoDescriptor})
 		fsys.Inject(faultfs.Rule{Ops: faultfs.OpMutating, Match: m.isTrapped, Hook: m.countWrite})
 	}
-	return mounts{own, share}
+	return mounts{own, share, m.world}
 }
 
-type mounts struct{ own, share vfs.FS }
+type mounts struct {
+	own, share vfs.FS
+	world      *World
+}
 
 func (m mounts) of(name string) vfs.FS {
 	if strings.HasPrefix(name, shareDir) {

@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/testkit/sim"
 	"github.com/gantrymq/gantry/internal/testkit/sim/seeded"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -37,6 +38,9 @@ type World struct {
 	processes seeded.Process
 	passed    time.Duration
 	trace     uint64
+
+	listings   map[string]*objectstest.Listings // by directory; nil while the share has no buckets
+	listingLag time.Duration
 }
 
 var _ sim.VirtualWorld = (*World)(nil)
