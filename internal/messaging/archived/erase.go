@@ -113,7 +113,8 @@ func (q *queue) isErasable(n archive.Note) bool {
 // before mayErase allows it, and a later pass tries again. The caller holds q.work, and has checked the queue.
 func (q *queue) erase(ctx context.Context) error {
 	state := q.view.Load().state
-	var due archive.Note
+	var due, cause archive.Note // cause is the note as causeIn has it, which may be an old generation
+	causeIn := q.archive
 	for _, n := range state.Notes.Of(archive.Purged, archive.Expired) {
 		// A note from far in the future shows that the ledger was lost, and the running time with it. Its time for an undo
 		// begins again, or its segments would stay for too long.
@@ -126,13 +127,13 @@ func (q *queue) erase(ctx context.Context) error {
 			return q.deleteNotes(ctx, archive.Notes{n})
 		}
 		if n.To > due.To && q.isErasable(n) {
-			due = n
+			due, cause = n, n
 		}
 	}
 	for _, old := range q.oldEndingNotes(q.isErasable) {
 		for _, n := range old.notes {
 			if to := min(n.To, state.Began); to > max(due.To, state.Kept) {
-				due = archive.Note{To: to}
+				due, cause, causeIn = archive.Note{To: to}, n, old.queue
 			}
 		}
 	}
@@ -144,6 +145,13 @@ func (q *queue) erase(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+	// A late listing may have an expiry that was taken back. Its time for an undo says nothing about a later expiry.
+	if cause.Kind == archive.Expired && objects.MayListLate(q.s.env.Objects) {
+		if exists, err := causeIn.HasNote(ctx, cause); !exists {
+			q.mustReread.Store(true)
+			return err
+		}
+	}
 	mark := q.s.signed(archive.Mark{First: due.To, Began: state.Began, Last: due.Seal})
 	if err := q.setMark(ctx, mark); err != nil {
 		return err

@@ -237,3 +237,31 @@ func TestCopyErasesNothingOfItsOriginalHoweverLateTheListings(t *testing.T) {
 		}
 	})
 }
+
+// The index and a late listing still name an expiry that was taken back, and its time for an undo is over.
+func TestExpiryThatWasTakenBackErasesNothing(t *testing.T) {
+	withSuddenLag(t, "+reserve.time=8760", []string{"no name", "expired_"}, func(r *rig, beLate func()) {
+		expireAllBut := func(hours int) {
+			r.update("T", fmt.Sprint("+reserve.time=", hours))
+			r.pass(5 * time.Second)
+		}
+		r.set("archiveUndoTime", "10")
+		r.archiveNumbers(0, 10)
+		r.pass(50 * time.Minute)
+		r.archiveNumbers(10, 20)
+		r.pass(40 * time.Minute)
+		expireAllBut(1)
+		r.want(numbers(10, 20))
+		r.pass(70 * time.Minute)
+		beLate()
+		expireAllBut(8760)
+		r.want(numbers(0, 20))
+		expireAllBut(1)
+		r.want()
+		r.restart()
+		r.set("archiveUndoTime", "1")
+		r.pass(time.Minute)
+		expireAllBut(8760)
+		r.want(numbers(0, 20))
+	})
+}

@@ -121,8 +121,8 @@ func (q Queue) noteIndex() objects.Index {
 
 // notes returns the notes of all writers.
 //
-// A queue may have thousands of expiries, and the highest one that counts covers the others. So a bucket is asked only
-// for that one by name, and lower ones may have been taken back.
+// A queue may have thousands of expiries, and the highest one that counts covers the others. So of the listed ones a
+// bucket is asked only for that one by name, and lower ones may just have been taken back; see HasNote.
 func (q Queue) notes(ctx context.Context) (all Notes, _ error) {
 	onlyMovesFirst := func(n Note) bool { return n.Kind == Expired && !n.skips() && q.counts(n) }
 	names, err := q.noteIndex().List(ctx, func(name string) bool {
@@ -140,7 +140,7 @@ func (q Queue) notes(ctx context.Context) (all Notes, _ error) {
 	expiries := slices.DeleteFunc(slices.Clone(all), func(n Note) bool { return !onlyMovesFirst(n) })
 	base.SortStableFunc(expiries, func(a, b Note) int { return cmp.Compare(b.To, a.To) })
 	for _, n := range expiries {
-		if exists, err := objects.Exists(ctx, q.objects, q.noteName(n)); exists || err != nil {
+		if exists, err := q.HasNote(ctx, n); exists || err != nil {
 			return all, err
 		}
 		all = slices.DeleteFunc(all, func(other Note) bool { return other == n })
@@ -175,6 +175,11 @@ func (q Queue) counts(n Note) bool {
 }
 
 func (q Queue) noteName(n Note) string { return q.folder + noteFolder + n.name() }
+
+// HasNote asks for a note by its name.
+func (q Queue) HasNote(ctx context.Context, n Note) (bool, error) {
+	return objects.Exists(ctx, q.objects, q.noteName(n))
+}
 
 // AddNote creates a note.
 func (q Queue) AddNote(ctx context.Context, n Note) error {

@@ -36,6 +36,10 @@ const (
 	pendingVersions = 3
 	// So many versions stay before the highest listed one, for a server that lists less than another did.
 	spareVersions = 2
+	// Shrink writes a version only if that drops so many names.
+	namesWorthDropping = 8
+	// So many names are asked for side by side. A table may have thousands whose objects are deleted.
+	namesAtOnce   = 32
 	tableAttempts = 3
 	maxHints      = 1 << 16
 )
@@ -56,6 +60,12 @@ func (t table) checksum() uint32 {
 	return crc32.Checksum(text, crc32.MakeTable(crc32.Castagnoli))
 }
 
+// isPending reports whether the next version has to keep a name although its object is absent.
+func (t table) isPending(name string) bool {
+	added := t.Names[name]
+	return added > 0 && t.number+1 < added+pendingVersions
+}
+
 func (x Index) tableName(number int64) string {
 	return fmt.Sprintf("%s%s%019d", x.Folder, tablePrefix, number)
 }
@@ -73,8 +83,8 @@ type folderState struct {
 	versions []int64 // the listed ones, ascending
 }
 
-// List returns the names of the folder's objects in their order. It asks for each by name, unless mayBeAbsent is true
-// for it. Those are also returned if they are deleted, or not created yet. mayBeAbsent may be nil.
+// List returns the names of the folder's objects in their order. It asks for each by name, except for a listed one for
+// which mayBeAbsent is true. That may just have been deleted. mayBeAbsent may be nil.
 func (x Index) List(ctx context.Context, mayBeAbsent func(name string) bool) ([]string, error) {
 	if !MayListLate(x.Store) {
 		s, err := x.listing(ctx)
@@ -85,32 +95,59 @@ func (x Index) List(ctx context.Context, mayBeAbsent func(name string) bool) ([]
 		if err != nil {
 			return nil, err
 		}
-		// A writer replaces an object by creating the new one and then deleting the old one. If the new one were asked
-		// for first, both could be missed.
+		all := maps.Clone(s.listed)
 		for name := range s.Names {
-			s.listed[name] = true
+			all[name] = true
 		}
-		all := base.SortedKeys(s.listed)
-		base.SortStableFunc(all, func(a, b string) int { return cmp.Compare(s.Names[a], s.Names[b]) })
-		for _, name := range all {
-			if mayBeAbsent != nil && mayBeAbsent(name) {
-				continue
-			}
-			if exists, err := Exists(ctx, x.Store, x.Folder+name); err != nil {
-				return nil, err
-			} else if !exists {
-				delete(s.listed, name)
-			}
+		absent, err := x.absent(ctx, s.table, slices.DeleteFunc(base.SortedKeys(all), func(name string) bool {
+			return s.listed[name] && mayBeAbsent != nil && mayBeAbsent(name)
+		}))
+		if err != nil {
+			return nil, err
 		}
-		if len(s.listed) < len(all) { // the replacement may be in a later version
+		for _, name := range absent {
+			delete(all, name)
+		}
+		if len(absent) > 0 { // the replacement may be in a later version
 			if now, _, err := x.lastFrom(ctx, s.number); err != nil {
 				return nil, err
 			} else if now.number != s.number || len(now.Names) != len(s.Names) {
 				continue
 			}
 		}
-		return base.SortedKeys(s.listed), nil
+		return base.SortedKeys(all), nil
 	}
+}
+
+// absent returns the names that have no object.
+//
+// A writer replaces an object by creating the new one and then deleting the old one. If the new one were asked for
+// first, both could be missed. So the pending names come last, in the order in which they were added. The writer of
+// any other name adds a version after it has created the object.
+func (x Index) absent(ctx context.Context, t table, names []string) (absent []string, _ error) {
+	base.SortStableFunc(names, func(a, b string) int { return cmp.Compare(t.Names[a], t.Names[b]) })
+	settled := len(names)
+	if i := slices.IndexFunc(names, t.isPending); i >= 0 {
+		settled = i
+	}
+	exists := make([]bool, len(names))
+	ask := func(_, i int) (err error) {
+		exists[i], err = Exists(ctx, x.Store, x.Folder+names[i])
+		return err
+	}
+	err := base.Parallel(ctx, namesAtOnce, settled, ask)
+	for i := settled; i < len(names) && err == nil; i++ {
+		err = ask(0, i)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for i, name := range names {
+		if !exists[i] {
+			absent = append(absent, name)
+		}
+	}
+	return absent, nil
 }
 
 // Create is that of Store for a name within the folder.
@@ -125,7 +162,7 @@ func (x Index) Create(ctx context.Context, name string, data []byte) error {
 		}
 		// A writer that has slept may have taken the number of a deleted version. Or another writer may have found the
 		// object absent, and be about to drop its name. In both cases the name is added again.
-		if added := s.Names[name]; isCreated && added > 0 && s.number+1 < added+pendingVersions {
+		if isCreated && s.isPending(name) {
 			x.deleteOldVersions(ctx, s.versions)
 			return nil
 		}
@@ -142,21 +179,51 @@ func (x Index) Create(ctx context.Context, name string, data []byte) error {
 	}
 }
 
-// add writes the version after s, with one more name and without those of objects that are gone.
+// Shrink drops the names of deleted objects, if there are many. Until the next Create, each would otherwise cost every
+// reader a request.
+func (x Index) Shrink(ctx context.Context) error {
+	if !MayListLate(x.Store) {
+		return nil
+	}
+	s, err := x.read(ctx)
+	if err != nil {
+		return err
+	}
+	next, err := x.successor(ctx, s)
+	if err != nil || len(s.Names)-len(next.Names) < namesWorthDropping || len(next.Names) == 0 {
+		return err
+	}
+	if err := x.write(ctx, next); !errors.Is(err, ErrExists) { // another writer has dropped them
+		return err
+	}
+	return nil
+}
+
+// add writes the version after s, with one more name.
 func (x Index) add(ctx context.Context, s folderState, name string) error {
+	next, err := x.successor(ctx, s)
+	if err != nil {
+		return err
+	}
+	next.Names[name] = next.number
+	return x.write(ctx, next)
+}
+
+// successor returns the version after s, without the names of objects that are gone.
+func (x Index) successor(ctx context.Context, s folderState) (table, error) {
 	next := table{number: s.number + 1, Names: map[string]int64{}}
 	maps.Copy(next.Names, s.Names)
-	next.Names[name] = next.number
-	for _, old := range base.SortedKeys(next.Names) {
-		if s.listed[old] || next.number < next.Names[old]+pendingVersions {
-			continue
-		}
-		if exists, err := Exists(ctx, x.Store, x.Folder+old); err != nil {
-			return err
-		} else if !exists {
-			delete(next.Names, old)
-		}
+	gone, err := x.absent(ctx, s.table, slices.DeleteFunc(base.SortedKeys(s.Names), func(name string) bool {
+		return s.listed[name] || s.isPending(name)
+	}))
+	for _, name := range gone {
+		delete(next.Names, name)
 	}
+	return next, err
+}
+
+// write creates a version. One without names would count as damaged.
+func (x Index) write(ctx context.Context, next table) error {
 	next.CRC = next.checksum()
 	data, _ := json.Marshal(next) // it has only numbers and text
 	return x.Store.Create(ctx, x.tableName(next.number), append(data, '\n'))

@@ -136,3 +136,48 @@ func TestIndexOfADirectoryHasNoTable(t *testing.T) {
 	wantIndex(t, x, "a")
 	wantWalk(t, x.Store, "f/a")
 }
+
+func TestIndexReturnsNoDeletedObjectThatOnlyItsTableHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, bucket := t.Context(), lateBucket(0)
+		x := indexOf(bucket)
+		succeed(t, errors.Join(x.Create(ctx, "a", nil), bucket.Delete(ctx, "f/a"), x.Create(ctx, "b", nil)))
+		if got, err := x.List(ctx, func(string) bool { return true }); err != nil || !slices.Equal(got, []string{"b"}) {
+			t.Errorf("the index has %q and %v", got, err)
+		}
+	})
+}
+
+// distant is a bucket whose reads take a second.
+type distant struct{ objects.Store }
+
+func (d distant) Read(ctx context.Context, name string, off, n int64) ([]byte, error) {
+	time.Sleep(time.Second)
+	return d.Store.Read(ctx, name, off, n)
+}
+
+func TestIndexStaysCheapAfterManyDeletions(t *testing.T) {
+	const deleted = 60
+	synctest.Test(t, func(t *testing.T) {
+		ctx, bucket := t.Context(), lateBucket(0)
+		x := indexOf(distant{bucket})
+		for i := range deleted {
+			succeed(t, x.Create(ctx, fmt.Sprint(i), nil))
+		}
+		succeed(t, x.Create(ctx, "kept", nil))
+		for i := range deleted {
+			succeed(t, bucket.Delete(ctx, fmt.Sprint("f/", i)))
+		}
+		began := time.Now()
+		wantIndex(t, x, "kept")
+		succeed(t, x.Shrink(ctx))
+		if took := time.Since(began); took > deleted/2*time.Second {
+			t.Errorf("reading and shrinking take %v", took)
+		}
+		before := bucket.Counts().Requests()
+		wantIndex(t, x, "kept")
+		if n := bucket.Counts().Requests() - before; n > 8 {
+			t.Errorf("a reader makes %d requests", n)
+		}
+	})
+}
