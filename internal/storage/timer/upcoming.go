@@ -3,6 +3,7 @@ package timer
 import (
 	"cmp"
 	"context"
+	"math"
 	"runtime"
 	"slices"
 
@@ -36,22 +37,36 @@ func (e *Engine) Upcoming(ctx context.Context, n int, match func(topic string) b
 	if e.schedule == nil { // loading takes long, and Run does it
 		return nil, e.env.Log.Bounds().QueueEnd == 0, nil
 	}
-	l := &lookout{e: e, s: e.schedule, n: n, match: match, hashes: make(map[int32]bool), cancelled: make(cancellations)}
-	l.turnEnd, l.deadline = turnBytes, e.env.Now()+upcomingTime
+	deadline := e.env.Now() + upcomingTime
+	l, err := e.lookOut(ctx, n, n, match, deadline)
+	list := l.result()
+	// The far timers that were read may have turned out to be cancelled. The others would then never
+	// be found, and a topic whose timers are all cancelled would seem to have some until they are due.
+	if len(list) < n && l.far > n && err == nil && !l.stopped {
+		l, err = e.lookOut(ctx, n, math.MaxInt, match, deadline)
+		list = l.result()
+	}
+	return list, !l.stopped && (l.near >= n || l.far <= l.maxFar && !l.leftOut), err
+}
+
+// lookOut walks the slots until it has n near timers. It reads at most maxFar far ones.
+func (e *Engine) lookOut(ctx context.Context, n, maxFar int, match func(topic string) bool, deadline int64) (_ *lookout, err error) {
+	l := &lookout{e: e, s: e.schedule, n: n, maxFar: maxFar, match: match, hashes: make(map[int32]bool), cancelled: make(cancellations)}
+	l.turnEnd, l.deadline = turnBytes, deadline
 	for hash, t := range l.s.wheel.topics {
 		if t.Pending > 0 && match(t.Topic) {
 			l.hashes[hash] = true
 		}
 	}
 	if len(l.hashes) == 0 {
-		return nil, true, nil
+		return l, nil
 	}
 	for _, slot := range l.slots() {
 		if err = l.walk(ctx, slot); err != nil || l.stopped || l.near >= n {
 			break
 		}
 	}
-	return l.result(), !l.stopped && (l.near >= n || l.far <= n && !l.leftOut), err
+	return l, err
 }
 
 // A lookout is a call of Upcoming in progress.
@@ -64,6 +79,7 @@ type lookout struct {
 	e      *Engine
 	s      *schedule
 	n      int
+	maxFar int
 	match  func(topic string) bool
 	hashes map[int32]bool // of the topics that match
 
@@ -128,7 +144,7 @@ func (l *lookout) examine(u Unit) error {
 	if !l.hashes[u.TopicHash] || u.Physical < l.s.wheel.copiedTo {
 		return nil
 	}
-	if u.rolls() && !u.Cancels() && l.far >= l.n {
+	if u.rolls() && !u.Cancels() && l.far >= l.maxFar {
 		l.far++
 		return nil
 	}

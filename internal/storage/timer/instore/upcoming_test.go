@@ -64,6 +64,20 @@ func TestUpcomingSaysThatFarTimersWereLeftUnread(t *testing.T) {
 	})
 }
 
+func TestUpcomingLooksBeyondCancelledFarTimers(t *testing.T) {
+	run(t, func(r *rig) {
+		r.opts.TimerMaxDelay = 30 * day
+		r.open()
+		d3, d4, d5 := r.send("d3", 3*day), r.send("d4", 4*day), r.send("d5", 5*day)
+		r.pass(2 * time.Second) // the cancellations are rolled in a later slot than their timers
+		r.cancel("d4", d4)
+		r.cancel("d5", d5)
+		r.wantUpcoming(2, "d3", true)
+		r.cancel("d3", d3)
+		r.wantUpcoming(2, "", true)
+	})
+}
+
 func TestUpcomingSaysThatATimerIsAboutToBeRolled(t *testing.T) {
 	run(t, func(r *rig) {
 		r.opts.TimerMaxDelay = 30 * day
