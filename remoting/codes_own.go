@@ -33,4 +33,8 @@ var ownRequestCodes = []CodeInfo{
 	{60600, "GANTRY_RETIRE_BROKER", false},
 	{60610, "GANTRY_SET_DRAIN", false},
 	{60611, "GANTRY_GET_DRAIN", false},
+	{60700, "GANTRY_RELEASE_POPS", false},
+	{60701, "GANTRY_GIVE_UP_TRANSACTIONS", false},
+	{60702, "GANTRY_LIST_SUBSCRIPTIONS", false},
+	{60703, "GANTRY_FORGET_SUBSCRIPTION", false},
 }

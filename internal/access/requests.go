@@ -196,6 +196,8 @@ var ownRules = map[ownreq.Trait]rule{
 	ownreq.SubConsumerGroup: group("consumerGroup", Sub),
 	ownreq.GetGroupIfNamed:  optional(Group, "group", Get),
 	ownreq.SubGroup:         group("group", Sub),
+	ownreq.SubOrGetGroup:    group("group", Sub|Get),
+	ownreq.UpdateGroup:      group("group", Update),
 	ownreq.GetMessage:       storedAt("offset", Get),
 }
 

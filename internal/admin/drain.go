@@ -45,7 +45,7 @@ func (d Drain) Obstacles() []DrainItem {
 
 // needsOperator reports whether waiting alone is unlikely to bring the drain any further.
 func (d Drain) needsOperator() bool {
-	return len(d.Unknown) == 0 && !slices.ContainsFunc(d.Items, func(i DrainItem) bool { return i.Blocks && i.Remedy.IsZero() })
+	return len(d.Unknown) == 0 && !slices.ContainsFunc(d.Items, DrainItem.EndsByItself)
 }
 
 // Outline is a text that changes when the drain has come further. It leaves out the times.

@@ -39,6 +39,9 @@ func (a *API) handleOwn(handle func(remoting.Handler, ...int32)) {
 	handle(listing(a, ownreq.ListDelayed, a.Ops.ListDelayed))
 	handle(listing(a, ownreq.ListTransactions, a.Ops.ListTransactions))
 	handle(listing(a, ownreq.ListInFlight, a.Ops.ListInFlight))
+	handle(ownreq.ReleasePops.Serve(a.releasePops))
+	handle(ownreq.GiveUpTransactions.Serve(a.giveUpTransactions))
+	handle(ownreq.ForgetSubscription.Serve(a.forgetSubscription))
 	handle(ownreq.GetReads.Serve(a.reads))
 	handle(ownreq.GetTransactionState.Serve(a.transactionState))
 
@@ -47,6 +50,7 @@ func (a *API) handleOwn(handle func(remoting.Handler, ...int32)) {
 	handle(a.building(tableMemory, ownreq.SummarizeTopics.Handler(a.summarizeTopics)), ownreq.SummarizeTopics.Code)
 	handle(a.building(tableMemory, ownreq.SummarizeGroups.Handler(a.summarizeGroups)), ownreq.SummarizeGroups.Code)
 	handle(a.building(queryMemory, ownreq.TopicsWithKey.Handler(a.topicsWithKey)), ownreq.TopicsWithKey.Code)
+	handle(a.building(listingMemory, ownreq.ListSubscriptions.Handler(a.listSubscriptions)), ownreq.ListSubscriptions.Code)
 	handle(a.adminGated(a.building(tableMemory, ownreq.GetDrain.Handler(a.getDrain))), ownreq.GetDrain.Code)
 }
 
@@ -148,6 +152,22 @@ func listing[T any](a *API, r *ownreq.Request[waitwire.Query, T], list func(cont
 			return r.Respond(found, nil)
 		})(ctx, c, cmd)
 	}, r.Code
+}
+
+func (a *API) releasePops(ctx context.Context, _ *remoting.Conn, r waitwire.Release) (waitwire.Ended, error) {
+	return a.Ops.ReleasePops(ctx, r)
+}
+
+func (a *API) giveUpTransactions(ctx context.Context, _ *remoting.Conn, q waitwire.Query) (waitwire.Ended, error) {
+	return a.Ops.GiveUpTransactions(ctx, q)
+}
+
+func (a *API) listSubscriptions(_ context.Context, _ *remoting.Conn, h remoting.GroupRequest) (waitwire.Subscriptions, error) {
+	return a.Ops.Subscriptions().Counting(h.Group), nil
+}
+
+func (a *API) forgetSubscription(ctx context.Context, _ *remoting.Conn, f waitwire.Forgetting) (none, error) {
+	return none{}, a.Ops.ForgetSubscription(ctx, f)
 }
 
 func (a *API) reads(_ context.Context, _ *remoting.Conn, h remoting.UpdateOffsetRequest) (waitwire.Reads, error) {

@@ -15,12 +15,13 @@ import (
 
 const drainSummary = `Take a broker out of the cluster, and wait until it can be switched off
 Producers turn to the other brokers; this one takes sends until none has come for 35 s, and
-for 95 s at most. Consumers go on. The command shows what still waits there and what only
-this broker has. It exits with 0 when the broker can be switched off, and with 1 when the time
-is over or the rest needs your decision.
-The broker goes on draining, also after a restart or a fail-over, until "gantry cluster undrain".
-A topic that only this broker has, or whose keys would change their queue, is refused without
---force. Messages that still wait are never forced.`
+for 95 s at most. Consumers go on. What is left is in three lists:
+  STILL WAITS  ends by itself
+  STUCK        ends by one of the commands that are printed for it
+  ONLY HERE    is lost without this broker; --force gives it up, and does nothing else
+It exits with 0 when the broker can be switched off, and with 1 when the time is over or the
+rest needs you. It does not begin if sends would fail or change their queues.
+The broker goes on draining, also after a restart or a fail-over, until "gantry cluster undrain".`
 
 const undrainSummary = `End a drain, so that producers use the broker again
 The keys of ordered topics change their queues once more.`
@@ -32,7 +33,7 @@ const (
 )
 
 func clusterDrain(f flags) action {
-	force := f.Bool("force", false, "accept sole and keyed topics, and leave dead letters and archives behind")
+	force := f.Bool("force", false, "give up what is listed as ONLY HERE")
 	dryRun := f.Bool("dry-run", false, "show what waits and what only this broker has, and change nothing")
 	wait := parsed(f, "wait", "", "TIME", "wait this long; 0 looks once (default: while it advances, up to 10m)", func(s string) (time.Duration, error) {
 		d, err := time.ParseDuration(s)
@@ -53,6 +54,7 @@ func clusterDrain(f flags) action {
 		d, err := s.BeginDrain(ctx, name, *force)
 		if errors.Is(err, admin.ErrRefused) {
 			s.printDrain(d)
+			s.printWaysOn(d, *force)
 		}
 		if err != nil {
 			return err
@@ -71,9 +73,10 @@ func clusterDrain(f flags) action {
 			s.Text("\n")
 			s.printDrain(last)
 		}
+		s.printWaysOn(last, *force)
 		if err == nil {
 			s.Text("\n%s\n", last.Verdict().String())
-			s.Text("Stop all its replicas, then run \"gantry cluster retire %s\".\n", admin.ShellWord(name))
+			s.Text("Stop all its replicas, then run:\n  %s\n", s.Reaching(admin.CommandLine("cluster retire", name)))
 		}
 		return err
 	}
@@ -99,6 +102,7 @@ func (s *session) previewDrain(ctx context.Context, name string, force bool) err
 	}
 	s.Note("dry run: nothing is changed")
 	s.printDrain(d)
+	s.printWaysOn(d, force)
 	if d.Done {
 		s.Text("\n%s\n", d.Verdict().String())
 	}
@@ -133,6 +137,7 @@ func (s *session) drainProgress(first admin.Drain) func(admin.Drain) {
 }
 
 func (s *session) printDrain(d admin.Drain) {
+	d.Items = s.withReach(d.Items)
 	s.Object(d)
 	switch {
 	case !d.Draining:
@@ -140,29 +145,26 @@ func (s *session) printDrain(d admin.Drain) {
 	case d.Since > 0:
 		s.Text("broker %s has been draining since %s\n", d.Broker, s.clock(d.Since))
 	}
-	waits, only := s.Table("STILL WAITS", "TOPIC", "GROUP", "COUNT"), s.Table("ONLY HERE", "TOPIC", "GROUP", "COUNT")
+	waits, stuck, only := s.Table("STILL WAITS", "TOPIC", "GROUP", "COUNT"), s.Table("STUCK", "TOPIC", "GROUP", "COUNT"), s.Table("ONLY HERE", "TOPIC", "GROUP", "COUNT")
 	for _, i := range d.Items {
 		out := only
-		if i.Waits {
+		switch {
+		case i.Kind == drainwire.Unsettled && len(waits.Rows) > 1: // what waits explains the writes
+			continue
+		case i.Stuck:
+			out = stuck
+		case i.Waits:
 			out = waits
 		}
 		out.Row(nil, i.What, cmp.Or(i.Topic, "-"), cmp.Or(i.Group, "-"), cmp.Or(when(i.Count > 0, strconv.FormatInt(i.Count, 10)), "-"))
 	}
-	for _, out := range []*verbs.Table{waits, only} {
+	for _, out := range []*verbs.Table{waits, stuck, only} {
 		if len(out.Rows) > 1 {
 			s.Text("\n")
 			out.Print()
 		}
 	}
-	for _, i := range d.Items {
-		if !i.Remedy.IsZero() {
-			s.Text("\n")
-			s.Wrapped("%v", i.Remedy)
-		}
-		for _, command := range i.Commands {
-			s.Text("  %s\n", command)
-		}
-	}
+	s.printRemedies(slices.DeleteFunc(d.Items, admin.DrainItem.EndsByItself))
 	for _, what := range d.Unknown {
 		s.Text("\n")
 		s.Wrapped("Unknown: %s", what)
@@ -171,6 +173,51 @@ func (s *session) printDrain(d admin.Drain) {
 		s.Text("\n")
 		s.Wrapped("These groups have no known members: %s. The drain has waited for them only in the topics in which they have offsets. If one needs another topic of %s, start it before you switch that off.",
 			joined(d.Unstarted), d.Broker)
+	}
+}
+
+// withReach returns a copy of items whose commands reach the cluster that this command has asked.
+func (s *session) withReach(items []admin.DrainItem) []admin.DrainItem {
+	items = slices.Clone(items)
+	for i := range items {
+		items[i].Commands = admin.Map(items[i].Commands, s.Reaching)
+	}
+	return items
+}
+
+// maxRemedies bounds the remedies that are printed for one kind of items. The next run prints the next ones.
+const maxRemedies = 10
+
+func (s *session) printRemedies(items []admin.DrainItem) {
+	printed, ofKind, more := make(map[string]bool), make(map[drainwire.Kind]int), 0
+	for _, i := range items {
+		if i.Remedy.IsZero() || printed[i.Remedy.String()] {
+			continue
+		}
+		printed[i.Remedy.String()] = true
+		if ofKind[i.Kind]++; ofKind[i.Kind] > maxRemedies {
+			more++
+			continue
+		}
+		s.Text("\n")
+		s.Wrapped("%v", i.Remedy)
+		for _, command := range i.Commands {
+			s.Text("  %s\n", command)
+		}
+	}
+	if more > 0 {
+		s.Text("\nFurther remedies like these: %d; --json has them all.\n", more)
+	}
+}
+
+// printWaysOn ends the output of a drain that is not done: with what could shorten a wait, and with the
+// commands that go on from here.
+func (s *session) printWaysOn(d admin.Drain, force bool) {
+	if d.Draining {
+		s.printRemedies(slices.DeleteFunc(s.withReach(d.Items), func(i admin.DrainItem) bool { return !i.EndsByItself() || len(i.Commands) == 0 }))
+	}
+	for _, way := range d.WaysOn(force) {
+		s.Text("\n%s\n  %s\n", way.Purpose.String(), s.Reaching(way.Command))
 	}
 }
 

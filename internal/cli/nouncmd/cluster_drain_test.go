@@ -107,11 +107,11 @@ func TestDrainWaitsForEveryStateOfAMessage(t *testing.T) {
 		first := r.Put(r.B, 0, "first")
 		half := r.Prepare(r.B, "P", "tx", time.Now())
 		r.PutDelayed(r.B, "timer", "TIMER_DELIVER_MS", strconv.FormatInt(time.Now().Add(40*time.Second).UnixMilli(), 10))
-		r.notYet(look, `lag T G 1 timers, next in \d+s T - 1 open transactions T P 1 .*No producer of group P`)
+		r.notYet(look, `WAITS .* timers, next in \d+s T - 1 STUCK .* lag T G 1 open transactions T P 1 .*No producer of group P`)
 		time.Sleep(41 * time.Second)
 		r.End(r.B, half, remoting.TransactionCommit, true)
 		popped := r.Pop(r.B, 3, false)
-		r.notYet(look, `COUNT in flight T G 3$`)
+		r.notYet(look, `[0-9] STUCK TOPIC GROUP COUNT in flight T G 3 Group G has popped`)
 		for _, m := range popped {
 			r.Must(r.Client.Ack(r.t.Context(), r.B.Addr(), "G", "T", m.Handle))
 		}
@@ -121,10 +121,10 @@ func TestDrainWaitsForEveryStateOfAMessage(t *testing.T) {
 			r.Must(r.Do(r.t.Context(), r.B.Addr(), remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "G", Offset: int64(first.PhysicalOffset), DelayLevel: level, MaxReconsumeTimes: 16}, nil))
 		}
 		sendBack(1)
-		r.notYet(look, `COUNT timers of level 1, last in 1s - - 1$`)
+		r.notYet(look, `COUNT timers of level 1, last in 1s - - 1 To wait for all`)
 		time.Sleep(2 * time.Second)
 		r.Must(r.sendToB("%RETRY%G")) // a client's own copy, after a failed send-back
-		r.follow(r.notYet(look, `retries %RETRY%G G 2`), "group seek")
+		r.follow(r.notYet(look, `lag %RETRY%G G 2`), "group seek")
 
 		r.Put(r.B, 0, "late")
 		r.notYet(look, `lag T G 1`)
@@ -133,7 +133,7 @@ func TestDrainWaitsForEveryStateOfAMessage(t *testing.T) {
 		r.follow(r.notYet("cluster drain broker-b", `ONLY HERE .* dead letters %DLQ%G G 1`), "deadletter export")
 		r.prints(look, `(?s)dead letters %DLQ%G G 1.*can be switched off`)
 		r.prints("deadletter resend G --broker broker-b", "")
-		r.follow(r.notYet(look, `retries %RETRY%G_T G 1`), "group seek")
+		r.follow(r.notYet(look, `lag %RETRY%G_T G 1`), "group seek")
 		r.prints(look, "can be switched off")
 	}, "transactionTimeOut=600000")
 }
@@ -141,7 +141,7 @@ func TestDrainWaitsForEveryStateOfAMessage(t *testing.T) {
 func TestDrainNamesWhatWouldWaitForEver(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.Put(r.B, 1, "unread")
-		r.notYet("cluster drain broker-b --wait 0", `unread, no group T - 1 .*topic purge T --broker broker-b`)
+		r.notYet("cluster drain broker-b --wait 0", `lag T - 1 .*topic purge T --broker broker-b`)
 		r.SetOffset("G", r.A, 0, 0) // the group has never been at broker-b
 		r.PutDelayed(r.B, "far", "TIMER_DELIVER_MS", strconv.FormatInt(time.Now().Add(48*time.Hour).UnixMilli(), 10))
 		began := time.Now()
@@ -219,7 +219,7 @@ func TestDrainCountsLiteTopicsAndArchives(t *testing.T) {
 		r.prints("topic update T --retention 30d", "")
 		r.Put(r.B, 0, "kept", message.PropInnerMultiDispatch, message.LiteQueue("Chat", "room"))
 		r.SetOffset("G", r.B, 0, 1)
-		r.notYet("cluster drain broker-b --wait 0", `unread, no group Chat - 1 .* archive T - 1`)
+		r.notYet("cluster drain broker-b --wait 0", `lag Chat - 1 .* archive T - 1`)
 	}, "enableLmq=true", "enableMultiDispatch=true")
 }
 

@@ -31,6 +31,7 @@ not it is online. A seek that skips unread messages is refused without --force.`
 They go to the kind of retry topic that it reads now, with their attempts. Those that no member
 can get become dead letters. "gantry doctor" prints this command when it is needed.`,
 		"billing --topic %RETRY%billing\nbilling --topic %RETRY%billing_Orders --to-topic --dry-run", groupResendRetries},
+	{"release GROUP", releaseSummary, "billing\nbilling --topic Orders --hidden-for 0 --dry-run", groupRelease},
 }}
 
 var groups = kind[remoting.GroupConfig]{admin.GroupKind}

@@ -27,6 +27,8 @@ order, is refused without --force.`, "Orders --retention 7d\nOrders --queues 32 
 	{"delete TOPIC...", "Delete topics with their messages\nA topic with unread messages is refused without --force.", "Orders", topicDelete},
 	{"purge TOPIC", `End a topic's messages, all or those before a time
 The topic, its offsets and its groups stay. A purge of unread messages is refused without --force.`, "Orders --before -2h\nOrders --dry-run", topicPurge},
+	{"move-timers TOPIC", moveTimersSummary, "Orders --from broker-b", topicMoveTimers},
+	{"give-up-transactions TOPIC", giveUpSummary, "Orders --group order-service --force", topicGiveUpTransactions},
 }}
 
 var topics = kind[remoting.TopicConfig]{admin.TopicKind}

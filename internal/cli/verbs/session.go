@@ -30,6 +30,21 @@ func (s *Session) Origin() string {
 	return "context " + s.Context() + ", " + servers
 }
 
+// localNameServer is the one that commands ask unless they are given another.
+const localNameServer = "127.0.0.1:9876"
+
+// Reaching adds to a command that a verb advises the flags by which it reaches the same cluster.
+func (s *Session) Reaching(command string) string {
+	if s.Reach == nil {
+		return command
+	}
+	flags := s.Reach(s.NameServers())
+	if servers := strings.Join(s.NameServers(), ";"); len(flags) == 0 && servers != localNameServer {
+		flags = []string{"-n", servers}
+	}
+	return strings.Join(append([]string{command}, admin.Map(flags, admin.ShellWord)...), " ")
+}
+
 // Retry repeats attempt, for a cluster that is starting, until it succeeds, its error is a lasting
 // one, or wait has passed. It notes each error that differs from the one before.
 func (s *Session) Retry(ctx context.Context, wait, interval time.Duration, isLasting func(error) bool, attempt func() error) error {

@@ -44,6 +44,7 @@ type Env struct {
 	// CheckServing fails unless the broker is the master and knows its messages in flight.
 	CheckServing func() error
 	HasProducer  func(group, topic string) bool
+	IsReadable   func() bool // by brokerPermission
 	// These are the methods of ops.Broker and of its parts.
 	Administer      func(ctx context.Context, change func() error) error
 	Report          func(ctx context.Context, build func(Report))

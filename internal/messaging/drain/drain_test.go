@@ -51,6 +51,7 @@ func withRig(t *testing.T, test func(*rig)) {
 			Groups: must(metadata.OpenGroups(fs, dir, log)), Offsets: must(metadata.OpenLightOffsets(fs, dir, log)), Static: must(statictopic.Open(fs, dir, log)),
 			Clients: clients, Limits: throttle.New(1 << 20), DelayLevels: must(message.ParseDelayLevels(st.Options().DelayLevels)), Now: now,
 			CheckServing:    func() error { return nil },
+			IsReadable:      func() bool { return true },
 			HasProducer:     func(_, _ string) bool { return false },
 			Administer:      func(_ context.Context, change func() error) error { return change() },
 			Report:          func(_ context.Context, build func(Report)) { build(r) },

@@ -22,7 +22,7 @@ const (
 	dispatchPatience = time.Second
 	// maxTimerSearches is for how many topics an inventory looks up the next timer.
 	maxTimerSearches = 16
-	// timersSearched is how many timers one search reads. More far ones count even if they are recalled.
+	// timersSearched is how many timers one search returns. The next one is among them, unless all are far.
 	timersSearched = 100
 )
 
@@ -114,13 +114,16 @@ func (v *inventory) addTimers(ctx context.Context) (known bool, err error) {
 	st := v.env.Store
 	// A search for no topic reads nothing, and is incomplete only while the timers are being loaded.
 	loaded, err := st.UpcomingTimers(ctx, 1, func(string) bool { return false }, func(message.PhysicalOffset, int64) {})
-	stats, searches := st.Timers(), 0
+	stats, searches := st.Timers(), make(map[drainwire.Cause]int)
 	for _, t := range stats.Topics {
 		if t.Pending <= 0 || metadata.IsReviveTopic(t.Topic) {
 			continue
 		}
 		item := drainwire.Item{Kind: drainwire.Timers, Topic: t.Topic}
-		if searches < maxTimerSearches && err == nil {
+		if _, exists := v.env.Topics.Get(t.Topic); !exists {
+			item.Cause = drainwire.TopicDeleted
+		}
+		if searches[item.Cause] < maxTimerSearches && err == nil {
 			var found, complete bool
 			complete, err = st.UpcomingTimers(ctx, timersSearched, func(topic string) bool { return topic == t.Topic }, func(_ message.PhysicalOffset, due int64) {
 				if !found {
@@ -130,7 +133,7 @@ func (v *inventory) addTimers(ctx context.Context) (known bool, err error) {
 			if complete && !found { // all are recalled, and would count until they are due
 				continue
 			}
-			searches++
+			searches[item.Cause]++
 		}
 		v.add(item, t.Pending)
 	}
@@ -167,10 +170,30 @@ func (v *inventory) addTransactions() {
 	}
 }
 
+// addFlights judges each group and topic by its oldest messages. One that stays in flight soon is among those.
 func (v *inventory) addFlights() error {
 	all, err := v.env.Flights(waitwire.Query{Max: waitwire.MaxMax})
+	items, now := make(map[[2]string]drainwire.Item), v.env.Now()
 	for _, q := range all.Queues {
-		v.add(drainwire.Item{Kind: drainwire.InFlight, Topic: q.Oldest.Topic, Group: q.Oldest.Group}, q.Count)
+		all.Messages = append(all.Messages, q.Oldest)
+	}
+	for _, m := range all.Messages {
+		key := [2]string{m.Group, m.Topic}
+		item := items[key]
+		item.WaitMs = max(item.WaitMs, m.VisibleAt-now)
+		if m.VisibleAt > now && m.VisibleAt-m.Since >= drainwire.Far.Milliseconds() {
+			item.Cause = drainwire.LongHidden
+		}
+		// Such a message stays in flight until the next pop, where others become retries.
+		if _, online := v.env.Clients.Members.Group(m.Group); !online && m.VisibleAt <= now && (message.IsLight(m.Topic) || message.IsLight(m.Group)) {
+			item.Abandoned, item.NoSeek = true, isPlainLight(m.Topic)
+		}
+		items[key] = item
+	}
+	for _, q := range all.Queues {
+		item := items[[2]string{q.Oldest.Group, q.Oldest.Topic}]
+		item.Kind, item.Topic, item.Group = drainwire.InFlight, q.Oldest.Topic, q.Oldest.Group
+		v.add(item, q.Count)
 		all.Total -= q.Count
 	}
 	v.add(drainwire.Item{Kind: drainwire.InFlight}, all.Total)
@@ -262,12 +285,6 @@ func (v *inventory) wildcardGroups() map[string][]string {
 	return all
 }
 
-// waitingFor returns the item for messages that a group has yet to consume.
-func (v *inventory) waitingFor(kind drainwire.Kind, topic, group string) drainwire.Item {
-	_, online := v.env.Clients.Members.Group(group)
-	return drainwire.Item{Kind: kind, Topic: topic, Group: group, Abandoned: !online, Paused: v.env.Limits.Group(group).Status().Paused}
-}
-
 // addLightQueue counts a lite topic under the name of its parent. A group has no offset in a lite topic
 // before its first pop, so the groups that are subscribed to it count too.
 func (v *inventory) addLightQueue(name string, queues []storedQueue, readers []string, wildcards map[string][]string) {
@@ -280,7 +297,9 @@ func (v *inventory) addLightQueue(name string, queues []storedQueue, readers []s
 	}
 	slices.Sort(readers)
 	for _, group := range slices.Compact(readers) {
-		v.add(v.waitingFor(drainwire.Lag, shown, group), v.unread(group, name, queues))
+		item := v.waitingFor(drainwire.Lag, shown, group)
+		item.NoSeek = true
+		v.add(item, v.unread(group, name, queues))
 	}
 	if len(readers) == 0 {
 		v.add(drainwire.Item{Kind: drainwire.NoReader, Topic: shown}, v.unread("", name, queues))
@@ -327,9 +346,10 @@ func (v *inventory) addLags(topic string, queues []storedQueue, readers []string
 		item := v.waitingFor(drainwire.Lag, topic, group)
 		item.Abandoned = item.Abandoned || v.env.HasLeft(group, topic)
 		if g, online := v.env.Clients.Members.Group(group); online && g.Broadcasts() {
-			item.Kind = drainwire.Broadcast
+			v.add(drainwire.Item{Kind: drainwire.Broadcast, Topic: topic, Group: group, Abandoned: item.Abandoned, Paused: item.Paused}, v.unread(group, topic, queues))
+		} else {
+			v.addUnread(item, queues)
 		}
-		v.add(item, v.unread(group, topic, queues))
 	}
 }
 
@@ -343,7 +363,7 @@ func (v *inventory) addRetries(r Report, name string, queues []storedQueue, read
 		if !item.Abandoned && popwire.IsRetryTopicOf(group, name) && v.env.IsUnserved(group, name, v.oldestUnread(r, group, name, queues)) {
 			item.Abandoned, item.Stranded = true, true
 		}
-		v.add(item, v.unread(group, name, queues))
+		v.addUnread(item, queues)
 	}
 	if len(readers) == 0 {
 		v.add(drainwire.Item{Kind: drainwire.NoReader, Topic: name}, v.unread("", name, queues))

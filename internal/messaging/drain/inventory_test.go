@@ -34,7 +34,7 @@ func TestInventory(t *testing.T) {
 			r.env.Offsets.Commit("G", "T", 0, 1)
 		}, elsewhere: drainwire.Readers{"T": {"G", "H"}}, want: items{
 			{Kind: drainwire.Lag, Topic: "T", Group: "G", Count: 2, Abandoned: true},
-			{Kind: drainwire.Lag, Topic: "T", Group: "H", Count: 3, Abandoned: true},
+			{Kind: drainwire.Lag, Topic: "T", Group: "H", Count: 3, Abandoned: true, Cause: drainwire.NoGroup},
 		}},
 		"offsets without their group": {prepare: func(r *rig) {
 			r.put("T", 3)
@@ -83,8 +83,8 @@ func TestInventory(t *testing.T) {
 			r.put("L", 2, message.PropInnerMultiDispatch, message.LiteQueue("L", "a"))
 		}, want: items{
 			{Kind: drainwire.KeyedTopic, Topic: "L", Count: 2, Why: "lite"},
-			{Kind: drainwire.Lag, Topic: "L", Group: "All", Count: 2, Abandoned: true},
-			{Kind: drainwire.Lag, Topic: "L", Group: "G", Count: 2, Abandoned: true},
+			{Kind: drainwire.Lag, Topic: "L", Group: "All", Count: 2, Abandoned: true, NoSeek: true},
+			{Kind: drainwire.Lag, Topic: "L", Group: "G", Count: 2, Abandoned: true, NoSeek: true},
 		}},
 		"a write during the count": {prepare: func(r *rig) {
 			r.env.Flights = func(waitwire.Query) (waitwire.Flights, error) {

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/message"
@@ -166,4 +167,24 @@ func (f *formerVersions) forgetUntil(t time.Time) {
 			delete(f.byTopic, topic)
 		}
 	}
+}
+
+// ForgetVersion forgets a version that members have left. One that a member has goes on counting.
+func (ms *Members) ForgetVersion(groupName string, data remoting.Subscription) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	f := ms.former[groupName]
+	if f == nil {
+		return
+	}
+	all := f.byTopic[data.Topic]
+	i := indexOfVersion(all, subscribed(&data))
+	if i < 0 {
+		return
+	}
+	f.cost -= all[i].cost
+	if f.byTopic[data.Topic] = slices.Delete(all, i, i+1); len(all) == 1 {
+		delete(f.byTopic, data.Topic)
+	}
+	ms.reviewLocked(groupName)
 }

@@ -65,6 +65,9 @@ func (s *Subscription) selectsSame(o *Subscription) bool {
 		(slices.Equal(s.data.Tags, o.data.Tags) || slices.Equal(slices.Sorted(slices.Values(s.data.Tags)), slices.Sorted(slices.Values(o.data.Tags))))
 }
 
+// Selects reports whether a version chooses the same messages as a subscription to its topic.
+func (v Version) Selects(data remoting.Subscription) bool { return v.selectsSame(subscribed(&data)) }
+
 func indexOfVersion(all []Version, sub *Subscription) int {
 	return slices.IndexFunc(all, func(v Version) bool { return v.selectsSame(sub) })
 }

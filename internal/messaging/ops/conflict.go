@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"context"
 	"errors"
 
 	"github.com/gantrymq/gantry/internal/messaging/conflict"
@@ -8,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/messaging/subscriptions"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -23,6 +25,18 @@ func newSubscriptions(b *Broker) *subscriptions.Tracker {
 
 // Subscriptions returns the subscriptions that count in groups with subscription.conflict=wait.
 func (b *Broker) Subscriptions() *subscriptions.Tracker { return b.subs }
+
+// ForgetSubscription returns when the slaves that a send would wait for have forgotten it too.
+func (b *Broker) ForgetSubscription(ctx context.Context, f waitwire.Forgetting) error {
+	if f.Group == "" || f.Topic == "" || f.Expression == "" {
+		return errorf(ErrInvalid, "name the group, the topic and the expression of the subscription")
+	}
+	err := b.Administer(ctx, func() error { return b.subs.ForgetVersion(f) })
+	if errors.Is(err, subscriptions.ErrInUse) {
+		return errorf(ErrInvalid, "%v", err)
+	}
+	return err
+}
 
 // newReferee returns the part that serves groups with subscription.conflict=wait.
 func newReferee(b *Broker) *conflict.Referee {

@@ -11,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 // ErrDraining refuses a send to a broker that is being taken out. Another broker may take it.
@@ -23,6 +24,7 @@ func newDrain(b *Broker) *drain.Tracker {
 		Limits: b.limits, DelayLevels: b.delayLevels, Now: env.Now, Administer: b.Administer, IsArchived: b.queues.Covers, HasLeft: b.HasLeft,
 		Flights: b.pops.Flights, EachOpen: b.transactions.EachOpen, IsUnserved: b.retries.IsUnserved, LiteSubscribers: b.lites.Subscribers,
 		CheckServing: func() error { return cmp.Or(b.checkMaster(), b.pops.CheckStarted()) },
+		IsReadable:   func() bool { return settings.BrokerPermission.Of(env.Settings())&remoting.PermRead != 0 },
 		HasProducer:  func(group, topic string) bool { return env.FindProducer(group, topic) != nil },
 		Report:       func(ctx context.Context, build func(drain.Report)) { b.Report(ctx, func(r *Report) { build(r) }) },
 	})

@@ -85,6 +85,9 @@ func (l *listing) delays() (waitwire.Delays, error) {
 		anyWaits = true
 		if m := l.read(at); m != nil {
 			if d, ok := l.query.Delayed(l.broker, m, due); ok {
+				if key := m.UniqKey(); l.query.OnlyTimers && l.query.Topic != "" && key != "" {
+					d.RecallHandle = l.b.recallHandle(d.Topic, key, due)
+				}
 				soonest.Add(d)
 			}
 		}
@@ -97,6 +100,9 @@ func (l *listing) delays() (waitwire.Delays, error) {
 		}
 	}
 	levels, _ := st.Delays()
+	if l.query.OnlyTimers {
+		levels = nil
+	}
 	found := make([]int64, len(levels))
 	for i := range levels {
 		p := &levels[i]

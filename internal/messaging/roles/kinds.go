@@ -250,7 +250,7 @@ var kinds = []kind{{
 			return err
 		}
 		x.theirs.VersionChanges = x.c.VersionChanges
-		return x.Ops.Subscriptions().Take(x.c.Versions)
+		return x.Ops.Subscriptions().Take(x.c.Versions, x.ofMaster)
 	},
 }, {
 	files: []*statefile.Row{statefile.Modes},

@@ -237,7 +237,7 @@ func (in *inquiries) attempt(ctx context.Context) (after time.Duration) {
 			after = inquiryInterval
 		} else {
 			after = cmp.Or(after, doubtInterval)
-			in.wake(key)
+			in.t.wake(key.group, key.topic)
 		}
 	}
 	return after
@@ -282,11 +282,5 @@ func (in *inquiries) finish(key groupTopic, q inquiry, isDone bool) {
 		in.done[key] = isDone
 	}
 	in.mu.Unlock()
-	in.wake(key)
-}
-
-func (in *inquiries) wake(key groupTopic) {
-	for id := range in.t.env.Queues(key.topic) {
-		in.t.env.Wake(metadata.GroupQueueOf(key.group, key.topic, id))
-	}
+	in.t.wake(key.group, key.topic)
 }

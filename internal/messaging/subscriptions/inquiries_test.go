@@ -84,7 +84,7 @@ func TestHowLongMessagesWaitForAnInquiry(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withRig(t, c.other, func(r *rig) {
-				if err := r.Take(c.stored); err != nil {
+				if err := r.Take(c.stored, true); err != nil {
 					r.t.Fatal(err)
 				}
 				r.SetMaster(true)

@@ -130,9 +130,13 @@ func (t *Tracker) Save() error {
 }
 
 // Take takes over the stored subscriptions of another member, unless theirs is nil. They count
-// at once, because a slave may serve pulls. Call it after the groups were copied.
-func (t *Tracker) Take(theirs metadata.VersionTable) error {
+// at once, because a slave may serve pulls. Call it after the groups were copied. Only the table of a
+// master says that a version is forgotten; that of a slave may just lack it.
+func (t *Tracker) Take(theirs metadata.VersionTable, ofMaster bool) error {
 	if theirs != nil {
+		if ofMaster {
+			t.forgetDropped(t.env.Stored.Table(), theirs)
+		}
 		t.env.Stored.Replace(theirs)
 		t.read()
 	}

@@ -61,7 +61,7 @@ func TestEndedVersionKeepsItsLogEndOnlyAtThisBroker(t *testing.T) {
 func TestSlaveKeepsTheTableOfItsMaster(t *testing.T) {
 	withRig(t, nil, func(r *rig) {
 		r.SetMaster(false)
-		if err := errors.Join(r.Take(tableOf("a")), r.Take(nil)); err != nil {
+		if err := errors.Join(r.Take(tableOf("a"), true), r.Take(nil, true)); err != nil {
 			r.t.Fatal(err)
 		}
 		r.Asked("G", subscription("b"), 0, true)

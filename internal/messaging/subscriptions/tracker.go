@@ -76,3 +76,10 @@ func (t *Tracker) Wait(group string) time.Duration {
 
 // AnyGroupWaits reports whether Wait has ever met a group that waits.
 func (t *Tracker) AnyGroupWaits() bool { return t.anyGroupWaits.Load() }
+
+// wake makes a group's long polls read a topic again.
+func (t *Tracker) wake(group, topic string) {
+	for id := range t.env.Queues(topic) {
+		t.env.Wake(metadata.GroupQueueOf(group, topic, id))
+	}
+}

@@ -1,6 +1,7 @@
 package transaction
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -303,6 +305,44 @@ func (t *table) discard(ctx context.Context, m *message.Ext, h *half) (bool, err
 	t.increment(&t.stats.GivenUp)
 	t.env.Log.Warn("transaction given up: its producer never gave an outcome", "topic", topic.TopicName, "checks", checkTimes(m.Properties), "uniqKey", m.Properties.UniqKey())
 	return true, nil
+}
+
+// GiveUp treats the open transactions of a producer group in a topic as if their maxAbsence were
+// over. It leaves them open if a producer is connected, who will be asked.
+func (c *Coordinator) GiveUp(ctx context.Context, group, topic string) (ended waitwire.Ended, _ error) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	if err := c.env.CheckMaster(); err != nil {
+		return ended, err
+	}
+	t := c.table
+	var open []*half
+	t.mu.Lock()
+	for _, p := range t.order {
+		if t.currentLocked(p) && p.half.group.Value() == group && p.half.topic.Value() == topic {
+			open = append(open, p.half)
+		}
+	}
+	t.mu.Unlock()
+	for _, h := range open {
+		if t.env.FindProducer(group, topic) == nil && t.claim(h) {
+			t.mu.Lock()
+			h.absentSince = time.Now().Add(-maxAbsence)
+			t.mu.Unlock()
+			t.release(h, false)
+			if err := cmp.Or(ctx.Err(), t.check(ctx, h, func() {})); err != nil {
+				return ended, err
+			}
+		}
+		t.mu.Lock()
+		if t.open[h.first] == h {
+			ended.Left++
+		} else {
+			ended.Count++
+		}
+		t.mu.Unlock()
+	}
+	return ended, nil
 }
 
 // ResumeCheck restarts the checks of a transaction. msgID names a half message or a

@@ -122,7 +122,38 @@ type Item struct {
 	Paused bool `json:"paused,omitempty"`
 	// Why is what makes a KeyedTopic one: ordered, lite, compaction or static.
 	Why string `json:"why,omitempty"`
+	// Cause says what else keeps these messages from their end.
+	Cause Cause `json:"cause,omitempty"`
+	// Queues is the number of read queues that a topic needs, for the cause BeyondReadQueues.
+	Queues int32 `json:"queues,omitempty"`
+	// NoSeek says that a seek cannot skip these messages, as in lite topics and in moved static topics.
+	NoSeek bool `json:"noSeek,omitempty"`
 }
+
+// Far is the time beyond which a wait is the operator's business.
+const Far = 10 * time.Minute
+
+// A Cause keeps the messages of an Item at the broker for ever, or for longer than Far.
+type Cause string
+
+// The causes of Lag and Retries.
+const (
+	NoGroup          Cause = "no-group" // the group reads the topic at other brokers, and this one lacks the group
+	GroupDisabled    Cause = "group-disabled"
+	GroupForbidden   Cause = "group-forbidden" // for this topic
+	TopicWriteOnly   Cause = "topic-write-only"
+	TopicClosed      Cause = "topic-closed"
+	BrokerUnreadable Cause = "broker-unreadable"
+	BeyondReadQueues Cause = "beyond-read-queues"
+	GroupRate        Cause = "group-rate"
+)
+
+const (
+	// LongHidden is a cause of InFlight: a message is hidden for Far or more, counted from its pop.
+	LongHidden Cause = "long-hidden"
+	// TopicDeleted is a cause of Timers. No consumer gets them unless the topic returns.
+	TopicDeleted Cause = "topic-deleted"
+)
 
 // Compare orders the items of one kind.
 func (a Item) Compare(b Item) int {

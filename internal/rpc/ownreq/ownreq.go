@@ -40,6 +40,8 @@ const (
 	SubConsumerGroup
 	GetGroupIfNamed // in the field group
 	SubGroup
+	SubOrGetGroup
+	UpdateGroup
 	GetMessage // the topic of the message whose position is in the field offset
 
 	Audited             // the server logs it as a change by an administrator

@@ -56,3 +56,11 @@ var (
 	TopicsWithKey       = define[summarywire.Key, []string](60502, "GANTRY_LIST_TOPICS_WITH_KEY", Administrator) // it sees the keys of all topics
 	GetDrain            = define[drainwire.Readers, drainwire.Inventory](60611, "GANTRY_GET_DRAIN", GetCluster)
 )
+
+// Requests that end a wait, and the list of what one of them ends.
+var (
+	ReleasePops        = define[waitwire.Release, waitwire.Ended](60700, "GANTRY_RELEASE_POPS", UpdateGroup, AuditedUnlessDryRun)
+	GiveUpTransactions = define[waitwire.Query, waitwire.Ended](60701, "GANTRY_GIVE_UP_TRANSACTIONS", UpdateCluster, Audited)
+	ListSubscriptions  = define[remoting.GroupRequest, waitwire.Subscriptions](60702, "GANTRY_LIST_SUBSCRIPTIONS", SubOrGetGroup)
+	ForgetSubscription = define[waitwire.Forgetting, None](60703, "GANTRY_FORGET_SUBSCRIPTION", UpdateGroup, Audited)
+)

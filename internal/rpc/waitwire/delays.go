@@ -34,12 +34,13 @@ func (a DelayCount) Compare(b DelayCount) int {
 
 // A Delayed is a message that waits for its time.
 type Delayed struct {
-	BrokerName string `json:"brokerName"`
-	Topic      string `json:"topic"` // where it goes
-	QueueID    int32  `json:"queueId"`
-	Level      int    `json:"delayLevel,omitempty"` // 0: it has a timer
-	Stored     int64  `json:"storeTimestamp"`
-	Due        int64  `json:"dueTimestamp"`
+	BrokerName   string `json:"brokerName"`
+	Topic        string `json:"topic"` // where it goes
+	QueueID      int32  `json:"queueId"`
+	Level        int    `json:"delayLevel,omitempty"` // 0: it has a timer
+	Stored       int64  `json:"storeTimestamp"`
+	Due          int64  `json:"dueTimestamp"`
+	RecallHandle string `json:"recallHandle,omitempty"` // see Query.OnlyTimers
 	Label
 }
 

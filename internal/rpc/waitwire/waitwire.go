@@ -1,5 +1,6 @@
 // Package waitwire has the types of the requests that list what waits on a broker: delayed messages,
 // open transactions and popped messages in flight. [Reads] and [State] tell what became of one message.
+// A [Release] ends the wait of popped messages, and [Subscriptions] are those for which a group's messages wait.
 //
 // Each list in a response has at most Query.Max entries, the most urgent first, and a total
 // says how many messages there are. Times are ms since 1970.
@@ -28,6 +29,8 @@ type Query struct {
 	// messages of a group are its retries. "": all.
 	Group string
 	Max   int // 0: DefaultMax
+	// OnlyTimers leaves out the delay levels, and gives each timer of Topic its recall handle.
+	OnlyTimers bool
 }
 
 // Limit returns the number of entries that a list may have.
@@ -43,6 +46,9 @@ func (q Query) Encode(req *remoting.Command) {
 	req.Ext.Set("topic", q.Topic)
 	req.Ext.Set("group", q.Group)
 	req.Ext.Set("maxNum", strconv.Itoa(q.Limit()))
+	if q.OnlyTimers {
+		req.Ext.Set("onlyTimers", "true")
+	}
 }
 
 // Decode is the inverse of Encode. All fields are optional.
@@ -52,7 +58,7 @@ func (q *Query) Decode(req *remoting.Command) error {
 	if err != nil || n < 1 || n > MaxMax {
 		return fmt.Errorf("maxNum is %.20q; it must be a number from 1 to %d", text, MaxMax)
 	}
-	*q = Query{Topic: req.Ext.Value("topic"), Group: req.Ext.Value("group"), Max: n}
+	*q = Query{Topic: req.Ext.Value("topic"), Group: req.Ext.Value("group"), Max: n, OnlyTimers: req.Ext.Value("onlyTimers") == "true"}
 	return nil
 }
 

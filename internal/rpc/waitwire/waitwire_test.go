@@ -48,7 +48,7 @@ func FuzzParseQuery(f *testing.F) {
 			return
 		}
 		q.Encode(req)
-		if err := again.Decode(req); err != nil || again != q || q != (Query{topic, group, q.Limit()}) {
+		if err := again.Decode(req); err != nil || again != q || q != (Query{Topic: topic, Group: group, Max: q.Limit()}) {
 			t.Errorf("%+v became %+v, %v", q, again, err)
 		}
 	})

@@ -1,0 +1,153 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+const (
+	// nearTimer is the time within which a due timer stays. It could be delivered before its recall arrives.
+	nearTimer = time.Minute
+	// A broker lists a recalled timer until it has read the recall from its log.
+	recallPatience = 5 * time.Second
+	recallInterval = 100 * time.Millisecond
+)
+
+// A timerMove takes the timers of one topic away from a broker.
+type timerMove struct {
+	a       *Admin
+	topic   string
+	from    Broker
+	targets []QueueRef
+	handles map[string]bool // of the timers that have been moved
+	ended   waitwire.Ended
+}
+
+// MoveTimers sends the timers of a topic at one broker to the topic's other brokers, with their ids and
+// times. It leaves those that are due within nearTimer. Each timer is recalled only after its copy is
+// stored, so a failure loses none, and has at most one delivered twice.
+func (a *Admin) MoveTimers(ctx context.Context, topic, from string) (waitwire.Ended, error) {
+	m := &timerMove{a: a.everywhere(), topic: topic, handles: make(map[string]bool)}
+	if err := m.plan(ctx, from); err != nil {
+		return m.ended, err
+	}
+	for advanced := time.Now(); ; {
+		page, err := ownreq.ListDelayed.Call(ctx, a.Invoke, m.from.Addr, waitwire.Query{Topic: topic, Max: waitwire.MaxMax, OnlyTimers: true})
+		if err != nil {
+			return m.ended, err
+		}
+		before := m.ended.Count
+		if err := m.movePage(ctx, page.Messages); err != nil {
+			return m.ended, err
+		}
+		switch {
+		case len(page.Messages) < waitwire.MaxMax && len(page.Gaps) == 0:
+			return m.ended, nil
+		case m.ended.Count > before:
+			advanced = time.Now()
+		case time.Since(advanced) >= recallPatience:
+			return m.ended, fmt.Errorf("broker %s has further timers of %s, but cannot list them beyond those that are recalled or nearly due; leave it running until they are due, or repeat the command later", from, topic)
+		case !base.Sleep(ctx, recallInterval):
+			return m.ended, ctx.Err()
+		}
+	}
+}
+
+// plan finds the master that has the timers, and the queues that can take them.
+func (m *timerMove) plan(ctx context.Context, from string) error {
+	route, err := m.a.Route(ctx, m.topic)
+	if err != nil {
+		return err
+	}
+	brokers := Leaders(brokersOf(route.BrokerDatas))
+	i := slices.IndexFunc(brokers, func(b Broker) bool { return b.Name == from && b.ID == 0 })
+	if i < 0 {
+		return NotFoundf("broker %q, which has the timer, is not among the brokers of topic %q", from, m.topic)
+	}
+	m.from = brokers[i]
+	for _, b := range brokers {
+		at := slices.IndexFunc(route.QueueDatas, func(q remoting.QueueData) bool { return q.BrokerName == b.Name && q.Perm&remoting.PermWrite != 0 })
+		if b != m.from && (at < 0 || b.ID != 0 || b.Cluster != m.from.Cluster) {
+			continue
+		}
+		config, err := m.a.Config(ctx, b.Addr, remoting.ReqGetBrokerConfig)
+		switch {
+		case err != nil:
+			return fmt.Errorf("broker %s: %w", b.Name, err)
+		case b == m.from && config["recallMessageEnable"] != "true":
+			return fmt.Errorf("broker %s does not recall timers; allow that with: %s", from, CommandLine("admin updateBrokerConfig", "-b", b.Addr, "-k", "recallMessageEnable", "-v", true))
+		case b != m.from && config["timerWheelEnable"] == "true": // RocketMQ 4 would deliver a timer at once
+			for id := range route.QueueDatas[at].WriteQueueNums {
+				m.targets = append(m.targets, QueueRef{m.topic, b.Name, id, b.Addr})
+			}
+		}
+	}
+	if len(m.targets) == 0 {
+		return fmt.Errorf("no other broker of the cluster takes timers of %s; create the topic on one that has timerWheelEnable=true", m.topic)
+	}
+	return nil
+}
+
+// movePage moves the timers of one list. Timers with one id and time share their handle, and the first
+// recall ends them all, so only the handles of earlier lists say that a timer has been moved.
+func (m *timerMove) movePage(ctx context.Context, timers []waitwire.Delayed) error {
+	m.ended.Left = 0
+	for _, t := range slices.DeleteFunc(slices.Clone(timers), func(t waitwire.Delayed) bool { return m.handles[t.RecallHandle] || t.Level > 0 }) {
+		switch {
+		case time.Until(time.UnixMilli(t.Due)) < nearTimer:
+			m.ended.Left++
+			continue
+		case t.RecallHandle == "":
+			return fmt.Errorf("broker %s gives no recall handle for timer %s, because it is an earlier release or the message has no id; leave it running until that is due", m.from.Name, t.OffsetMsgID)
+		}
+		if err := m.sendCopy(ctx, t); err != nil {
+			return fmt.Errorf("timer %s stays at %s: %w", t.MsgID, m.from.Name, err)
+		}
+		if err := m.a.recallAt(ctx, m.from, m.topic, t.RecallHandle); err != nil {
+			return fmt.Errorf("timer %s is copied, and is delivered twice unless you run %q: %w", t.MsgID, CommandLine("message recall", t.RecallHandle), err)
+		}
+		m.handles[t.RecallHandle] = true
+		m.ended.Count++
+	}
+	return nil
+}
+
+// sendCopy reads the record as it is stored, because an inflated body may be too large for a send.
+func (m *timerMove) sendCopy(ctx context.Context, t waitwire.Delayed) error {
+	_, at, err := message.ParseOffsetID(t.OffsetMsgID)
+	if err != nil {
+		return err
+	}
+	resp, err := m.a.Call(ctx, m.from.Addr, remoting.ReqViewMessageByID, &remoting.ViewMessageRequest{Topic: m.topic, Offset: int64(at)}, nil)
+	if err != nil {
+		return err
+	}
+	stored, err := message.Decode(resp.Body)
+	if err != nil {
+		return err
+	}
+	if stored.Topic != message.TimerTopic || destination(&stored) != m.topic {
+		return errors.New("its record has moved, as in a fail-over; repeat the command")
+	}
+	c := FreshCopy(&stored, m.topic)
+	c.Properties = c.Properties.Set(message.PropTimerDeliverMS, strconv.FormatInt(t.Due, 10))
+	if queues, ok := stored.Properties.Get(message.PropInnerMultiDispatch); ok {
+		c.Properties = c.Properties.Set(message.PropInnerMultiDispatch, queues)
+	}
+	to := m.targets[m.ended.Count%int64(len(m.targets))]
+	return m.a.Do(ctx, to.Addr, remoting.ReqSendMessage, &remoting.SendMessageRequest{
+		ProducerGroup: producerGroup, Topic: m.topic, QueueID: to.QueueID, DefaultTopic: metadata.TemplateTopic, DefaultTopicQueueNums: 1,
+		SysFlag: int32(c.SysFlag &^ message.TxRollback), Flag: c.Flag, BornTimestamp: stored.BornTimestamp, Properties: string(c.Properties),
+	}, c.Body)
+}
