@@ -17,6 +17,8 @@
 //
 //	limit := settings.MaxWidgets.Of(env.Settings())
 //
+// A setting of a broker or its store is also named in compared.go, which says whether brokers must agree on it.
+//
 // A setting of the store needs a field of store.Options, where the store also
 // gives its default, and a row in rows_store.go that points at the field. A
 // setting of another owner needs a row, a field of the owner's options, and an

@@ -22,8 +22,9 @@ type Row struct {
 	Method  Method // empty if File.Save does not write the file
 
 	Slave       Slave
+	Compared    Compared
 	Backup      Backup
-	Spread      bool // a spread compares it between brokers, and gives a new one what it lacks
+	Spread      bool // a spread gives a new broker what it lacks of it
 	Reconverted bool // a conversion does not copy it, because it names positions in the old log
 
 	Damage Damage
@@ -63,6 +64,16 @@ const (
 	Rebuilt     Slave = "rebuilds it from the log"
 	FromClients Slave = "gets it from clients"
 	Own         Slave = "has its own"
+)
+
+// Compared says what the comparison of brokers in package admin does with a file.
+type Compared string
+
+const (
+	// Named is for what clients expect of every broker. The comparison names what only some have of it.
+	Named Compared = "names what only some brokers have"
+	// Local is for a file about one broker's own messages, clients or replicas.
+	Local Compared = "leaves it out"
 )
 
 // Backup says what a back-up does with a file. It also takes the files that have no row.

@@ -18,6 +18,9 @@ func TestEveryRowIsDecided(t *testing.T) {
 		if r.By == "" || r.Slave == "" || r.Backup == "" || r.Damage == "" {
 			t.Errorf("%s leaves a column open", r.Name)
 		}
+		if r.Compared == "" {
+			t.Errorf("%s does not say whether brokers are compared by it", r.Name)
+		}
 		if (r.Damage == Alarms || r.Damage == Warns) && r.Text == "" {
 			t.Errorf("%s does not say what damage means", r.Name)
 		}
