@@ -64,6 +64,9 @@ type Options struct {
 	// OwnNameServer is the address of a name server in this process. The broker
 	// registers with it first, whatever Config.NameServers are or become.
 	OwnNameServer string
+	// NameServerBeside and ControllerBeside are where those servers of this process listen, host:port.
+	// The broker only tells them to a drain, which warns that they stop with it.
+	NameServerBeside, ControllerBeside string
 	// MetricsAddr is where the program serves Collector, host:port. The broker
 	// only shows it among its settings.
 	MetricsAddr string

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -91,4 +92,12 @@ func (b *Broker) openPorts() (open []string) {
 		}
 	}
 	return open
+}
+
+// companions returns where the other servers of this process listen.
+func (b *Broker) companions() (nameServer, controller, relay string) {
+	if at := b.relayListens.Load(); at != nil {
+		relay = at.String()
+	}
+	return cmp.Or(b.opts.NameServerBeside, b.opts.OwnNameServer), b.opts.ControllerBeside, relay
 }

@@ -37,7 +37,7 @@ func (b *Broker) serve(listeners ...net.Listener) (err error) {
 		Counters: b.counters, Requests: requests, Connections: func() remoting.Stats { return b.server.Stats() },
 		Ops: b.ops, Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Clients: b.clients, Access: b.access, Replica: b.replica,
 		FS: b.opts.FS, Dir: b.opts.Dir, Settings: b.values.Load, Started: b.start, Now: b.now, Certs: b.opts.Certs, OpenPorts: b.openPorts,
-		Backup: b.backupStatus, Malformed: &b.malformed,
+		Backup: b.backupStatus, Malformed: &b.malformed, Companions: b.companions,
 	}}
 	b.metrics = exporter.NewSource(b.opts.Memory, nil, b.reporter)
 	b.api = remotingapi.New(remotingapi.Env{

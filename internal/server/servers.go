@@ -80,6 +80,12 @@ func (p *Process) startBroker(ctx context.Context, s *Servers) (err error) {
 	if s.Controller != nil && p.opts.SoleController {
 		o.Config.Controllers = []string{locally(s.Controller.Addr()).String()}
 	}
+	if s.NameServer != nil {
+		o.NameServerBeside = s.NameServer.Addr().String()
+	}
+	if s.Controller != nil {
+		o.ControllerBeside = s.Controller.Addr().String()
+	}
 	if p.http != nil {
 		o.MetricsAddr = p.http.addr
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/keyorder"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
@@ -410,16 +411,9 @@ func (v *inventory) whyKeyed(topic *remoting.TopicConfig, readers []string) stri
 		g, ok := v.env.Groups.Get(group)
 		return ok && g.ConsumeMessageOrderly || v.env.Clients.Locks.HasLocks(group)
 	}
-	switch kind, static := metadata.MessageType(topic), v.env.Static.Get(topic.TopicName); {
-	case static != nil && len(static.Leads) > 0:
-		return "static"
-	case static != nil || topic.Perm&remoting.PermWrite == 0 || topic.WriteQueueNums == 0:
-	case lifetime.IsCompacted(topic):
-		return "compaction"
-	case kind == metadata.TypeLite:
-		return "lite"
-	case topic.Order || kind == "FIFO" || slices.ContainsFunc(readers, readsInOrder):
-		return "ordered"
+	static := v.env.Static.Get(topic.TopicName)
+	if static != nil && len(static.Leads) == 0 || static == nil && (topic.Perm&remoting.PermWrite == 0 || topic.WriteQueueNums == 0) {
+		return ""
 	}
-	return ""
+	return string(keyorder.Of(topic, static != nil, slices.ContainsFunc(readers, readsInOrder)))
 }

@@ -2,9 +2,11 @@ package membership
 
 import (
 	"cmp"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -152,6 +154,14 @@ func (l *Locks) HasLocks(group string) bool {
 		}
 	}
 	return false
+}
+
+// Groups returns, sorted, the groups for which HasLocks is true.
+func (l *Locks) Groups() []string {
+	l.mu.Lock()
+	groups := base.SortedKeys(l.mu.groups)
+	l.mu.Unlock()
+	return slices.DeleteFunc(groups, func(group string) bool { return !l.HasLocks(group) })
 }
 
 // expire forgets expired locks.

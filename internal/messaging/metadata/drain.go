@@ -29,6 +29,11 @@ type Drain struct {
 // Drain returns the mark, or nil. It takes no lock.
 func (t *Topics) Drain() *Drain { return t.drain.Load() }
 
+// HasDrainMark reports whether a broker's table of topics has the mark, whether or not the broker heeds it.
+func HasDrainMark(topics map[string]remoting.TopicConfig) bool {
+	return topics[drainTopic].Attributes[attrDrainSince] != ""
+}
+
 // BeginDrain sets the mark. One that is there keeps its time, and stays forced if it is.
 func (t *Topics) BeginDrain(now int64, forced bool) {
 	t.changeDrain(func(attributes map[string]string) {

@@ -45,6 +45,8 @@ func (r *Reporter) AddOwnInfo(table map[string]string) {
 		table[ownfield.Refused] = refused.Encode(recent)
 	}
 	table[ownfield.DroppedGroups] = strings.Join(r.Clients.Dropped(), " ")
+	table[ownfield.LockingGroups] = strings.Join(r.Clients.Locks.Groups(), " ")
+	table[ownfield.OwnNameServer], table[ownfield.OwnController], table[ownfield.OwnRelay] = r.Companions()
 	if holds := r.Ops.Lifetime().Holds(); len(holds) > 0 {
 		text, _ := json.Marshal(holds) // strings and integers cannot fail
 		table[ownfield.Holds] = string(text)

@@ -44,6 +44,8 @@ type Env struct {
 	// OpenPorts returns the listeners, host:port, that serve anybody who can reach them.
 	OpenPorts func() []string
 	Backup    func() BackupStatus // nil: off
+	// Companions returns the addresses of the other servers of the process; "" for one that it does not run.
+	Companions func() (nameServer, controller, relay string)
 
 	FS  vfs.FS
 	Dir string // of the store

@@ -41,6 +41,13 @@ const (
 
 	DroppedGroups = "gantryDroppedGroups" // offline groups whose last member has not unregistered, separated by spaces
 
+	// LockingGroups has the groups that hold queue locks, separated by spaces. It is there also if it is empty.
+	LockingGroups = "gantryLockingGroups"
+	// These have the addresses, host:port, of the other servers in the broker's process. They are empty if it has none.
+	OwnNameServer = "gantryOwnNameServer"
+	OwnController = "gantryOwnController"
+	OwnRelay      = "gantryOwnRelay"
+
 	Holds = "gantryHolds" // a JSON array of lifetime.Hold; left out if empty
 	// These are JSON arrays of base.Incident, and are left out if empty.
 	ArchiveErased   = "gantryArchiveErased" // by another broker
