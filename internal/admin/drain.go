@@ -12,9 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
@@ -40,7 +38,9 @@ type Drain struct {
 
 // Obstacles returns the items that keep the drain from beginning.
 func (d Drain) Obstacles() []DrainItem {
-	return slices.DeleteFunc(slices.Clone(d.Items), func(i DrainItem) bool { return d.Draining || !i.Blocks || !isObstacle(i.Kind) })
+	return slices.DeleteFunc(slices.Clone(d.Items), func(i DrainItem) bool {
+		return d.Draining || !i.Blocks || !isObstacle(i.Kind)
+	})
 }
 
 // needsOperator reports whether waiting alone is unlikely to bring the drain any further.
@@ -108,12 +108,12 @@ func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain
 	}
 	d := Drain{Broker: name, Items: []DrainItem{}}
 	others := slices.DeleteFunc(Leaders(l.Brokers), func(b Broker) bool { return b.Name == name })
-	needed, neededErr := a.neededFor(ctx, master, others)
+	leaving, leavingErr := a.departureOf(ctx, name, l.Brokers)
 	readers, readersErr := a.readersAmong(ctx, others)
 	// A broker of any cluster may know further groups. With a second listing, one that has just
 	// returned would neither be asked nor missed.
 	vanishedErr := notRunning(Reach{}.vanishedIn(l))
-	if err := joinDistinct(neededErr, readersErr, vanishedErr); err != nil {
+	if err := joinDistinct(leavingErr, readersErr, vanishedErr); err != nil {
 		d.Unknown = strings.Split(err.Error(), "\n")
 	}
 	own, err := ownreq.GetDrain.Call(ctx, a.Invoke, master.Addr, readers)
@@ -122,12 +122,15 @@ func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain
 	}
 	d.Draining, d.Since = own.Mode == drainwire.On || own.Mode == drainwire.Forced, own.Since
 	d.Done = d.Draining && len(d.Unknown) == 0
-	for _, item := range append(own.Items, needed...) {
+	for _, item := range leaving.with(own.Items) {
 		judged := judgeDrainItem(item, master, own.Mode, force)
-		if judged.Blocks && item.Kind == drainwire.KeyedTopic && item.Why == "ordered" {
-			judged.nameOrderedReaders(a.orderedReadersAt(ctx, master, item.Topic))
+		if judged.Blocks && item.Kind == drainwire.KeyedTopic {
+			judged.nameOrderedReaders(leaving.orders[item.Topic].Readers)
 		}
 		d.Items, d.Done = append(d.Items, judged), d.Done && !judged.Blocks
+	}
+	for _, lack := range leaving.items(own.Mode, force) {
+		d.Items, d.Done = append(d.Items, lack), d.Done && !lack.Blocks
 	}
 	if d.Done {
 		if d.Unstarted, err = a.unstartedAt(ctx, master, others, readers); err != nil {
@@ -139,34 +142,6 @@ func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain
 	})
 	return d, nil
 }
-
-// orderedReadersAt returns the groups because of which a broker takes a topic for ordered: those that
-// are configured so, or have an orderly member. It returns none if the topic itself is ordered. The names
-// only explain an item, so what cannot be found out is left out.
-func (a *Admin) orderedReadersAt(ctx context.Context, b Broker, topic string) []string {
-	if t, exists, _ := a.TopicConfigAt(ctx, b.Addr, topic); !exists || isOrdered(&t) {
-		return nil
-	}
-	groups, _ := a.readersAt(ctx, b, topic)
-	table, _ := a.GroupConfigs(ctx, b.Addr)
-	online, _ := a.ConsumersAt(ctx, b.Addr, groups...)
-	orderly, _ := Gather(online, func(c Consumers) ([]string, error) {
-		asked := c.Connections[:min(len(c.Connections), maxMembersAsked)]
-		if slices.ContainsFunc(asked, func(member remoting.Connection) bool {
-			info, _ := a.RunningInfo(ctx, b.Addr, c.Group, member.ClientID, false)
-			return IsOrderly(&info)
-		}) {
-			return []string{c.Group}, nil
-		}
-		return nil, nil
-	})
-	return slices.DeleteFunc(groups, func(group string) bool {
-		return !table.Groups[group].ConsumeMessageOrderly && !slices.Contains(orderly, group)
-	})
-}
-
-// maxMembersAsked bounds the members of a group that are asked whether they are orderly. As a rule they are alike.
-const maxMembersAsked = 4
 
 // unstartedAt returns the groups of a broker that have no members, and that are not known to read
 // each of its topics.
@@ -198,70 +173,6 @@ func (a *Admin) unstartedAt(ctx context.Context, b Broker, others []Broker, else
 func (h *holdings) applicationsTopics() []string {
 	return slices.DeleteFunc(base.SortedKeys(h.topics), func(name string) bool {
 		return h.isSystem(name) || IsOfGroup(name) || name == metadata.TransCheckMaxTimeTopic
-	})
-}
-
-// neededFor returns the topics that the other brokers would not serve without a broker.
-func (a *Admin) neededFor(ctx context.Context, b Broker, others []Broker) (needed []drainwire.Item, _ error) {
-	// The route of a topic that all brokers have tells which of them take sends at all.
-	route, err := a.Route(ctx, metadata.SelfTestTopic)
-	if err != nil {
-		return nil, err
-	}
-	tables, err := fromBrokers(append(slices.Clip(others), b), func(o Broker) ([]remoting.TopicConfigTable, error) { return One(a.TopicConfigs(ctx, o.Addr)) })
-	if err != nil {
-		return nil, err
-	}
-	var open []remoting.TopicConfigTable
-	sealed := make(map[string]bool)
-	for i, o := range others {
-		if slices.ContainsFunc(route.QueueDatas, func(q remoting.QueueData) bool { return q.BrokerName == o.Name && q.Perm&remoting.PermWrite != 0 }) {
-			open = append(open, tables[i])
-		}
-		if err := addSealedAt(sealed, b.Name, tables[i]); err != nil {
-			return nil, badAnswer(o.Addr, remoting.ReqGetAllTopicConfig, err)
-		}
-	}
-	if len(open) == 0 {
-		needed = append(needed, drainwire.Item{Kind: drainwire.LastBroker})
-	}
-	for _, name := range base.SortedKeys(sealed) {
-		needed = append(needed, drainwire.Item{Kind: drainwire.SealedPart, Topic: name})
-	}
-	own := &holdings{topics: tables[len(others)].Topics}
-	if own.isSystem, err = a.SystemTopics(ctx, b.Addr); err != nil {
-		return nil, err
-	}
-	takesSends := func(t remoting.TopicConfig) bool { return t.Perm&remoting.PermWrite != 0 && t.WriteQueueNums > 0 }
-	for _, name := range own.applicationsTopics() {
-		if !slices.ContainsFunc(open, func(table remoting.TopicConfigTable) bool {
-			t, has := table.Topics[name]
-			return has && (takesSends(t) || !takesSends(own.topics[name]))
-		}) {
-			needed = append(needed, drainwire.Item{Kind: drainwire.SoleTopic, Topic: name})
-		}
-	}
-	return needed, nil
-}
-
-// addSealedAt adds the static topics in which the owner of a table leads a queue with an older part at
-// broker. The leader asks that broker for the queue's first offset, and for the offset of a group that
-// has none in the newer parts. It cannot even drop an expired part while that broker is away.
-func addSealedAt(topics map[string]bool, broker string, table remoting.TopicConfigTable) error {
-	if isAbsent(table.MappingDetails) {
-		return nil
-	}
-	return jsonscan.Members(table.MappingDetails, func(_, detail []byte) error {
-		m, err := statictopic.ParseMapping(detail)
-		if err != nil {
-			return err
-		}
-		for id := range m.Leads {
-			if slices.ContainsFunc(m.Queues[id], func(s statictopic.Segment) bool { return s.Broker == broker }) {
-				topics[m.Topic] = true
-			}
-		}
-		return nil
 	})
 }
 
@@ -305,7 +216,7 @@ func (a *Admin) BeginDrain(ctx context.Context, name string, force bool) (Drain,
 	case force:
 		err = a.setDrain(ctx, name, drainwire.Forced)
 	case len(d.Obstacles()) > 0:
-		return d, fmt.Errorf("%w, and nothing was changed: sends would fail or change their queues. Follow the advice above, or repeat the command with --force", ErrRefused)
+		return d, fmt.Errorf("%w, and nothing was changed: clients would fail, or messages would be treated differently. Follow the advice above, or repeat the command with --force", ErrRefused)
 	case !d.Draining && len(d.Unknown) > 0:
 		return d, fmt.Errorf("%w, and nothing was changed: it is not known whether other brokers take the topics of %s", ErrRefused, name)
 	default:

@@ -41,7 +41,7 @@ var drainKinds = []drainwire.Kind{
 
 // isObstacle reports whether a kind is lost when the drain begins. The others are lost with the broker.
 func isObstacle(k drainwire.Kind) bool {
-	return k == drainwire.LastBroker || k == drainwire.SoleTopic || k == drainwire.KeyedTopic
+	return k == drainwire.LastBroker || k == drainwire.SoleTopic || k == drainwire.KeyedTopic || stopsBeginning(k)
 }
 
 // isLostAlready reports whether the beginning of a drain has given up an item, so that nothing is left to decide.

@@ -13,6 +13,43 @@ import (
 
 // This file has what the servers of earlier releases need.
 
+// A generation tells programs apart by what they heed.
+type generation int
+
+const (
+	rocketMQ generation = iota + 1 // also a Gantry from before 0.1.0, whose settings look the same
+	gantry010
+	gantry020
+	latestGeneration = gantry020
+)
+
+func (g generation) String() string {
+	return map[generation]string{rocketMQ: "RocketMQ", gantry010: "Gantry 0.1.0", gantry020: "Gantry 0.2.0"}[g]
+}
+
+// generationOf goes by a broker's settings, because these releases do not tell their version.
+func generationOf(config map[string]string) generation {
+	switch {
+	case !IsGantry(config):
+		return rocketMQ
+	case config["archiveUndoTime"] == "":
+		return gantry010
+	}
+	return gantry020
+}
+
+// heededSince has the first generation that heeds each property with an attribute. Earlier ones store it without effect.
+var heededSince = map[string]generation{
+	"type": rocketMQ, "compaction": rocketMQ,
+	"retention": gantry010, "keep-unread": gantry010,
+	"send-rate": gantry020, "send-bytes": gantry020, "rate": gantry020, "paused": gantry020, "subscription-conflict": gantry020, "subscription-wait": gantry020,
+}
+
+var (
+	wishToDrain   = wish{"gantry cluster drain", gantry020}
+	wishToRestore = wish{"gantry topic restore", gantry020}
+)
+
 func cannotDrain(name string) error {
 	return fmt.Errorf(`broker %s is RocketMQ or an earlier Gantry, which cannot drain; "gantry admin wipeWritePerm -b %s" keeps producers away until it restarts`, name, ShellWord(name))
 }

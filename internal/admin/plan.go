@@ -80,6 +80,9 @@ func (k *Kind[T]) Plan(ctx context.Context, a *Admin, copies []Copy[T], edit Edi
 	if k.review != nil {
 		err = k.review(a, ctx, &p)
 	}
+	for _, l := range k.Unkept(ctx, a, Map(p.Steps, func(s Revision[T]) Copy[T] { return Copy[T]{s.Broker, s.After, true} })) {
+		p.note(l.Text())
+	}
 	return p, cmp.Or(err, k.planLimits(ctx, a, &p))
 }
 

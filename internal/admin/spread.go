@@ -28,10 +28,10 @@ func IsUnopened(t remoting.TopicConfig) bool {
 	return t.TopicSysFlag&topicFlagSpreading != 0 && t.Perm&remoting.PermWrite == 0
 }
 
-// CarryOutSpread makes the changes of a plan. After an error, a new plan has what is left.
+// CarryOutSpread makes the changes of a plan, unless that has a Refusal. After an error, a new plan has what is left.
 func (a *Admin) CarryOutSpread(ctx context.Context, p SpreadPlan) error {
-	if !p.HasWork() {
-		return nil
+	if err := p.Refusal(); err != nil || !p.HasWork() {
+		return err
 	}
 	if err := a.spread(ctx, p); err != nil {
 		// The cause is not wrapped: it is neither a partial result nor something that was not found.

@@ -21,6 +21,10 @@ type Spread struct {
 	Topics, Exclude []string
 	// IfNew leaves a broker alone that has topics, unless a spread to it was interrupted.
 	IfNew bool
+	// NoNewTopics creates no topic. The broker gets the users, the groups, and their offsets in the topics that it has.
+	NoNewTopics bool
+	// Force goes on although the plan has Lacks.
+	Force bool
 	// Lead is how long new queues can be read before they can be written; nil: as long as is needed.
 	Lead *time.Duration
 
@@ -52,7 +56,7 @@ type SpreadItem struct {
 	Name   string        `json:"name"`
 	Action string        `json:"action"`
 	Why    phrase.Phrase `json:"why,omitzero"`
-	// MayBeOrdered marks a topic that gets more queues, although its producers may choose them by key.
+	// MayBeOrdered marks a topic that gets more queues, although a group reads it in order, or it has only one queue.
 	MayBeOrdered bool `json:"mayBeOrdered,omitempty"`
 	// Groups begin the topic's queues on the broker at their start.
 	Groups []string `json:"groups,omitempty"`
@@ -67,8 +71,10 @@ type SpreadPlan struct {
 	Sources []string
 	NotNew  bool // IfNew applies, so the plan is empty
 	Items   []SpreadItem
-	Notes   []phrase.Phrase
-	Lead    time.Duration // for which the spread waits before it opens the last topics
+	// Lacks say how the target would treat the messages of its new topics and groups differently.
+	Lacks []Lack
+	Notes []phrase.Phrase
+	Lead  time.Duration // for which the spread waits before it opens the last topics
 
 	asked  Spread
 	users  []userSpread
@@ -84,11 +90,11 @@ func (a *Admin) PlanSpread(ctx context.Context, s Spread) (p SpreadPlan, err err
 		return p, err
 	}
 	p.Target, p.asked = members[0], s
-	target, err := a.holdingsOf(ctx, p.Target)
+	target, err := a.holdingsOf(ctx, p.Target, members)
 	if err != nil {
 		return p, fmt.Errorf("broker %s: %w", p.Target.Name, err)
 	}
-	if len(a.DrainingAmong(ctx, members[:1])) > 0 {
+	if target.runtime.Draining() {
 		p.Notes = append(p.Notes, phrase.Of("Broker %s is draining, so producers do not use it until `gantry cluster undrain`.", p.Target.Name))
 	}
 	if p.NotNew = s.IfNew && !target.isNew(); p.NotNew || s.IfNew && len(sources) == 0 {
@@ -98,7 +104,7 @@ func (a *Admin) PlanSpread(ctx context.Context, s Spread) (p SpreadPlan, err err
 		return p, NotFoundf("cluster %s has no other broker than %s", p.Target.Cluster, p.Target.Name)
 	}
 	from, err := fromBrokers(sources, func(b Broker) ([]*holdings, error) {
-		h, err := a.holdingsOf(ctx, b)
+		h, err := a.holdingsOf(ctx, b, nil)
 		if err == nil {
 			err = a.addMembers(ctx, h)
 		}
@@ -114,7 +120,13 @@ func (a *Admin) PlanSpread(ctx context.Context, s Spread) (p SpreadPlan, err err
 	if err := p.planGroups(target, from); err != nil {
 		return p, err
 	}
-	return p, a.planTopics(ctx, &p, target, from)
+	c := &Comparison{a, target, from}
+	if err := (topicPlanner{&p, c}).planTopics(ctx); err != nil {
+		return p, err
+	}
+	a.addSlaves(ctx, target)
+	p.compare(ctx, c)
+	return p, nil
 }
 
 // spreadBrokers returns the members of a broker, its master first, and one of each other broker of its cluster.
@@ -140,16 +152,9 @@ func (a *Admin) spreadBrokers(ctx context.Context, name string) (members, source
 // first heartbeat, and clients send those to a new broker as soon as any route names it. Such a group
 // counts as missing until it has read something there.
 func (p *SpreadPlan) planGroups(target *holdings, from []*holdings) error {
-	served := make(map[string]bool)
-	for topic, groups := range target.offsets {
-		for group := range groups {
-			served[group] = served[group] || target.isUsers(topic)
-		}
-	}
-	for _, name := range namesIn(from, func(h *holdings) map[string]remoting.GroupConfig { return h.groups }) {
-		holders := slices.DeleteFunc(slices.Clone(from), func(h *holdings) bool { return h.groups[name].GroupName == "" })
-		// For the same reason, the model is a copy with settings of its own if there is one.
-		model := holders[max(slices.IndexFunc(holders, func(h *holdings) bool { return !hasDefaults(h.groups[name]) }), 0)]
+	served := target.servedGroups()
+	for _, name := range namesIn(from, groupsOf) {
+		holders, model := holdersOf(from, groupsOf, name), modelOfGroup(from, name)
 		want := model.groups[name]
 		have, exists := target.groups[name]
 		item := SpreadItem{Kind: SpreadGroup, Name: name, Action: SpreadCreate}

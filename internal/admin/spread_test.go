@@ -189,7 +189,7 @@ func TestSpreadWaitsForMembersThatBroadcast(t *testing.T) {
 				t.Errorf("during the lead time T has permission %d and U %d", waiting.Perm, other.Perm)
 			}
 		})
-		p := wantSpread(t, c.Admin, toB, "create G, exists all, create T?, create U?") // a heartbeat has created the group
+		p := wantSpread(t, c.Admin, toB, "create G, exists all, create T, create U") // a heartbeat has created the group
 		c.Put(c.B, 0, "a")
 		time.Sleep(time.Minute)
 		wantText(t, got(), "a")
@@ -215,7 +215,7 @@ func TestSpreadCopiesWhatBelongsToAGroup(t *testing.T) {
 		forbid := remoting.GroupForbiddenRequest{Group: "alarm", Topic: "T", Readable: "false"}
 		c.Must(c.Do(t.Context(), c.A.Addr(), remoting.ReqUpdateAndGetGroupForbidden, &forbid, nil))
 
-		wantSpread(t, c.Admin, toB, "create G, create alarm, create T?")
+		wantSpread(t, c.Admin, toB, "create G, create alarm, create T")
 		copied, _, err := c.GroupConfigAt(t.Context(), c.B.Addr(), "G")
 		c.Must(err)
 		wantText(t, admin.SettingOf(copied, "retries")+admin.SettingOf(copied, "keep-unread"), "3true")
@@ -370,7 +370,7 @@ func TestSpreadOpensNoTopicBeforeTheSlaveHasTheOffsets(t *testing.T) {
 				atOpening = c.offsetsAt(slave.Addr(), "T@G")
 			}
 			return nil
-		}), admin.Spread{Broker: slave.Addr()}, "create G, create T?")
+		}), admin.Spread{Broker: slave.Addr()}, "create G, create T")
 		wantText(t, atOpening, "map[0:0 1:0]")
 		c.Must(master.Shutdown(t.Context()))
 		time.Sleep(5 * time.Second)
@@ -398,7 +398,7 @@ func TestSpreadNeedsEveryBroker(t *testing.T) {
 		mend()
 		c.Must(gone.Shutdown(t.Context()))
 		refused("broker-b", "broker-c is not running")
-		wantSpread(t, c.Only([]admin.Broker{{Name: "broker-a"}}), toB, "create G, create T?")
+		wantSpread(t, c.Only([]admin.Broker{{Name: "broker-a"}}), toB, "create G, create T")
 	})
 }
 
@@ -451,7 +451,7 @@ func TestSpreadCopiesUsersFirst(t *testing.T) {
 		}
 
 		codes = nil
-		wantSpread(t, root, toB, "create fresh, complete half, exists operator, keep other, exists root, create G, create T?")
+		wantSpread(t, root, toB, "create fresh, complete half, exists operator, keep other, exists root, create G, create T")
 		wantText(t, fmt.Sprint(slices.Compact(codes)), fmt.Sprint([]int32{access.ReqCreateUser, access.ReqCreateACL, spreadChanges[0], spreadChanges[1]}))
 		for name, allowed := range map[string]bool{"fresh": true, "half": true, "other": false} {
 			if _, err := as(name, "secret-"+name).QueuesAt(t.Context(), b.Addr(), "T"); (err == nil) != allowed {
@@ -492,7 +492,7 @@ func TestSpreadFromABrokerThatIsDrained(t *testing.T) {
 		c := startGrowing(t)
 		_, err := c.BeginDrain(t.Context(), "broker-a", true)
 		c.Must(err)
-		wantSpread(t, c.Admin, toB, "create G, create T?")
+		wantSpread(t, c.Admin, toB, "create G, create T")
 		config, _ := c.topicAt(c.B.Addr(), "T")
 		wantText(t, admin.SettingOf(config, "permission"), "read-write")
 	})
@@ -504,7 +504,7 @@ func TestSpreadSaysThatItsTargetDrains(t *testing.T) {
 		c := startGrowing(t)
 		_, err := c.BeginDrain(t.Context(), "broker-b", false)
 		c.Must(err)
-		if p := wantSpread(t, c.Admin, toB, "create G, create T?"); !strings.Contains(fmt.Sprint(p.Notes), "broker-b is draining") {
+		if p := wantSpread(t, c.Admin, toB, "create G, create T"); !strings.Contains(fmt.Sprint(p.Notes), "broker-b is draining") {
 			t.Errorf("notes: %v", p.Notes)
 		}
 	})

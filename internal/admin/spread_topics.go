@@ -13,7 +13,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/messaging/lifetime"
+	"github.com/gantrymq/gantry/internal/messaging/keyorder"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -41,23 +41,22 @@ type groupBegin struct {
 // topicPlanner plans the topics of a spread.
 type topicPlanner struct {
 	*SpreadPlan
-	a      *Admin
-	target *holdings
-	from   []*holdings
+	*Comparison // of the target with the sources
 }
 
-func (a *Admin) planTopics(ctx context.Context, plan *SpreadPlan, target *holdings, from []*holdings) error {
-	p := topicPlanner{plan, a, target, from}
-	names := slices.DeleteFunc(namesIn(from, func(h *holdings) map[string]remoting.TopicConfig { return h.topics }), func(name string) bool {
+func (p topicPlanner) planTopics(ctx context.Context) error {
+	names := slices.DeleteFunc(namesIn(p.others, topicsOf), func(name string) bool {
 		model := p.modelOf(name)
 		return model == nil || !model.isUsers(name)
 	})
 	if err := cmp.Or(checkChoice("--topic", p.asked.Topics, names), checkChoice("--exclude", p.asked.Exclude, names)); err != nil {
 		return err
 	}
+	chosen := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !p.isChosen(name) || p.isOpen(name) })
+	p.a.askListeners(ctx, p.others, chosen)
 	var groups []string
 	for _, name := range names {
-		if _, exists := target.topics[name]; !exists && p.asked.planned != nil && !p.asked.planned[name] {
+		if _, exists := p.subject.topics[name]; !exists && (p.asked.NoNewTopics || p.asked.planned != nil && !p.asked.planned[name]) {
 			continue
 		}
 		item, err := p.planTopic(ctx, name)
@@ -70,8 +69,8 @@ func (a *Admin) planTopics(ctx context.Context, plan *SpreadPlan, target *holdin
 			groups = append(groups, sharing...)
 		}
 	}
-	for _, name := range base.SortedKeys(target.topics) {
-		if IsUnopened(target.topics[name]) && p.modelOf(name) == nil {
+	for _, name := range base.SortedKeys(p.subject.topics) {
+		if IsUnopened(p.subject.topics[name]) && p.modelOf(name) == nil {
 			p.Notes = append(p.Notes, phrase.Of("Topic %s stays closed for writing, because no other broker has it any more.", name))
 		}
 	}
@@ -101,7 +100,7 @@ func matchesAny(patterns []string, topic string) bool {
 
 // holders returns the sources that have a topic, unless a spread has yet to open it there.
 func (p topicPlanner) holders(topic string) []*holdings {
-	return slices.DeleteFunc(slices.Clone(p.from), func(h *holdings) bool {
+	return slices.DeleteFunc(slices.Clone(p.others), func(h *holdings) bool {
 		t, ok := h.topics[topic]
 		return !ok || IsUnopened(t)
 	})
@@ -118,35 +117,34 @@ func (p topicPlanner) modelOf(topic string) *holdings {
 	return slices.MaxFunc(holders, func(x, y *holdings) int { return cmp.Compare(perm(x), perm(y)) })
 }
 
-// KeyBound says why more queues would harm a topic, by its settings alone. It returns the zero
-// phrase if they give no reason.
-func KeyBound(t remoting.TopicConfig) phrase.Phrase {
+// whyLeftOut says why more queues would harm an ordered topic.
+func (o KeyOrder) whyLeftOut() phrase.Phrase {
 	switch {
-	case metadata.MessageType(&t) == metadata.TypeLite:
+	case len(o.Readers) > 0:
+		return phrase.Of("ordered: %s reads it in order; choose it by name to spread it", few(o.Readers))
+	case o.Why == keyorder.Static:
+		return phrase.Of("static: only remapping moves its queues")
+	case o.Why == keyorder.Lite:
 		return phrase.Of("lite: more queues would move its lite topics")
-	case lifetime.IsCompacted(&t):
+	case o.Why == keyorder.Compaction:
 		return phrase.Of("compaction: more queues would change the queue of a key")
-	case isOrdered(&t):
-		return phrase.Of("ordered: more queues would change the queue of a key")
 	}
-	return phrase.Phrase{}
+	return phrase.Of("ordered: more queues would change the queue of a key")
 }
 
-func (p topicPlanner) keyBound(topic string) phrase.Phrase {
-	for _, h := range p.holders(topic) {
-		if h.static[topic] {
-			return phrase.Of("static: only remapping moves its queues")
-		}
-		if why := KeyBound(h.topics[topic]); !why.IsZero() {
-			return why
-		}
-	}
-	return phrase.Phrase{}
+func (p topicPlanner) isChosen(topic string) bool {
+	return (len(p.asked.Topics) == 0 || matchesAny(p.asked.Topics, topic)) && !matchesAny(p.asked.Exclude, topic)
+}
+
+// isOpen reports whether the target has a topic that no spread has yet to open.
+func (p topicPlanner) isOpen(topic string) bool {
+	t, exists := p.subject.topics[topic]
+	return exists && !IsUnopened(t)
 }
 
 // readers returns the groups that have offsets in a topic or are subscribed to it, and those that broadcast.
 func (p topicPlanner) readers(topic string) (sharing, broadcasting []string) {
-	for _, h := range p.from {
+	for _, h := range p.others {
 		sharing = slices.AppendSeq(sharing, maps.Keys(h.offsets[topic]))
 		for group, broadcasts := range h.subscribers[topic] {
 			if broadcasts {
@@ -162,44 +160,34 @@ func (p topicPlanner) readers(topic string) (sharing, broadcasting []string) {
 
 // hasGroup is false for the groups of tools, and for a deleted group whose offsets have stayed.
 func (p topicPlanner) hasGroup(group string) bool {
-	return slices.ContainsFunc(p.from, func(h *holdings) bool { return h.groups[group].GroupName != "" })
-}
-
-func (p topicPlanner) isOrderedGroup(group string) bool {
-	return slices.ContainsFunc(p.from, func(h *holdings) bool { return h.groups[group].ConsumeMessageOrderly })
+	return slices.ContainsFunc(p.others, func(h *holdings) bool { return h.groups[group].GroupName != "" })
 }
 
 func (p topicPlanner) planTopic(ctx context.Context, name string) (SpreadItem, error) {
-	model := p.modelOf(name)
-	want := model.topics[name]
-	have, exists := p.target.topics[name]
+	model, order := p.modelOf(name), p.OrderOf(name)
 	sharing, broadcasting := p.readers(name)
-	item := SpreadItem{Kind: SpreadTopic, Name: name, Action: SpreadLeaveOut, Why: p.keyBound(name)}
-	named, bound := slices.Contains(p.asked.Topics, name), !item.Why.IsZero()
-	chosen := len(p.asked.Topics) == 0 || matchesAny(p.asked.Topics, name)
-	excluded := matchesAny(p.asked.Exclude, name)
-	ordered := slices.IndexFunc(sharing, p.isOrderedGroup)
-	untyped := slices.Contains([]string{"", "UNSPECIFIED", "MIXED"}, metadata.MessageType(&want))
+	item := SpreadItem{Kind: SpreadTopic, Name: name, Action: SpreadLeaveOut}
+	// The operator may know that a group's order does not matter, but a topic's own settings stand.
+	named, bound := slices.Contains(p.asked.Topics, name), order.Why != "" && len(order.Readers) == 0
 	switch {
-	case exists && !IsUnopened(have):
-		if bound || excluded || !chosen {
+	case p.isOpen(name):
+		if bound || !p.isChosen(name) {
 			sharing = nil
 		}
 		return p.planPresent(ctx, model, name, sharing)
-	case excluded:
+	case matchesAny(p.asked.Exclude, name):
 		item.Why = phrase.Of("excluded")
-	case !chosen:
+	case !p.isChosen(name) || p.asked.NoNewTopics:
 		item.Why = phrase.Of("not chosen")
 	case bound && named:
-		return item, ChoiceError{fmt.Errorf(`--topic %s: %v; "gantry topic create" with --broker adds such a topic`, name, item.Why)}
-	case bound:
-	case untyped && ordered >= 0 && !named:
-		item.Why = phrase.Of("the ordered group %s reads it; choose it by name to spread it", sharing[ordered])
+		return item, ChoiceError{fmt.Errorf(`--topic %s: %v; "gantry topic create" with --broker adds such a topic`, name, order.whyLeftOut())}
+	case order.Why != "" && !named:
+		item.Why = order.whyLeftOut()
 	default:
 		// A topic with one queue in all keeps all its messages in order, whatever its type.
-		oneQueue := len(p.holders(name)) == 1 && want.WriteQueueNums == 1
-		item.Action, item.MayBeOrdered, item.Groups = SpreadCreate, untyped || ordered >= 0 || oneQueue, sharing
-		if exists {
+		oneQueue := len(p.holders(name)) == 1 && model.topics[name].WriteQueueNums == 1
+		item.Action, item.MayBeOrdered, item.Groups = SpreadCreate, order.Why != "" || oneQueue, sharing
+		if _, exists := p.subject.topics[name]; exists {
 			item.Action, item.Why = SpreadComplete, phrase.Of("an earlier spread has not opened it")
 		}
 		return item, p.planClosed(model, name, sharing, broadcasting)
@@ -227,7 +215,7 @@ func (p topicPlanner) planClosed(model *holdings, name string, sharing, broadcas
 		t.lead = *p.asked.Lead
 	case len(broadcasting) > 0:
 		t.lead = broadcastLead
-	case len(t.begin) > 0 && !IsGantry(p.target.config):
+	case len(t.begin) > 0 && !IsGantry(p.subject.config):
 		t.lead = javaLead
 	}
 	if len(broadcasting) > 0 {
@@ -240,7 +228,7 @@ func (p topicPlanner) planClosed(model *holdings, name string, sharing, broadcas
 
 // copyOf returns the target's topic, or the request that creates one like the model's.
 func (p topicPlanner) copyOf(model *holdings, name string) (t topicSpread, err error) {
-	have, exists := p.target.topics[name]
+	have, exists := p.subject.topics[name]
 	t.config, t.missing = have, !exists
 	if t.missing {
 		if t.config, err = (Wanted[topicConfig]{}).Like(model.topics[name])(TopicCopy{}); err != nil {
@@ -260,14 +248,14 @@ func topicDifferences(have, want remoting.TopicConfig) []Difference {
 func (p topicPlanner) planGroupRules(t *topicSpread) {
 	name := t.config.TopicName
 	seen := make(map[string]bool)
-	for _, h := range p.from {
+	for _, h := range p.others {
 		for group, topics := range h.forbidden {
-			if topics[name]&^p.target.forbidden[group][name]&remoting.PermRead != 0 {
+			if topics[name]&^p.subject.forbidden[group][name]&remoting.PermRead != 0 {
 				t.forbidden = append(t.forbidden, group)
 			}
 		}
 		for _, group := range base.SortedKeys(h.modes[name]) {
-			if _, has := p.target.modes[name][group]; !has && !seen[group] && p.hasGroup(group) {
+			if _, has := p.subject.modes[name][group]; !has && !seen[group] && p.hasGroup(group) {
 				m := h.modes[name][group]
 				seen[group] = true
 				t.modes = append(t.modes, remoting.RequestMode{Topic: name, ConsumerGroup: group, Mode: m.Mode, PopShareQueueNum: m.Share})
@@ -281,7 +269,7 @@ func (p topicPlanner) planGroupRules(t *topicSpread) {
 func (p topicPlanner) beginsIn(t remoting.TopicConfig, groups []string, offsets map[string]map[int32]int64) (all []groupBegin) {
 	for _, group := range groups {
 		b := groupBegin{group: group}
-		for _, h := range p.from {
+		for _, h := range p.others {
 			for _, v := range h.versions[group] {
 				if v.Topic == t.TopicName && v.Left == 0 && len(b.versions) < metadata.ManyVersions &&
 					!slices.ContainsFunc(b.versions, func(o metadata.Version) bool { return reflect.DeepEqual(v, o) }) {
@@ -306,7 +294,7 @@ func (p topicPlanner) planPresent(ctx context.Context, model *holdings, name str
 	item := SpreadItem{Kind: SpreadTopic, Name: name, Action: SpreadNothing}
 	begins, err := p.planOpen(ctx, model, name, groups)
 	item.Groups = Map(begins, func(b groupBegin) string { return b.group })
-	if differences := topicDifferences(p.target.topics[name], model.topics[name]); len(differences) > 0 && !model.static[name] {
+	if differences := topicDifferences(p.subject.topics[name], model.topics[name]); len(differences) > 0 && !model.static[name] {
 		item.Action, item.Why = SpreadKeep, phrase.Of("%s has %s", model.Name, wanted(differences))
 	} else if len(begins) > 0 {
 		item.Action, item.Why = SpreadComplete, phrase.Of("groups lack offsets")
@@ -321,9 +309,9 @@ func (p topicPlanner) planOpen(ctx context.Context, model *holdings, name string
 	if err != nil {
 		return nil, err
 	}
-	t.begin = p.beginsIn(t.config, groups, p.target.offsets[name])
+	t.begin = p.beginsIn(t.config, groups, p.subject.offsets[name])
 	if !t.missing && len(t.begin) > 0 {
-		queues, err := p.a.QueuesAt(ctx, p.target.Addr, name)
+		queues, err := p.a.QueuesAt(ctx, p.subject.Addr, name)
 		if err != nil || slices.ContainsFunc(queues, func(q Queue) bool { return q.MinOffset > 0 }) {
 			return nil, err
 		}

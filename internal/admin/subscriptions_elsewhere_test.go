@@ -34,7 +34,7 @@ func popTags(t *testing.T, c *client.Client, addr, tags string) int {
 
 func TestNewBrokerKnowsASubscriptionWithoutMember(t *testing.T) {
 	for name, add := range map[string]func(growing){
-		"by a spread": func(c growing) { wantSpread(c.t, c.Admin, toB, "create G, create T?") },
+		"by a spread": func(c growing) { wantSpread(c.t, c.Admin, toB, "create G, create T") },
 		"by hand": func(c growing) {
 			c.Must(c.UpdateGroup(c.t.Context(), c.B.Addr(), waitingGroup()))
 			c.topic(c.B, "T")

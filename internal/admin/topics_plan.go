@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/messaging/keyorder"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/remoting"
@@ -244,7 +245,7 @@ func (a *Admin) weighOrder(ctx context.Context, p *Plan[topicConfig]) {
 	case slices.ContainsFunc(p.Steps, func(s Revision[topicConfig]) bool { return lifetime.IsCompacted(&s.After) }):
 		harm = phrase.Of("other queues would send keys elsewhere, so compaction would keep outdated values among %s")
 	case slices.ContainsFunc(p.Steps, func(s Revision[topicConfig]) bool { return isOrdered(&s.Config) || isOrdered(&s.After) }):
-	case !a.hasOrderedReader(ctx, brokers, topic):
+	case !a.isReadInOrder(ctx, brokers, topic):
 		return
 	}
 	p.Stakes.add(first.Broker, harm, tally{err: err})
@@ -253,18 +254,4 @@ func (a *Admin) weighOrder(ctx context.Context, p *Plan[topicConfig]) {
 	}
 }
 
-func isOrdered(t *remoting.TopicConfig) bool {
-	return t.Order || metadata.MessageType(t) == metadata.TypeFIFO || metadata.MessageType(t) == metadata.TypeLite
-}
-
-// hasOrderedReader reports whether a broker says that an ordered group reads a topic.
-func (a *Admin) hasOrderedReader(ctx context.Context, brokers []Broker, topic string) bool {
-	return slices.ContainsFunc(brokers, func(b Broker) bool {
-		groups, _ := a.GroupsAt(ctx, b.Addr, topic) // a broker that does not tell says nothing of the kind
-		if len(groups) == 0 {
-			return false
-		}
-		table, _ := a.GroupConfigs(ctx, b.Addr)
-		return slices.ContainsFunc(groups, func(name string) bool { return table.Groups[name].ConsumeMessageOrderly })
-	})
-}
+func isOrdered(t *remoting.TopicConfig) bool { return keyorder.Of(t, false, false) != "" }

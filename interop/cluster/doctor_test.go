@@ -38,7 +38,7 @@ var planted = map[doctor.Cause]string{
 
 // sharedCauses leaves out those that only Gantry's servers tell, or that need no Java client. Package doctor plants them.
 func sharedCauses() []doctor.Cause {
-	own := []doctor.Cause{doctor.ArchiveDisputed, doctor.ArchiveErased, doctor.ArchiveLacks, doctor.ArchiveFails, doctor.BackupBehind, doctor.BackupDamaged, doctor.BackupHeld, doctor.LostUnarchived, doctor.ExpiredUnread, doctor.MalformedRequests,
+	own := []doctor.Cause{doctor.ArchiveDisputed, doctor.ArchiveErased, doctor.ArchiveLacks, doctor.ArchiveFails, doctor.BackupBehind, doctor.BackupDamaged, doctor.BackupHeld, doctor.LostUnarchived, doctor.ExpiredUnread, doctor.MalformedRequests, doctor.BrokersDiffer, doctor.ReplicaCannotKeep,
 		doctor.VanishedBroker, doctor.NoRoute, doctor.SendsRefused, doctor.MissingGroup, doctor.PartialTopic, doctor.WrongClock, doctor.LogHeld,
 		doctor.GroupPaused, doctor.RateLimited, doctor.SendsLimited, doctor.SubscriptionSkips, doctor.PullAndPop, doctor.StrandedRetries, doctor.FIFOUnordered,
 		doctor.ConsumerDenied, doctor.SharedNamespaces, doctor.UnreadQueues}
@@ -255,7 +255,7 @@ func (p *patient) startCarelessBroker() *server {
 func subjectOf(f doctor.Finding) string { return cmp.Or(f.Group, f.Topic, f.Broker) }
 
 func (p *patient) examine(names string) (findings []doctor.Finding) {
-	cmd := exec.CommandContext(p.t.Context(), gantryBinary(p.t), "admin", "doctor", "--json", "--timeout", "30s", "--skip", "partial-topic", "-n", names)
+	cmd := exec.CommandContext(p.t.Context(), gantryBinary(p.t), "admin", "doctor", "--json", "--timeout", "30s", "--skip", "partial-topic,brokers-differ", "-n", names)
 	cmd.Stderr = os.Stderr
 	out, _ := cmd.Output() // the exit code is checked below
 	alarms := 0

@@ -37,7 +37,8 @@ func TestRunningOneBrokerBecomesTwoAndOneAgain(t *testing.T) {
 	t.Logf("all producers use the new broker %v after the spread", time.Since(spread).Round(time.Second))
 
 	var said strings.Builder
-	drain := exec.CommandContext(t.Context(), gantryBinary(t), "cluster", "drain", added, "--namesrv", g.namesrv)
+	// The broker that stays has no slave, which --force accepts.
+	drain := exec.CommandContext(t.Context(), gantryBinary(t), "cluster", "drain", added, "--force", "--namesrv", g.namesrv)
 	drain.Stdout, drain.Stderr = &said, &said
 	began := time.Now()
 	l.check(drain.Start())

@@ -45,6 +45,8 @@ func (v *visit) askSpread() {
 		}
 	}
 	again := p.Again()
+	again.Force = len(p.Lacks) > 0 // the confirmation accepts what the preview shows
+	notes := append(admin.Map(p.Lacks, admin.Lack.Text), p.Notes...)
 	c := change{Question: phrase.Of("Spread the cluster to %s?", p.Target.Name), Button: phrase.Of("Spread"), Back: brokerLink(p.Target)}
 	c.run = func(v *visit) (done phrase.Phrase, err error) {
 		p, err := v.admin.PlanSpread(v.ctx(), again)
@@ -56,5 +58,5 @@ func (v *visit) askSpread() {
 		}
 		return done, err
 	}
-	v.ask("ask spread", "brokers", c, data{"rows": rows, "notes": p.Notes, "lead": p.Lead.Milliseconds(), "work": p.HasWork()})
+	v.ask("ask spread", "brokers", c, data{"rows": rows, "notes": notes, "lead": p.Lead.Milliseconds(), "work": p.HasWork()})
 }

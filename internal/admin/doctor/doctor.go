@@ -94,6 +94,8 @@ var diagnoses = []diagnosis{
 	{SharedNamespaces, sharedNamespaces},
 	{PartialTopic, partialTopic},
 	{TopicDiffers, topicDiffers},
+	{BrokersDiffer, brokersDiffer},
+	{ReplicaCannotKeep, replicaCannotKeep},
 	{UnreadableQueues, unreadableQueues},
 	{HotQueue, hotQueue},
 	{UnansweredTransactions, unansweredTransactions},

@@ -437,7 +437,7 @@ func (r *rig) pulled(group string, queueID int) int64 {
 
 func TestEachCauseIsFoundAlone(t *testing.T) {
 	t.Parallel()
-	plants := slices.Concat(plants, limitPlants, mixedPlants, strandedPlants, unreadPlants, namespacePlants, deniedPlants)
+	plants := slices.Concat(plants, limitPlants, mixedPlants, strandedPlants, unreadPlants, namespacePlants, comparePlants, deniedPlants)
 	for _, cause := range Causes() {
 		isTrouble := slices.ContainsFunc(troubles, func(c trouble) bool { return c.cause == cause })
 		if cause != OpenPorts && !isTrouble && !slices.ContainsFunc(plants, func(p plant) bool { return p.cause == cause }) { // see TestOpenPorts

@@ -20,6 +20,7 @@ func (r *rig) rollLog(b *broker.Broker, topic string) {
 func holdLog(settings ...string) func(*rig) func() {
 	return func(r *rig) func() {
 		b := r.startBroker("broker-b", func(o *broker.Options) { o.Store.KeepFrom = func() message.PhysicalOffset { return 0 } }, settings...)
+		r.opts.Skip = append(r.opts.Skip, BrokersDiffer) // in their retention
 		r.awaitBrokers(2)
 		r.rollLog(b, "U")
 		return nil

@@ -73,7 +73,8 @@ func (e *exam) judgeLacking(s *server, topics []string, placed bool) error {
 	if len(topics) == 1 {
 		f.Topic = topics[0]
 	}
-	spreadable := only(topics, func(topic string) bool { return admin.KeyBound(e.peersWith(s, topic)[0].topics[topic]).IsZero() })
+	c := e.comparisons()[s.Name] // nil if the broker has not told its settings
+	spreadable := only(topics, func(topic string) bool { return c == nil || c.OrderOf(topic).Why == "" })
 	if placed || len(spreadable) == 0 {
 		f.Severity = Note
 	}

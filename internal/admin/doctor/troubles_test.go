@@ -253,7 +253,7 @@ var destructive = regexp.MustCompile(`resetOffsetByTime .* -o |giveUpArchive| de
 func (r *rig) checkFirstAdvice(f Finding) {
 	r.Helper()
 	first, _, _ := strings.Cut(strings.ToLower(f.Remedy.String()), " ")
-	if destructive.MatchString(f.Commands[0]) && f.Cause != SlowGroup || first == "skip" || first == "delete" {
+	if destructive.MatchString(f.Commands[0]) && f.Cause != SlowGroup && f.Cause != BrokersDiffer || first == "skip" || first == "delete" {
 		r.Errorf("%s advises first: %s %s", f.Cause, f.Remedy, f.Commands[0])
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -29,15 +30,16 @@ func Cluster(ctx context.Context, a *admin.Admin) ([]Report, error) {
 	for _, b := range brokers {
 		groups[b.Name] = append(groups[b.Name], b)
 	}
+	compared := sync.OnceValues(func() (map[string][]Finding, error) { return compareAll(ctx, a, brokers) })
 	reports, err := admin.Gather(admin.Leaders(brokers), func(leader admin.Broker) ([]Report, error) {
-		report, err := askGroup(ctx, a, groups[leader.Name])
+		report, err := askGroup(ctx, a, groups[leader.Name], compared)
 		return []Report{report}, err
 	})
 	return reports, errors.Join(err, a.RequireAll(ctx, admin.Reach{}))
 }
 
 // askGroup asks all members for their settings, and the first for what they share.
-func askGroup(ctx context.Context, a *admin.Admin, members []admin.Broker) (_ Report, failures error) {
+func askGroup(ctx context.Context, a *admin.Admin, members []admin.Broker, compared func() (map[string][]Finding, error)) (_ Report, failures error) {
 	s := &survey{Report: Report{Subject: members[0].Name}, configFile: "broker.conf", remote: true, replicated: len(members) > 1}
 	hasJava := false
 	for i, b := range members {
@@ -54,6 +56,7 @@ func askGroup(ctx context.Context, a *admin.Admin, members []admin.Broker) (_ Re
 	s.seeReplication()
 	if hasJava && failures == nil {
 		s.dir = cmp.Or(s.settings[settings.RootDir], "DIR")
+		s.seeComparison(compared())
 		s.plan()
 	}
 	return s.Report, failures

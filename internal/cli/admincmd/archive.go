@@ -44,6 +44,9 @@ func restoreTopic(f flags) action {
 			if err == nil {
 				found = found || len(r.Back) > 0 || r.DeletedTimestamp > 0
 				s.showRestored(b, *topic, r, *dryRun)
+				for _, l := range s.UnkeptRestore(ctx, b) {
+					s.Note("%v", l.Text())
+				}
 			}
 			return err
 		})

@@ -277,13 +277,16 @@ func (k kind[T]) printSettings(s *session, config T) {
 }
 
 // printCopies prints the settings of a name once for each set of brokers that agree.
-func (k kind[T]) printCopies(s *session, copies []admin.Copy[T]) {
+func (k kind[T]) printCopies(ctx context.Context, s *session, copies []admin.Copy[T]) {
 	sets := alike(admin.Existing(copies), func(c admin.Copy[T]) string { return fmt.Sprint(admin.SettingsOf(c.Config)) })
 	for _, same := range sets {
 		s.Wrapped("%s %s on %s", k.Noun, s.Args[0], joined(namesOf(admin.BrokersOf(same))))
 		k.printSettings(s, same[0].Config)
 	}
 	s.printLimits(admin.ClusterLimits(copies))
+	for _, l := range k.Unkept(ctx, s.Admin, copies) {
+		s.Wrapped("%v", l.Text())
+	}
 	if len(sets) > 1 {
 		s.Text("The brokers differ; \"gantry %s update\" makes them agree on what it names.\n", k.Noun)
 	}

@@ -1,6 +1,7 @@
 package nouncmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -14,6 +15,7 @@ const spreadSummary = `Give a new broker the users, groups and topics of its clu
 Groups that read a topic elsewhere begin its new queues at their start. No message moves.
 Ordered, lite, compaction and static topics are left out, because more queues would change the
 queue of a key. What the broker has already stays, and is named if it differs.
+A broker whose settings would keep, delay or refuse messages differently is refused without --force.
 --broker names the brokers to copy from. A command that was interrupted can be run again.`
 
 const spreadInterval = 2 * time.Second
@@ -21,17 +23,21 @@ const spreadInterval = 2 * time.Second
 func clusterSpread(f flags) action {
 	topics := f.names("topic", "", "only these topics; * stands for any text")
 	exclude := f.names("exclude", "", "not these topics; * stands for any text")
+	noNewTopics := f.Bool("no-new-topics", false, "only users, groups, and their offsets in the topics that the broker has")
+	force := f.Bool("force", false, "go on although the broker would keep, delay or refuse messages differently")
 	dryRun := f.Bool("dry-run", false, "show what would change, and change nothing")
 	lead := f.span("lead", "how long consumers get to find the new queues before producers may use them (default: 1m if a group broadcasts)")
 	ifNew := f.Bool("if-new", false, "leave a broker alone that has topics; for deployments")
 	wait := f.span("wait", "try for this long, for a cluster that is starting")
+	f.cmd.MarkFlagsMutuallyExclusive("no-new-topics", "topic")
 	return func(ctx context.Context, s *session) error {
-		asked := admin.Spread{Broker: s.Args[0], Topics: *topics, Exclude: *exclude, IfNew: *ifNew}
+		asked := admin.Spread{Broker: s.Args[0], Topics: *topics, Exclude: *exclude, IfNew: *ifNew, NoNewTopics: *noNewTopics, Force: *force}
 		if f.Changed("lead") {
 			asked.Lead = lead
 		}
 		isWrong := func(err error) bool { return errors.As(err, new(admin.ChoiceError)) }
-		err := s.Retry(ctx, *wait, spreadInterval, isWrong, func() error { return s.spread(ctx, asked, *dryRun) })
+		isFinal := func(err error) bool { return isWrong(err) || errors.Is(err, admin.ErrRefused) }
+		err := s.Retry(ctx, *wait, spreadInterval, isFinal, func() error { return s.spread(ctx, asked, *dryRun) })
 		if isWrong(err) {
 			return verbs.Usagef("%v", err)
 		}
@@ -58,7 +64,16 @@ func (s *session) spread(ctx context.Context, asked admin.Spread, dryRun bool) e
 	if cluster := *s.scope.cluster; cluster != "" && cluster != p.Target.Cluster {
 		return verbs.Usagef("broker %s belongs to cluster %s, not to %s", p.Target.Name, p.Target.Cluster, cluster)
 	}
+	for _, l := range p.Lacks {
+		s.Object(l)
+	}
+	if err := p.Refusal(); err != nil && !dryRun {
+		return err
+	}
 	s.printSpread(p)
+	for _, l := range p.Lacks {
+		s.Note("%s: %v", cmp.Or(when(asked.Force, "forced"), "needs --force"), l.Text())
+	}
 	if p.Lead > 0 {
 		s.Note("some topics open only after %v, so that their consumers are ready first", p.Lead)
 	}
@@ -111,7 +126,7 @@ func (s *session) printSpread(p admin.SpreadPlan) {
 		t.Print()
 	}
 	if len(doubtful) > 0 {
-		s.Wrapped("These topics may be ordered: %s. If producers choose their queues by key, a key's new messages can overtake its unread ones; --exclude leaves a topic out.", joined(doubtful))
+		s.Wrapped("These topics have one queue, or are read in order: %s. With more queues, new messages can overtake unread ones; --exclude leaves a topic out.", joined(doubtful))
 	}
 	for _, note := range p.Notes {
 		s.Note("%v", note)

@@ -122,7 +122,7 @@ func groupDescribe(f flags) action {
 		conflicts, conflictsErr := s.GroupConflicts(ctx, have)
 		err := cmp.Or(copiesErr, progressErr, onlineErr, deadErr, conflictsErr)
 
-		groups.printCopies(s, copies)
+		groups.printCopies(ctx, s, copies)
 		if n := messagesIn(dead); n > 0 {
 			s.Text("Dead letters: %d; \"gantry deadletter list\" shows them.\n", n)
 		}

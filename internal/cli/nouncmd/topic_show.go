@@ -106,7 +106,7 @@ func topicDescribe(f flags) action {
 		readers, readersErr := s.TopicProgress(ctx, topic)
 		err := cmp.Or(copiesErr, partsErr, readersErr)
 
-		topics.printCopies(s, copies)
+		topics.printCopies(ctx, s, copies)
 		var queues []admin.Queue
 		s.Text("\n")
 		t := s.Table("BROKER", "ADDRESS", "QUEUES", "MESSAGES", "IN/S", "KEPT FOR")

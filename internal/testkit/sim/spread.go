@@ -77,7 +77,8 @@ func (n *nemesis) spread(topics ...string) error {
 }
 
 func (n *nemesis) spreadBy(a *admin.Admin, topics ...string) error {
-	p, err := a.PlanSpread(context.Background(), admin.Spread{Broker: n.name, Topics: topics})
+	// Faults give the brokers different settings.
+	p, err := a.PlanSpread(context.Background(), admin.Spread{Broker: n.name, Topics: topics, Force: true})
 	if err != nil {
 		return err
 	}

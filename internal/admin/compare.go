@@ -1,0 +1,232 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// The files compare*.go are the one comparison of what some brokers have and others lack. It asks only
+// what RocketMQ's brokers answer too, and uses Gantry's additions where it gets them.
+//
+// A spread asks what its target lacks of the brokers whose topics it gets. A drain and can-move ask what
+// the other brokers lack of one that leaves. The doctor asks what each broker lacks of the others.
+//
+// What is compared follows from three tables: the rules of package settings, the rows of package
+// statefile, and the properties of topics and groups.
+
+// A LackKind says what a Lack is about. The values appear in JSON.
+type LackKind string
+
+// The kinds.
+const (
+	LackSetting     LackKind = "setting"
+	LackUsers       LackKind = "users"
+	LackGroups      LackKind = "groups"
+	LackProperty    LackKind = "property" // of a topic or group that both sides have
+	LackLimit       LackKind = "limit"    // the sum of a rate changes
+	LackServer      LackKind = "server"   // in the process of a broker
+	LackUnsupported LackKind = "unsupported"
+)
+
+// A Lack is something that some brokers have and others do not.
+type Lack struct {
+	Kind  LackKind `json:"kind"`
+	Names []string `json:"names,omitempty"` // of the settings, users, groups, topics or servers
+	// Title is a few words for a table, and What a sentence.
+	Title    phrase.Phrase `json:"-"`
+	What     phrase.Phrase `json:"what"`
+	Remedy   phrase.Phrase `json:"remedy,omitzero"`
+	Commands []Command     `json:"commands,omitempty"` // all of them together are the Remedy
+	// Harmless says that the operator should know of it, and that nothing has to stop for it.
+	Harmless bool `json:"-"`
+	// Shortfall is set for a LackSetting.
+	Shortfall settings.Shortfall `json:"-"`
+}
+
+// Text returns What and Remedy.
+func (l Lack) Text() phrase.Phrase {
+	if l.Remedy.IsZero() {
+		return l.What
+	}
+	return phrase.Of("%s %s", l.What, l.Remedy)
+}
+
+// A Command is a verb of the program, such as "cluster spread", and its arguments.
+type Command struct {
+	Verb string
+	Args []any
+}
+
+func command(verb string, args ...any) Command { return Command{verb, args} }
+
+// String returns the line for a POSIX shell.
+func (c Command) String() string { return CommandLine(c.Verb, c.Args...) }
+
+// MarshalText returns the line.
+func (c Command) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
+
+// A Comparison is one broker, the subject, beside others. Those of one call share their state, and are for one goroutine.
+type Comparison struct {
+	a       *Admin
+	subject *holdings
+	others  []*holdings
+}
+
+// CompareAll reads one member of each name, and returns its Comparison by that name. brokers is ordered as
+// Admin.Brokers. It fails unless all those respond. It does not ask the slaves.
+func (a *Admin) CompareAll(ctx context.Context, brokers []Broker) (map[string]*Comparison, error) {
+	all, err := fromBrokers(Leaders(brokers), func(b Broker) ([]*holdings, error) { return One(a.holdingsOf(ctx, b, brokers)) })
+	if err != nil {
+		return nil, errors.New(err.Error()) // not wrapped: there is no partial result
+	}
+	return a.comparisonsOf(all), nil
+}
+
+func (a *Admin) comparisonsOf(all []*holdings) map[string]*Comparison {
+	comparisons := make(map[string]*Comparison)
+	for i, h := range all {
+		comparisons[h.Name] = &Comparison{a, h, slices.Delete(slices.Clone(all), i, i+1)}
+	}
+	return comparisons
+}
+
+// IsGantry reports whether the subject is.
+func (c *Comparison) IsGantry() bool { return IsGantry(c.subject.config) }
+
+func (c *Comparison) all() []*holdings { return append([]*holdings{c.subject}, c.others...) }
+
+// A Profile is what a caller has read of a broker by itself. Only the member that leads a name needs tables.
+type Profile struct {
+	Broker
+	Config  map[string]string
+	Runtime Runtime // a FullRuntime
+	Topics  map[string]remoting.TopicConfig
+	Groups  map[string]remoting.GroupConfig
+	Static  map[string]bool
+	Readers map[string][]string // the groups, by topic
+}
+
+// ComparisonsOf returns a Comparison for each name whose first profile has tables, and asks no server.
+// The profiles are ordered as Admin.Brokers.
+func (a *Admin) ComparisonsOf(profiles []Profile) map[string]*Comparison {
+	var all []*holdings
+	for _, p := range profiles {
+		r := replica{Broker: p.Broker, config: p.Config, runtime: p.Runtime}
+		if n := len(all); n > 0 && all[n-1].Name == p.Name {
+			all[n-1].slaves = append(all[n-1].slaves, r)
+		} else if p.Topics != nil {
+			all = append(all, holdingsIn(p))
+		}
+	}
+	return a.comparisonsOf(all)
+}
+
+// Missing returns what the subject lacks of the brokers whose topics it shares. One without topics is
+// compared with its whole cluster, since it is about to get theirs. A broker that drains counts on neither side.
+func (c *Comparison) Missing(ctx context.Context) ([]Lack, error) {
+	if c.subject.runtime.Draining() {
+		return nil, nil
+	}
+	isEmpty := len(c.subject.usersTopics()) == 0
+	peers := holdingsWith(c.others, func(h *holdings) bool {
+		return !h.runtime.Draining() && (h.sharesTopicWith(c.subject) || isEmpty && h.Cluster == c.subject.Cluster && len(h.usersTopics()) > 0)
+	})
+	s := sides{c.a, peers, []*holdings{c.subject}}
+	lacks := slices.Concat(s.settings(ctx, settings.Keeping, settings.Serving), c.subject.lacksOfSlaves())
+	if isEmpty || len(peers) == 0 {
+		return lacks, nil
+	}
+	users, err := s.users(ctx)
+	return slices.Concat(lacks, users, s.groups()), err
+}
+
+// LeftBehind returns what the brokers that would take over from the subject lack of it.
+func (c *Comparison) LeftBehind(ctx context.Context, heirs []string) ([]Lack, error) {
+	s := sides{c.a, []*holdings{c.subject}, holdingsWith(c.others, func(h *holdings) bool {
+		return slices.Contains(heirs, h.Name) && (h.Cluster == c.subject.Cluster || h.sharesTopicWith(c.subject))
+	})}
+	var all []Lack
+	for _, row := range statefile.All {
+		if row.Compared != statefile.Named || len(s.lack) == 0 {
+			continue
+		}
+		compare, known := comparers[row]
+		if !known {
+			return nil, fmt.Errorf("the comparison of brokers does not know %s", row.Name)
+		}
+		lacks, err := compare(s, ctx)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, lacks...)
+	}
+	return slices.Concat(all, s.fallingLimits(), c.servers()), nil
+}
+
+// comparers has a function for each row of statefile that is Named.
+var comparers = map[*statefile.Row]func(sides, context.Context) ([]Lack, error){
+	statefile.Topics: func(s sides, _ context.Context) ([]Lack, error) { return s.topics(), nil },
+	statefile.Groups: func(s sides, _ context.Context) ([]Lack, error) { return slices.Concat(s.groups(), s.bans()), nil },
+	statefile.Modes:  func(s sides, _ context.Context) ([]Lack, error) { return s.modes(), nil },
+	statefile.Users:  sides.users,
+	statefile.Settings: func(s sides, ctx context.Context) ([]Lack, error) {
+		return s.settings(ctx, settings.Keeping, settings.Serving, settings.OneIsEnough), nil
+	},
+	statefile.Policies:     comparedElsewhere, // with their users
+	statefile.StaticTopics: comparedElsewhere, // as ordered topics, and by their sealed parts
+}
+
+func comparedElsewhere(sides, context.Context) ([]Lack, error) { return nil, nil }
+
+// sides are the two sides of a comparison. Something is lacking if a broker of have has it, and no broker of lack.
+type sides struct {
+	a          *Admin
+	have, lack []*holdings
+}
+
+func holdingsWith(all []*holdings, keep func(*holdings) bool) []*holdings {
+	return slices.DeleteFunc(slices.Clone(all), func(h *holdings) bool { return !keep(h) })
+}
+
+func namesOf(all []*holdings) string {
+	return few(Map(all, func(h *holdings) string { return h.Name }))
+}
+
+// maxNamed bounds the names in a sentence, and the lacks of one kind that get a sentence.
+const maxNamed = 6
+
+// few joins the first names.
+func few(names []string) string {
+	if len(names) > maxNamed {
+		return fmt.Sprintf("%s … +%d", strings.Join(names[:maxNamed], ", "), len(names)-maxNamed)
+	}
+	return strings.Join(names, ", ")
+}
+
+// shortened keeps the output short. It sums up all but the first of some lacks of one kind.
+func shortened(lacks []Lack) []Lack {
+	if len(lacks) <= maxNamed+1 {
+		return lacks
+	}
+	rest := Lack{Kind: lacks[0].Kind, Title: lacks[0].Title, Harmless: true}
+	for _, l := range lacks[maxNamed:] {
+		rest.Names, rest.Harmless = append(rest.Names, l.Names...), rest.Harmless && l.Harmless
+	}
+	rest.Names = distinct(rest.Names, strings.Compare)
+	rest.What = phrase.Of("There is more of this kind about %s.", few(rest.Names))
+	return append(lacks[:maxNamed:maxNamed], rest)
+}
+
+// spreads returns the commands that give the lacking brokers the users and groups. They leave all topics
+// out, because where topics lie is another decision.
+func (s sides) spreads() []Command {
+	return Map(s.lack, func(h *holdings) Command { return command("cluster spread", h.Name, "--no-new-topics") })
+}

@@ -1,0 +1,138 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/rpc/drainwire"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A departure is what the comparison says of a broker that is to leave its cluster.
+type departure struct {
+	topics []drainwire.Item // that the other brokers would not serve, or not in order
+	orders map[string]KeyOrder
+	lacks  []Lack
+}
+
+// departureOf compares one of the brokers with those that take sends. After an error, the result has what is known.
+func (a *Admin) departureOf(ctx context.Context, name string, brokers []Broker) (d departure, _ error) {
+	// The route of a topic that all brokers have tells which of them take sends at all.
+	route, err := a.Route(ctx, metadata.SelfTestTopic)
+	if err != nil {
+		return d, err
+	}
+	var open []string
+	for _, q := range route.QueueDatas {
+		if q.Perm&remoting.PermWrite != 0 {
+			open = append(open, q.BrokerName)
+		}
+	}
+	comparisons, err := a.CompareAll(ctx, brokers)
+	if err != nil {
+		return d, err
+	}
+	c := comparisons[name]
+	a.addSlaves(ctx, c.subject)
+	var membersErr error
+	if slices.Contains(open, name) { // otherwise its keys have moved, and each look would ask the consumers again
+		membersErr = c.AskMembers(ctx, c.Topics())
+	}
+	d.topics, d.orders = c.neededTopics(open), c.OrderedTopics()
+	for _, topic := range base.SortedKeys(d.orders) {
+		d.topics = append(d.topics, drainwire.Item{Kind: drainwire.KeyedTopic, Topic: topic, Why: string(d.orders[topic].Why)})
+	}
+	d.lacks, err = c.LeftBehind(ctx, open)
+	if c.IsGantry() {
+		d.lacks = append(d.lacks, unkept(c.subject.slaves, []wish{wishToDrain})...)
+	}
+	return d, joinDistinct(membersErr, err, Each(c.subject.slaves, func(r replica) error {
+		if r.err != nil { // a name server may run beside it
+			return fmt.Errorf("slave %s of broker %s: %w", r.Addr, name, r.err)
+		}
+		return nil
+	}))
+}
+
+// neededTopics returns the topics that the open brokers would not serve without the subject.
+func (c *Comparison) neededTopics(open []string) (needed []drainwire.Item) {
+	heirs := holdingsWith(c.others, func(h *holdings) bool { return slices.Contains(open, h.Name) })
+	if len(heirs) == 0 {
+		needed = append(needed, drainwire.Item{Kind: drainwire.LastBroker})
+	}
+	for _, name := range namesIn(c.others, func(h *holdings) map[string]*statictopic.Mapping { return h.mappings }) {
+		if slices.ContainsFunc(c.others, func(h *holdings) bool { return hasOlderPartAt(h.mappings[name], c.subject.Name) }) {
+			needed = append(needed, drainwire.Item{Kind: drainwire.SealedPart, Topic: name})
+		}
+	}
+	for _, name := range c.subject.applicationsTopics() {
+		if !slices.ContainsFunc(holdersOf(heirs, topicsOf, name), func(h *holdings) bool {
+			return takesSends(h.topics[name]) || !takesSends(c.subject.topics[name])
+		}) {
+			needed = append(needed, drainwire.Item{Kind: drainwire.SoleTopic, Topic: name})
+		}
+	}
+	return needed
+}
+
+// hasOlderPartAt reports whether the owner of a mapping, which may be nil, leads a queue with an older part at
+// broker. The leader asks that broker for the queue's first offset, and for the offset of a group that
+// has none in the newer parts. It cannot even drop an expired part while that broker is away.
+func hasOlderPartAt(m *statictopic.Mapping, broker string) bool {
+	if m == nil {
+		return false
+	}
+	for id := range m.Leads {
+		if slices.ContainsFunc(m.Queues[id], func(s statictopic.Segment) bool { return s.Broker == broker }) {
+			return true
+		}
+	}
+	return false
+}
+
+// with returns the items of a broker's inventory and those about its topics. The inventory sees only the
+// broker's own groups, so of an ordered topic it contributes only the count.
+func (d departure) with(inventory []drainwire.Item) (all []drainwire.Item) {
+	counts := make(map[string]int64)
+	for _, item := range inventory {
+		if item.Kind == drainwire.KeyedTopic {
+			counts[item.Topic] = item.Count
+		} else {
+			all = append(all, item)
+		}
+	}
+	for _, item := range d.topics {
+		if item.Kind == drainwire.KeyedTopic {
+			item.Count = counts[item.Topic]
+		}
+		all = append(all, item)
+	}
+	return all
+}
+
+// stopsBeginning reports whether an item of a Lack concerns clients as soon as they turn to the other brokers.
+// A server concerns them only when the broker is switched off.
+func stopsBeginning(k drainwire.Kind) bool {
+	return slices.Contains([]LackKind{LackSetting, LackUsers, LackGroups, LackProperty, LackLimit}, LackKind(k))
+}
+
+// items returns the lacks as items of a drain. What the operator has accepted at its beginning is not shown again.
+func (d departure) items(mode drainwire.Mode, force bool) (all []DrainItem) {
+	for _, l := range d.lacks {
+		kind := drainwire.Kind(l.Kind)
+		if isLostAlready(kind, mode) || mode != drainwire.Off && l.Kind == LackLimit {
+			continue
+		}
+		i := DrainItem{Item: drainwire.Item{Kind: kind}, What: l.Title, Remedy: l.Text(), Commands: Map(l.Commands, Command.String)}
+		i.Blocks = !force && !l.Harmless && l.Kind != LackUnsupported
+		if len(l.Names) > 1 && l.Kind != LackUnsupported {
+			i.Count = int64(len(l.Names))
+		}
+		all = append(all, i)
+	}
+	return all
+}

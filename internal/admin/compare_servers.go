@@ -1,0 +1,109 @@
+package admin
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/settings"
+)
+
+// servers returns the other servers that stop with the processes of the subject.
+func (c *Comparison) servers() (all []Lack) {
+	h := c.subject
+	if at := h.listeners(ownfield.OwnNameServer); len(at) > 0 {
+		l := serverLack(phrase.Of("name server"), h, at, c.othersSurvive(at, settings.NameServers, func(left, _ int) bool { return left > 0 }))
+		l.Remedy = phrase.Of("See that all clients know another.")
+		if !l.Harmless {
+			l.Remedy = phrase.Of("Start another with `gantry namesrv`, and give its address to all brokers and clients.")
+		}
+		all = append(all, l)
+	}
+	if at := h.listeners(ownfield.OwnController); len(at) > 0 {
+		l := serverLack(phrase.Of("controller"), h, at, c.othersSurvive(at, "controllerAddr", func(left, all int) bool { return 2*left > all }))
+		if !l.Harmless {
+			l.Remedy = phrase.Of("The other brokers could not fail over without it. Give them controllers of their own.")
+		}
+		all = append(all, l)
+	}
+	if at := h.listeners(ownfield.OwnRelay); len(at) > 0 {
+		l := serverLack(phrase.Of("relay"), h, at, slices.ContainsFunc(c.others, func(o *holdings) bool { return o.runtime[ownfield.OwnRelay] != "" }))
+		l.Remedy = phrase.Of("See that all clients know another.")
+		if !l.Harmless {
+			l.Remedy = phrase.Of("No other broker has one. Open one there with --relay-listen, and give its address to the clients.")
+		}
+		all = append(all, l)
+	}
+	servesHTTP := func(o *holdings) bool { return IsGantry(o.config) && o.config[settings.Exporter] == "PROM" }
+	if servesHTTP(h) && !slices.ContainsFunc(c.others, servesHTTP) {
+		port := net.JoinHostPort(h.config[settings.ExporterHost], h.config[settings.ExporterPort])
+		all = append(all, serverLack(phrase.Of("HTTP port"), h, []listener{{addr: port}}, true))
+	}
+	for _, r := range h.replicas() {
+		if _, tells := r.runtime[ownfield.OwnRelay]; !tells && IsGantry(r.config) {
+			all = append(all, Lack{Kind: LackServer, Names: []string{r.Addr}, Title: phrase.Of("other servers"), Harmless: true,
+				What: phrase.Of("The release at %s does not tell whether a name server, controller or relay stops with it.", r.Addr)})
+		}
+	}
+	return all
+}
+
+func serverLack(title phrase.Phrase, h *holdings, at []listener, harmless bool) Lack {
+	addrs := Map(at, func(l listener) string { return l.addr })
+	return Lack{Kind: LackServer, Names: addrs, Title: title, Harmless: harmless, What: phrase.Of("The %s at %s stops with %s.", title, few(addrs), h.Name)}
+}
+
+// A listener is a server in the process of a broker's member.
+type listener struct {
+	addr string // at which it listens, which may be all addresses of its machine
+	host string // of the member
+}
+
+func (h *holdings) listeners(entry string) (all []listener) {
+	for _, r := range h.replicas() {
+		if addr := r.runtime[entry]; addr != "" {
+			host, _, _ := net.SplitHostPort(r.Addr)
+			all = append(all, listener{addr, host})
+		}
+	}
+	return all
+}
+
+// othersSurvive reports whether each other broker has enough servers left in a setting, once some have stopped.
+func (c *Comparison) othersSurvive(stopped []listener, setting string, enough func(left, all int) bool) bool {
+	return !slices.ContainsFunc(c.others, func(o *holdings) bool {
+		addrs := SplitAddrs(o.config[setting])
+		lost := countAmong(stopped, addrs, o.Addr)
+		return lost > 0 && !enough(len(addrs)-lost, len(addrs))
+	})
+}
+
+// countAmong returns how many of the addresses that the broker at from uses may lead to the listeners.
+// A host name may lead anywhere, so names count as far as there are listeners.
+func countAmong(listeners []listener, addrs []string, from string) int {
+	fromHost, _, _ := net.SplitHostPort(from)
+	sure, named := 0, 0
+	for _, addr := range addrs {
+		host, port, _ := net.SplitHostPort(addr)
+		ip, notIP := netip.ParseAddr(host)
+		var isSure, mayBe bool
+		for _, l := range listeners {
+			if bound, boundPort, _ := net.SplitHostPort(l.addr); boundPort == port {
+				_, memberIsNamed := netip.ParseAddr(l.host)
+				if ip.IsLoopback() {
+					isSure = isSure || fromHost == l.host
+					continue
+				}
+				isSure, mayBe = isSure || host == l.host || host == bound, mayBe || notIP != nil || memberIsNamed != nil
+			}
+		}
+		if isSure {
+			sure++
+		} else if mayBe {
+			named++
+		}
+	}
+	return max(sure, min(sure+named, len(listeners)))
+}

@@ -1,0 +1,136 @@
+package admin
+
+import (
+	"context"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// settings returns one Lack for each setting of these weights.
+func (s sides) settings(ctx context.Context, weights ...settings.Weight) (all []Lack) {
+	for _, h := range s.have {
+		for _, short := range s.shortfalls(h) {
+			if !slices.Contains(weights, short.Weight) || s.differsByProgram(h, short) && !s.a.isInUse(ctx, h, short.Name) {
+				continue
+			}
+			l := settingLack(short, h.Name, namesOf(s.lack), s.lack)
+			// Of several values, the one stands that covers the others.
+			i := slices.IndexFunc(all, func(o Lack) bool { return o.Shortfall.Name == short.Name })
+			if i < 0 {
+				all = append(all, l)
+			} else if len(settings.Shortfalls(map[string]string{short.Name: short.Has}, map[string]string{short.Name: all[i].Shortfall.Has})) > 0 {
+				all[i] = l
+			}
+		}
+	}
+	waits := func(h *holdings) bool { return settings.WaitsForSlave(h.config) }
+	if waiting := holdingsWith(s.have, waits); len(waiting) > 0 && !slices.ContainsFunc(s.lack, waits) {
+		all = append(all, Lack{
+			Kind: LackSetting, Names: []string{"brokerRole"}, Title: phrase.Of("replication"),
+			// The status of a cluster shows its replicas, so this difference is not hidden as the others are.
+			Shortfall: settings.Shortfall{Name: "brokerRole", Weight: settings.Serving, OwnValue: true},
+			What:      phrase.Of("A message is confirmed on %s when a slave has it too, but on %s without that.", namesOf(waiting), namesOf(s.lack)),
+			Remedy:    phrase.Of("Give %s a slave that its sends wait for.", namesOf(s.lack)),
+		})
+	}
+	return all
+}
+
+// shortfalls returns the settings in which every lacking broker falls short of h. Where the brokers of
+// have contradict each other, as in their delay levels, it is enough to be like one of them.
+func (s sides) shortfalls(h *holdings) []settings.Shortfall {
+	if len(s.lack) == 0 {
+		return nil
+	}
+	fallsShort := func(has, other *holdings, name string) bool {
+		return slices.ContainsFunc(settings.Shortfalls(has.config, other.config), func(f settings.Shortfall) bool { return f.Name == name })
+	}
+	return slices.DeleteFunc(settings.Shortfalls(h.config, s.lack[0].config), func(f settings.Shortfall) bool {
+		return slices.ContainsFunc(s.lack, func(l *holdings) bool {
+			return !fallsShort(h, l, f.Name) || slices.ContainsFunc(s.have, func(o *holdings) bool {
+				return fallsShort(h, o, f.Name) && fallsShort(o, h, f.Name) && !fallsShort(o, l, f.Name)
+			})
+		})
+	})
+}
+
+// differsByProgram reports whether nobody has chosen either value: one is RocketMQ's default, and the
+// other Gantry's. Every cluster of both programs has such differences, so they count only for what is in use.
+func (s sides) differsByProgram(h *holdings, f settings.Shortfall) bool {
+	return f.HasIsJavas && !IsGantry(h.config) || f.OtherIsJavas && !IsGantry(s.lack[0].config)
+}
+
+// isInUse reports whether a broker is seen to use what a setting switches on. If it does not tell, it may.
+func (a *Admin) isInUse(ctx context.Context, h *holdings, setting string) bool {
+	switch setting {
+	case "timerWheelEnable":
+		end, err := AskHeader[remoting.OffsetResponse](ctx, a, h.Addr, remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: message.TimerTopic, Committed: true})
+		return IgnoreNotFound(err) != nil || end.Offset > 0
+	case "enablePropertyFilter":
+		if h.online == nil && a.addMembers(ctx, h) != nil {
+			return true
+		}
+		for _, c := range h.online {
+			for _, sub := range c.SubscriptionTable {
+				if sub.ExpressionType == remoting.ExpressionSQL92 {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+// settingLack has the commands for all members of the lacking brokers, since each has its own settings.
+func settingLack(f settings.Shortfall, has, lacks string, at []*holdings) Lack {
+	l := Lack{Kind: LackSetting, Names: []string{f.Name}, Title: phrase.Of("setting %s", f.Name), Shortfall: f}
+	l.What = phrase.Of("%s is %s on %s, but %s on %s.", f.Name, ShellWord(f.Has), has, ShellWord(f.Other), lacks)
+	lacksSetting := slices.ContainsFunc(at, func(h *holdings) bool { _, shown := h.config[f.Name]; return !shown })
+	switch {
+	case lacksSetting:
+		l.What = phrase.Of("%s is %s on %s, and the version of %s lacks that setting.", f.Name, ShellWord(f.Has), has, lacks)
+	case f.OwnValue: // a location may have credentials, so it is not shown
+		l.What, l.Remedy = phrase.Of("%s is set on %s, but not on %s.", f.Name, has, lacks), phrase.Of("Set it in the configuration of %s, and restart that.", lacks)
+	case !settings.ChangesAtRunTime(f.Name) || slices.ContainsFunc(at, func(h *holdings) bool { return !IsGantry(h.config) }):
+		// RocketMQ accepts any change at run time, and heeds only some.
+		l.Remedy = phrase.Of("Set it in the configuration of %s, and restart that.", lacks)
+	default:
+		for _, h := range at {
+			for _, r := range h.replicas() {
+				l.Commands = append(l.Commands, command("admin updateBrokerConfig", "-b", r.Addr, "-k", f.Name, "-v", f.Has))
+			}
+		}
+	}
+	return l
+}
+
+// lacksOfSlaves returns the settings that a fail-over would change. With fixed roles a slave
+// does not take over, and often flushes or keeps less on purpose.
+func (h *holdings) lacksOfSlaves() (all []Lack) {
+	for _, slave := range h.slaves {
+		if !hasControllers(slave.config) || IsGantry(slave.config) != IsGantry(h.config) {
+			continue
+		}
+		for _, f := range settings.Shortfalls(h.config, slave.config) {
+			if f.Weight == settings.Keeping {
+				all = append(all, settingLack(f, h.Addr, slave.Addr, []*holdings{{Broker: slave.Broker, config: slave.config}}))
+			}
+		}
+	}
+	return all
+}
+
+// SettingsToJoin returns, as name=value, the settings that a new Gantry broker needs to do all that the subject does.
+func (c *Comparison) SettingsToJoin(ctx context.Context) (lines []string) {
+	s := sides{c.a, []*holdings{c.subject}, []*holdings{{config: settings.OfNewBroker()}}}
+	for _, l := range s.settings(ctx, settings.Keeping, settings.Serving, settings.OneIsEnough) {
+		if f := l.Shortfall; !f.OwnValue {
+			lines = append(lines, f.Name+"="+f.Has)
+		}
+	}
+	return lines
+}

@@ -1,0 +1,276 @@
+package admin
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// This file compares topics and groups by the tables of their properties.
+
+// ofOneBroker has the properties that place a topic or group on one broker, or keep it off that. Rates are compared by their
+// sums. All other properties are compared by their values, and so is an attribute without a property.
+var ofOneBroker = []string{"queues", "permission", "topicSysFlag", "consume"}
+
+// topicsOf and groupsOf choose a table for the functions that work on both.
+func topicsOf(h *holdings) map[string]topicConfig { return h.topics }
+func groupsOf(h *holdings) map[string]groupConfig { return h.groups }
+
+func holdersOf[T Config](all []*holdings, table func(*holdings) map[string]T, name string) []*holdings {
+	return holdingsWith(all, func(h *holdings) bool {
+		_, has := table(h)[name]
+		return has
+	})
+}
+
+// propertyOf returns the property that a Setting shows, or nil.
+func propertyOf[T Config](setting string) *Property[T] {
+	for _, p := range kindOf[T]().Properties {
+		if p.Word == setting || p.Attribute == setting {
+			return p
+		}
+	}
+	return nil
+}
+
+// chosenOnlyIn returns the settings for which have has another value than the default, and none of others has that value.
+func chosenOnlyIn[T Config](name string, have T, others []T) []Setting {
+	if slices.ContainsFunc(others, func(o T) bool { return reflect.DeepEqual(o, have) }) { // the usual case, of thousands
+		return nil
+	}
+	k := kindOf[T]()
+	values := Map(append(slices.Clip(others), k.Defaults(name)), func(o T) map[string]string { return valuesOf(SettingsOf(k.Portable(o))) })
+	return slices.DeleteFunc(SettingsOf(k.Portable(have)), func(s Setting) bool {
+		p := propertyOf[T](s.Name)
+		return p != nil && p.unit != "" || slices.Contains(ofOneBroker, s.Name) ||
+			slices.ContainsFunc(values, func(v map[string]string) bool { return v[s.Name] == s.Value })
+	})
+}
+
+// propertyLack says what a topic or group has on h, and on none of the lacking brokers that have it. ok is false if that is nothing.
+func propertyLack[T Config](name string, table func(*holdings) map[string]T, h *holdings, lacking []*holdings) (_ Lack, ok bool) {
+	k, have := kindOf[T](), table(h)[name]
+	chosen := chosenOnlyIn(name, have, Map(lacking, func(o *holdings) T { return table(o)[name] }))
+	if len(chosen) == 0 || len(lacking) == 0 {
+		return Lack{}, false
+	}
+	l := Lack{Kind: LackProperty, Names: []string{name}, Title: phrase.Of("settings of %s", name)}
+	pairs := strings.Join(Map(chosen, func(s Setting) string { return s.Name + "=" + s.Value }), ", ")
+	l.What = phrase.Of("%s has %s on %s, but not on %s.", name, pairs, h.Name, namesOf(lacking))
+	var flags []any
+	for _, s := range chosen {
+		switch p := propertyOf[T](s.Name); {
+		case p != nil && p.Word == "paused":
+			l.Commands = append(l.Commands, onBrokers(lacking, "group pause", name))
+		case p != nil && !p.NoFlag:
+			flags = append(flags, "--"+p.Word+"="+p.Text(have))
+		default:
+			l.Remedy = phrase.Of("What has no flag is set by `gantry apply`.")
+		}
+	}
+	if len(flags) > 0 {
+		l.Commands = append(l.Commands, onBrokers(lacking, k.Noun+" update", append([]any{name}, flags...)...))
+	}
+	return l, true
+}
+
+func onBrokers(at []*holdings, verb string, args ...any) Command {
+	return command(verb, append(args, "--broker", strings.Join(Map(at, func(h *holdings) string { return h.Name }), ","))...)
+}
+
+// topics returns the properties of the topics that both sides have. soleTopics has the others.
+func (s sides) topics() (all []Lack) {
+	for _, h := range s.have {
+		for _, name := range h.usersTopics() {
+			if l, ok := propertyLack(name, topicsOf, h, holdersOf(s.lack, topicsOf, name)); ok && !h.static[name] {
+				all = append(all, l)
+			}
+		}
+	}
+	return shortened(all)
+}
+
+// groups returns the groups that a spread would create or complete, and the properties of the others.
+func (s sides) groups() []Lack {
+	var missing []string
+	var differing []Lack
+	served := make(map[string]map[string]bool)
+	for _, h := range slices.Concat(s.have, s.lack) {
+		served[h.Name] = h.servedGroups()
+	}
+	for _, name := range namesIn(s.have, groupsOf) {
+		h, lacking := modelOfGroup(s.have, name), holdersOf(s.lack, groupsOf, name)
+		l, differs := propertyLack(name, groupsOf, h, lacking)
+		isUntouched := func(o *holdings) bool { return hasDefaults(o.groups[name]) && !served[o.Name][name] }
+		switch {
+		case len(lacking) == 0 && isUntouched(h) && !slices.ContainsFunc(s.lack, (*holdings).createsNoGroups):
+			// Its next heartbeat creates the same group there.
+		case len(lacking) == 0, differs && slices.ContainsFunc(lacking, isUntouched):
+			missing = append(missing, name)
+		case differs:
+			differing = append(differing, l)
+		}
+	}
+	differing = shortened(differing)
+	if len(missing) == 0 {
+		return differing
+	}
+	return append([]Lack{{
+		Kind: LackGroups, Names: missing, Title: phrase.Of("groups"), Commands: s.spreads(),
+		What: phrase.Of("These groups or their settings are on %s, but not on %s: %s.", namesOf(s.have), namesOf(s.lack), few(missing)),
+	}}, differing...)
+}
+
+// modelOfGroup returns the first broker whose copy of a group has settings of its own, or else the first
+// that has the group. A broker creates a group with the defaults at its first heartbeat.
+func modelOfGroup(from []*holdings, name string) *holdings {
+	holders := holdersOf(from, groupsOf, name)
+	return holders[max(slices.IndexFunc(holders, func(h *holdings) bool { return !hasDefaults(h.groups[name]) }), 0)]
+}
+
+// rules calls visit for each topic that both sides have, with the lacking brokers that have it.
+func (s sides) rules(visit func(h *holdings, topic string, lacking []*holdings)) {
+	for _, h := range s.have {
+		for _, topic := range h.usersTopics() {
+			if lacking := holdersOf(s.lack, topicsOf, topic); len(lacking) > 0 {
+				visit(h, topic, lacking)
+			}
+		}
+	}
+}
+
+// modes returns the groups that are told to pop a topic on one side only.
+func (s sides) modes() (all []Lack) {
+	s.rules(func(h *holdings, topic string, lacking []*holdings) {
+		for _, group := range base.SortedKeys(h.modes[topic]) {
+			m := h.modes[topic][group]
+			if h.groups[group].GroupName == "" || slices.ContainsFunc(lacking, func(o *holdings) bool { return o.modeOf(topic, group) == m.Mode }) {
+				continue
+			}
+			all = append(all, Lack{
+				Kind: LackProperty, Names: []string{group}, Title: phrase.Of("settings of %s", group),
+				What: phrase.Of("Group %s reads %s by %s on %s, but not on %s.", group, topic, m.Mode, h.Name, namesOf(lacking)),
+				Commands: Map(lacking, func(o *holdings) Command {
+					return command("admin setConsumeMode", "-b", o.Addr, "-t", topic, "-g", group, "-m", m.Mode, "-q", m.Share)
+				}),
+			})
+		}
+	})
+	return shortened(all)
+}
+
+// bans returns the groups that are forbidden to read a topic on one side only.
+func (s sides) bans() (all []Lack) {
+	s.rules(func(h *holdings, topic string, lacking []*holdings) {
+		for _, group := range base.SortedKeys(h.forbidden) {
+			forbids := func(o *holdings) bool { return o.forbidden[group][topic]&remoting.PermRead != 0 }
+			if forbids(h) && !slices.ContainsFunc(lacking, forbids) {
+				all = append(all, Lack{
+					Kind: LackProperty, Names: []string{group}, Title: phrase.Of("settings of %s", group), Harmless: true,
+					What: phrase.Of("Group %s is forbidden to read %s on %s, but not on %s.", group, topic, h.Name, namesOf(lacking)),
+				})
+			}
+		}
+	})
+	return shortened(all)
+}
+
+// A rate is one limit of one topic or group.
+type rate struct {
+	noun, name, word string
+	// at returns the limit on a broker, and false for no limit.
+	at func(*holdings) (int64, bool)
+}
+
+func ratesOf[T Config](table func(*holdings) map[string]T, name string) (all []rate) {
+	k := kindOf[T]()
+	for _, p := range k.Properties {
+		if p.unit != "" {
+			all = append(all, rate{k.Noun, name, p.Word, func(h *holdings) (int64, bool) {
+				n, err := strconv.ParseInt(p.Stored(table(h)[name]), 10, 64)
+				return n, err == nil && IsGantry(h.config)
+			}})
+		}
+	}
+	return all
+}
+
+// sum returns what some brokers allow together, and false if one of them has no limit, or there is none.
+func (r rate) sum(brokers []*holdings) (sum int64, limited bool) {
+	for _, h := range brokers {
+		n, limited := r.at(h)
+		if !limited {
+			return 0, false
+		}
+		sum += n
+	}
+	return sum, len(brokers) > 0
+}
+
+// fallingLimits returns the rates whose sum falls if the one broker of have leaves.
+func (s sides) fallingLimits() (all []Lack) {
+	h := s.have[0]
+	add := func(rates []rate, heirs []*holdings) {
+		for _, r := range rates {
+			if left, limited := r.sum(heirs); limited {
+				all = append(all, r.fall(h, heirs, left))
+			}
+		}
+	}
+	for _, name := range h.usersTopics() {
+		if takesSends(h.topics[name]) {
+			add(ratesOf(topicsOf, name), holdingsWith(s.lack, func(o *holdings) bool { return takesSends(o.topics[name]) }))
+		}
+	}
+	for _, name := range base.SortedKeys(h.groups) {
+		add(ratesOf(groupsOf, name), holdersOf(s.lack, groupsOf, name))
+	}
+	base.SortStableFunc(all, func(x, y Lack) int { return strings.Compare(fmt.Sprint(x.Harmless), fmt.Sprint(y.Harmless)) })
+	return shortened(all)
+}
+
+// fall describes the sum that is left without h.
+//
+// Raising the others' limits raises the present sum too, so that sum would always fall. What the cluster
+// is meant to allow is therefore taken from the limit of h alone, as if every broker had it.
+func (r rate) fall(h *holdings, heirs []*holdings, left int64) Lack {
+	l := Lack{Kind: LackLimit, Names: []string{r.name}, Title: phrase.Of("the %s of %s", r.word, r.name)}
+	own, limited := r.at(h)
+	if !limited {
+		l.What = phrase.Of("%s has no %s on %s. Without that broker, the cluster allows %d a second.", r.name, r.word, h.Name, left)
+		l.Commands = []Command{onBrokers(heirs, r.noun+" update", r.name, "--"+r.word, "unlimited")}
+		return l
+	}
+	l.What = phrase.Of("Without %s, the %s of %s falls from %d to %d a second in the cluster.", h.Name, r.word, r.name, left+own, left)
+	n := int64(len(heirs))
+	meant := own * (n + 1)
+	if l.Harmless = left >= meant; !l.Harmless {
+		share := (meant + n - 1) / n
+		low := holdingsWith(heirs, func(o *holdings) bool {
+			has, _ := r.at(o)
+			return has < share
+		})
+		l.Commands = []Command{onBrokers(low, r.noun+" update", r.name, "--"+r.word, share)}
+	}
+	return l
+}
+
+// rise describes the sum after a broker has got a copy of model's topic or group. ok is false if there is no limit.
+func (r rate) rise(model *holdings, holders []*holdings, target string) (_ Lack, ok bool) {
+	sum, limited := r.sum(holders)
+	own, _ := r.at(model)
+	return Lack{
+		Kind: LackLimit, Names: []string{r.name}, Harmless: true,
+		What: phrase.Of("With %s, the %s of %s rises from %d to %d a second in the cluster.", target, r.word, r.name, sum, sum+own),
+	}, limited && own > 0
+}
+
+func takesSends(t remoting.TopicConfig) bool {
+	return t.Perm&remoting.PermWrite != 0 && t.WriteQueueNums > 0
+}

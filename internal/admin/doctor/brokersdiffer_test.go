@@ -1,0 +1,59 @@
+package doctor
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/admintest"
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Rows 4 and 8 of the operator's cases.
+var comparePlants = []plant{
+	{BrokersDiffer, "", []string{"fileReservedTime=720", "flushDiskType=SYNC_FLUSH", "messageDelayLevel=1h"}, func(r *rig) func() {
+		r.startBroker("broker-b", nil)
+		return nil
+	}, []string{"Broker broker-b keeps or delays", "fileReservedTime is 720 on broker-a, but 72 on broker-b", "-k flushDiskType -v SYNC_FLUSH", "messageDelayLevel is 1h on broker-a"}},
+	{ReplicaCannotKeep, "", nil, func(r *rig) func() {
+		slave := r.startBroker("broker-a", nil, "brokerId=1", "brokerRole=SLAVE")
+		r.network = admintest.Hiding(r.network, slave.Addr(), admintest.As010)
+		r.Admin = admin.New(r.connect(client.Options{}))
+		g := remoting.NewGroupConfig("G")
+		g.Attributes = map[string]string{"+consume.paused": "true"}
+		r.check(r.UpdateGroup(r.Context(), r.a.Addr(), g))
+		must(r.BeginDrain(r.Context(), "broker-a", true))(r)
+		return nil
+	}, []string{"runs Gantry 0.1.0", "no effect: gantry cluster drain, G paused=true"}},
+}
+
+func TestBrokersWithTopicsOfTheirOwnMayDiffer(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "fileReservedTime=720")
+		b := r.startBroker("broker-b", nil)
+		r.topic(b, "Logs", 2, 2)
+		r.expectHealthy(r.examine(nil))
+		r.topic(b, "T", 2, 2)
+		r.expect(r.examine(nil), BrokersDiffer, "fileReservedTime")
+	})
+}
+
+func TestGroupThatDiffersIsOnlyANote(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.topic(r.startBroker("broker-b", nil), "T", 2, 2)
+		g := remoting.NewGroupConfig("G")
+		g.RetryMaxTimes = 3
+		r.check(r.UpdateGroup(r.Context(), r.a.Addr(), g))
+		report := r.examine(nil)
+		r.expectHealthy(report)
+		if notes := fmt.Sprint(report.Notes); !strings.Contains(notes, "but not on broker-b: G.") || !strings.Contains(notes, "cluster spread broker-b --no-new-topics") {
+			t.Errorf("notes: %s", notes)
+		}
+	})
+}

@@ -1,0 +1,109 @@
+package nouncmd
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin/admintest"
+)
+
+// followLacks checks that the drain of broker-b is refused, runs the printed commands that begin with
+// prefix, and checks that the drain could then begin.
+func (r *rig) followLacks(pattern, prefix string) {
+	r.t.Helper()
+	out := r.refuses("cluster drain broker-b", "nothing was changed")
+	if !regexp.MustCompile(pattern).MatchString(strings.Join(strings.Fields(out), " ")) {
+		r.t.Errorf("%swant %s", out, pattern)
+	}
+	for _, line := range regexp.MustCompile(`(?m)^  gantry (`+prefix+`.*)`).FindAllStringSubmatch(out, -1) {
+		r.prints(strings.ReplaceAll(line[1], "'", ""), "")
+	}
+	r.prints("cluster drain broker-b --dry-run", "A drain would turn")
+}
+
+// Row 3 of the operator's cases; package admin has the users.
+func TestDrainNamesTheGroupsAndPropertiesThatOnlyItsBrokerHas(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.prints("group create Plain --broker broker-b", "created")
+		r.prints("cluster drain broker-b --dry-run", "is not draining\n\nA drain would")
+
+		r.prints("group create Billing --retries 3 --broker broker-b", "created")
+		r.followLacks("are on broker-b, but not on broker-a: Billing\\.", "cluster spread")
+		r.prints("group describe Billing", "group Billing on broker-a, broker-b")
+
+		r.prints("group update Billing --retries 5 --keep-unread --subscription-conflict wait --broker broker-b", "")
+		r.prints("group pause Billing --broker broker-b", "")
+		r.prints("topic update T --retention 30d --broker broker-b", "")
+		r.followLacks("T has retention=30d on broker-b, but not on broker-a.* Billing has retries=5, keep-unread=true, paused=true", "(?:group|topic) ")
+	})
+}
+
+// Row 5.
+func TestEveryCommandTakesTheSameTopicsForOrdered(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.prints("topic update T --type normal", "")
+		r.Put(r.B, 0, "m")
+		r.StartBroker("broker-c")
+		r.prints("cluster spread broker-c --dry-run", "T topic create")
+		r.Consume(true)
+		time.Sleep(time.Second)
+		r.prints("cluster spread broker-c", "T topic leave-out ordered: G reads it in order")
+		r.refuses("topic update T --queues 4", "could overtake")
+		if out := r.refuses("cluster drain broker-b", "nothing was changed"); !strings.Contains(strings.Join(strings.Fields(out), " "), "read it in order: G.") {
+			t.Errorf("the drain says\n%s", out)
+		}
+	})
+}
+
+// Row 6.
+func TestDrainAndSpreadNameTheSumsOfLimits(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.prints("topic update T --send-rate 100", "")
+		r.prints("group update G --rate 10", "")
+		r.followLacks("the send-rate of T falls from 200 to 100 a second.*--send-rate 200 --broker broker-a.*the rate of G falls from 20 to 10", "(?:group|topic) ")
+		r.prints("topic update T --send-rate unlimited --broker broker-b", "")
+		r.followLacks("T has no send-rate on broker-b. Without that broker, the cluster allows 200", "topic ")
+
+		r.StartBroker("broker-c")
+		r.prints("cluster spread broker-c --dry-run", "")
+		r.noted("the rate of G rises from 30 to 50")
+		if out := r.prints("cluster drain broker-b", "can be switched off"); strings.Contains(out, "falls") {
+			t.Errorf("a drain that has begun says\n%s", out)
+		}
+	})
+}
+
+// Row 8.
+func TestCommandsWarnWhileAReplicaCannotKeepWhatIsAsked(t *testing.T) {
+	withRig(t, func(r *rig) {
+		says := func(line, text string, want bool) {
+			t.Helper()
+			if out := strings.Join(strings.Fields(r.prints(line, "")+r.notes.String()), " "); strings.Contains(out, text) != want {
+				t.Errorf("%s: want %q: %v\n%s", line, text, want, out)
+			}
+		}
+		slave := r.StartBroker("broker-b", "brokerRole=SLAVE", "brokerId=1")
+		says("group pause G", "no effect", false)
+		r.Network = admintest.Hiding(r.Network, slave.Addr(), admintest.As010)
+		says("group resume G", "no effect", false)
+		const warning = "of broker-b runs Gantry 0.1.0. After a fail-over to it, this has no effect: "
+		says("group pause G", warning+"G paused=true", true)
+		says("group describe G", warning+"G paused=true", true)
+		says("topic update T --retention 6h", "no effect", false)
+		says("topic update T --send-rate 5 --broker broker-b", warning+"T send-rate=5", true)
+		says("cluster drain broker-b --dry-run --force", warning+"gantry cluster drain", true)
+
+		r.Network = admintest.Hiding(r.Network, r.A.Addr(), admintest.As010)
+		says("group describe G", "of broker-a runs Gantry 0.1.0, under which this has no effect: G paused=true", true)
+	})
+}
+
+func TestSpreadToJavaIsRefusedForWhatJavaIgnores(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.prints("topic create Kept --retention 30d --broker broker-a", "created")
+		r.Network = admintest.Hiding(r.Network, r.B.Addr(), admintest.AsRocketMQ)
+		r.refuses("cluster spread broker-b", "runs RocketMQ, under which this has no effect: Kept retention=30d")
+	})
+}
