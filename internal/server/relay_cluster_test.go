@@ -236,6 +236,29 @@ func TestARestartedRelayExpectsTheBrokerThatIsAway(t *testing.T) {
 	})
 }
 
+// cases5/operator.md, row 11
+func TestARunningRelayForgetsARetiredBrokerAtOnce(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.startBroker("10.0.0.3", "a")
+		b := s.startBroker("10.0.0.4", "b")
+		s.createTopic("10.0.0.3", "10.0.0.4")
+		operator := admin.New(s.client("10.0.0.99", ann))
+		s.must(operator.Do(s.t.Context(), "10.0.0.3:10911", remoting.ReqUpdateAndCreateSubscriptionGroup, nil, remoting.EncodeBody(new(remoting.NewGroupConfig("G")))))
+		s.startProxy()
+		conn := s.connect(nil)
+		s.succeeds(conn, queueEnd("b"))
+		s.must(b.Shutdown(s.t.Context()))
+		time.Sleep(5 * time.Second)
+		if resp, err := conn.Invoke(s.t.Context(), commit("", 0)); err != nil || !strings.Contains(resp.Remark, "names no broker") {
+			t.Errorf("the commit before the retirement: %v, %v", resp, err)
+		}
+		_, err := operator.Retire(s.t.Context(), "b")
+		s.must(err)
+		time.Sleep(time.Second)
+		s.succeeds(conn, commit("", 0))
+	})
+}
+
 func TestLongPollsDoNotPileUpBeforeABrokerThatHangs(t *testing.T) {
 	withSite(t, func(s *site) {
 		s.twoBrokers("10.0.0.4")

@@ -17,6 +17,8 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -186,9 +188,13 @@ func (c *Cluster) remoteAt(name, addr string) remote {
 }
 
 func (c *Cluster) fetchMasters(ctx context.Context, _ string) (map[string]string, error) {
-	info, err := c.names.Cluster(ctx, "")
+	info, fields, err := c.names.ClusterBy(ctx, rosterwire.Request(), "")
 	if err != nil {
 		return nil, withKind(err)
+	}
+	theirs, err := rosterwire.Decode(fields.Value(ownfield.Roster))
+	if err != nil {
+		return nil, err
 	}
 	if len(info.BrokerAddrTable) == 0 {
 		return nil, errors.New("the name server knows no broker") // it may just have started
@@ -197,7 +203,7 @@ func (c *Cluster) fetchMasters(ctx context.Context, _ string) (map[string]string
 	for name, b := range info.BrokerAddrTable {
 		masters[name] = b.BrokerAddrs[0]
 	}
-	c.roster.update(masters)
+	c.roster.update(masters, theirs)
 	return masters, nil
 }
 

@@ -72,9 +72,8 @@ type Relay struct {
 	sessions       atomic.Int64
 	mastersChanged base.Broadcast
 	checks         checks
-	surveys        cache[survey]   // under the key ""
-	expected       cache[[]string] // under the key "": see fetchExpected
-	takesPreamble  base.Map        // the addresses of the brokers that took one last time
+	surveys        cache[survey] // under the key ""
+	takesPreamble  base.Map      // the addresses of the brokers that took one last time
 	failures       base.RefusalLog
 
 	polls    context.Context // ends at shutdown
@@ -104,7 +103,6 @@ func StartRelay(o RelayOptions) (*Relay, error) {
 	r.polls, r.endPolls = context.WithCancel(context.Background())
 	r.cluster = New(o.lookUpOptions())
 	r.surveys.fetch, r.surveys.spawn, r.surveys.keep = r.fetchSurvey, r.cluster.spawn, r.keepSurvey
-	r.expected.fetch, r.expected.spawn = r.fetchExpected, r.cluster.spawn
 	r.cluster.spawn(r.watchMasters)
 	r.running.Go(func() {
 		if err := r.server.Serve(l); err != nil && !errors.Is(err, remoting.ErrClosed) {

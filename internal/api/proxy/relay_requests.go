@@ -10,8 +10,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/malformed"
-	"github.com/gantrymq/gantry/internal/rpc/ownfield"
-	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -106,35 +104,25 @@ func (r *Relay) brokerFor(ctx context.Context, req *remoting.Command) (string, e
 // onlyBroker returns the broker for a request that names none. A broker that is away counts too:
 // another that took the commits for its queues would skip its own messages.
 func (r *Relay) onlyBroker(ctx context.Context) (string, error) {
-	_, err := r.cluster.masters.get(ctx, "")
-	expected, rosterErr := r.expected.getRetrying(ctx, "")
-	if err := cmp.Or(err, rosterErr); err != nil {
-		return "", unavailable("the relay knows no broker: %v", err)
+	only := func() string {
+		if names := base.SortedKeys(r.masters()); len(names) == 1 && !r.cluster.roster.expectsOtherThan(names[0]) {
+			return names[0]
+		}
+		return ""
 	}
-	names := base.SortedKeys(r.masters())
-	if len(names) != 1 || r.cluster.roster.hasOtherThan(names[0]) || slices.ContainsFunc(expected, func(name string) bool { return name != names[0] }) {
+	_, err := r.cluster.masters.get(ctx, "")
+	name := only()
+	if name == "" { // the other one may just have been retired
+		_, err = r.cluster.masters.getRecent(ctx, "")
+		name = only()
+	}
+	switch {
+	case err != nil:
+		return "", unavailable("the relay knows no broker: %v", err)
+	case name == "":
 		return "", malformed.In("bname", remoting.Errorf(remoting.CodeSystemError, "the request names no broker, and there are several: use Java's client 4.9.5 to 4.9.8, or 5.1.0 or later, or give the client the name server"))
 	}
-	return names[0], nil
-}
-
-// fetchExpected returns the brokers that a name server lists or has lost within absenceTime. A relay
-// that has just started has not seen those leave. Java's name servers do not tell them.
-func (r *Relay) fetchExpected(ctx context.Context, _ string) (names []string, err error) {
-	resp, err := r.cluster.names.Invoke(ctx, rosterwire.Request())
-	if err != nil {
-		return nil, err
-	}
-	roster, err := rosterwire.Decode(resp.Ext.Value(ownfield.Roster))
-	if roster == nil {
-		return nil, cmp.Or(err, resp.Err())
-	}
-	for _, b := range roster.Brokers {
-		if slices.ContainsFunc(b.Members, func(m rosterwire.Member) bool { return !m.IsGone() || roster.Age(m.Since) < absenceTime }) {
-			names = append(names, b.Name)
-		}
-	}
-	return names, nil
+	return name, nil
 }
 
 // brokerNamedBy returns "" for a request that does not tell its broker.

@@ -144,9 +144,14 @@ func (l *List) Route(ctx context.Context, topic string) (remoting.TopicRouteData
 // Cluster returns all brokers, from the first name server that knows the master of
 // brokerName. If brokerName is empty, any name server will do.
 func (l *List) Cluster(ctx context.Context, brokerName string) (*remoting.ClusterInfo, error) {
+	info, _, err := l.ClusterBy(ctx, ClusterRequest(), brokerName)
+	return info, err
+}
+
+// ClusterBy is Cluster for a request with further fields. It also returns those of the response.
+func (l *List) ClusterBy(ctx context.Context, req *remoting.Command, brokerName string) (*remoting.ClusterInfo, remoting.Fields, error) {
 	var info *remoting.ClusterInfo
-	req := ClusterRequest()
-	_, err := l.first(ctx, req, func(addr string, resp *remoting.Command) error {
+	resp, err := l.first(ctx, req, func(addr string, resp *remoting.Command) error {
 		info = new(remoting.ClusterInfo)
 		err := call.Check(addr, req, resp, info)
 		if err == nil && brokerName != "" && Master(info, brokerName) == "" {
@@ -155,9 +160,9 @@ func (l *List) Cluster(ctx context.Context, brokerName string) (*remoting.Cluste
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return info, nil
+	return info, resp.Ext, nil
 }
 
 // Master returns the address of the master of brokerName, or "".
