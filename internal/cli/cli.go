@@ -188,7 +188,13 @@ found; 2 wrong usage; 3 could not run.`,
 	cmd.SetHelpCommand(helpCommand())
 	cmd.AddCommand(a.nouns()...)
 	defer arrangeHelp(cmd)
-	return group(cmd, a.serve(), a.namesrv(), a.broker(), a.controller(), a.proxy(), a.send(), a.receive(), a.query(), a.admin(), a.contextCommand(), a.store(), a.archive(), a.canMove(), a.bench(), a.man(), a.version())
+	for _, server := range []*cobra.Command{a.serve(), a.namesrv(), a.broker(), a.controller(), a.proxy()} {
+		config := *f.Lookup("config")
+		config.Shorthand = "c" // as in RocketMQ's scripts; for other commands it is a cluster
+		server.Flags().AddFlag(&config)
+		cmd.AddCommand(server)
+	}
+	return group(cmd, a.send(), a.receive(), a.query(), a.admin(), a.contextCommand(), a.store(), a.archive(), a.canMove(), a.bench(), a.man(), a.version())
 }
 
 // group makes cmd the parent of others: alone it prints its help.

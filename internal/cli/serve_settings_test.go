@@ -345,3 +345,19 @@ func TestSharedSettingIsRefusedOnce(t *testing.T) {
 		t.Errorf("got %v, want one line about aclEnable", err)
 	}
 }
+
+// cases5/operator.md, row 21
+func TestServersTakeTheirFileAsRocketMQsScriptsDo(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		b, file := newBench(t), filepath.Join(t.TempDir(), "broker.conf")
+		rewrite(t, file, "brokerName=from-the-file\n")
+		names := b.server("namesrv", "--listen", "127.0.0.1:0", "--data", "/names")
+		b.server(append([]string{"broker", "-n", names.at.NameServer, "-c", file, "--listen", "127.0.0.1:0", "--data", "/data"}, smallSizes...)...)
+		if out := names.must(exitOK, "cluster", "status"); !strings.Contains(out, "from-the-file") {
+			t.Errorf("the broker has not read its file:\n%s", out)
+		}
+		for _, server := range []string{"serve", "namesrv", "controller", "proxy"} {
+			b.says(exitOK, server+" --help", "-c, --config")
+		}
+	})
+}
