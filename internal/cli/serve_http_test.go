@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"github.com/gantrymq/gantry/internal/rpc/release"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -296,5 +297,15 @@ func TestHTTPIndex(t *testing.T) {
 			s.until("/"+path, http.StatusOK)
 		}
 		s.until("/topics", http.StatusNotFound)
+	})
+}
+
+// cases5/operator.md, row 20
+func TestAMetricHasTheRelease(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		_, body := newBench(t).serve("--http", "127.0.0.1:0").get("/metrics")
+		if want := `gantry_build_info{version="` + release.Own() + `"} 1`; !strings.Contains(body, want) {
+			t.Errorf("the metrics lack %s", want)
+		}
 	})
 }
