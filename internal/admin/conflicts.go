@@ -19,10 +19,15 @@ type Conflicts struct {
 	Skipped int64 `json:"skipped"`
 }
 
+// WaitingForSubscribers returns the copies of a group that have subscription.conflict=wait.
+func WaitingForSubscribers(copies []GroupCopy) []GroupCopy {
+	return slices.DeleteFunc(slices.Clone(copies), func(c GroupCopy) bool { return metadata.SubscriptionWait(&c.Config) <= 0 })
+}
+
 // GroupConflicts sums up the conflicts of a group on the brokers where it waits. It returns nil if
 // it waits on none of the copies.
 func (a *Admin) GroupConflicts(ctx context.Context, copies []GroupCopy) (*Conflicts, error) {
-	waiting := slices.DeleteFunc(slices.Clone(copies), func(c GroupCopy) bool { return metadata.SubscriptionWait(&c.Config) <= 0 })
+	waiting := WaitingForSubscribers(copies)
 	if len(waiting) == 0 {
 		return nil, nil
 	}

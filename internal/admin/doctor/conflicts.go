@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 )
@@ -69,7 +70,32 @@ func (e *exam) reportWaits(g *group, f Finding, wait time.Duration) {
 	f.Harm = textf("The group has subscription.conflict=wait, so a queue stops before a message that only another subscription wants. After %s that message is skipped.", span(wait))
 	f.Remedy = textf("Finish the deployment or roll it back, and raise subscription.wait if that takes longer. Two applications need a group each.")
 	f.Commands = []string{e.line("group describe", g.name)}
+	e.offerForgetting(g, &f)
 	e.add(f)
+}
+
+// offerForgetting names the subscriptions that count without a member. A longer wait would only
+// prolong the stop that such a one causes. What a broker does not tell leaves the finding as it is.
+func (e *exam) offerForgetting(g *group, f *Finding) {
+	var brokers []admin.Broker
+	for _, s := range e.leaders {
+		if _, has := s.groups[g.name]; has && s.isGantry() {
+			brokers = append(brokers, s.Broker)
+		}
+	}
+	all, _ := e.admin.Subscriptions(e.ctx, brokers, g.name)
+	var commands []string
+	for _, sub := range admin.WithoutMembers(all) {
+		if !slices.Contains(f.others, sub.Topic) {
+			continue
+		}
+		f.Evidence = append(f.Evidence, textf("No member has the subscription %q to %s. It counts for %s more.", sub.Expression, sub.Topic, span(time.Duration(sub.CountsMs)*time.Millisecond)))
+		commands = append(commands, e.inCluster(sub.Brokers[0].Cluster, "group forget-subscription", sub.ForgetArgs(g.name)...))
+	}
+	if len(commands) > 0 {
+		f.Remedy = textf("Start a member with that subscription. If none will return, forget it: the queues then go on, and skip what only it wants.")
+		f.Commands = append(commands, e.line("group subscriptions", g.name))
+	}
 }
 
 // offerWaiting names the attribute that would have kept the messages of a deployment.

@@ -38,7 +38,8 @@ func TestWaitingGroupGetsAWarning(t *testing.T) {
 		r.loseNewMember("10m")
 		time.Sleep(time.Second)
 		report := r.examine(nil)
-		r.expect(report, SubscriptionsDiffer, `"warning"`, "Queues of T on broker-a that wait for a member with another subscription: 1", "not: group seek")
+		r.expect(report, SubscriptionsDiffer, `"warning"`, "Queues of T on broker-a that wait for a member with another subscription: 1", "not: group seek",
+			"group forget-subscription G --topic T --tag 'a || b' --force", "not: raise subscription.wait")
 		// The lag has what the absent member wants.
 		if p := must(r.Progress(r.Context(), "G", "T"))(r); p.Lag != 3 {
 			t.Errorf("the lag is %d, want 3", p.Lag)

@@ -32,6 +32,8 @@ They go to the kind of retry topic that it reads now, with their attempts. Those
 can get become dead letters. "gantry doctor" prints this command when it is needed.`,
 		"billing --topic %RETRY%billing\nbilling --topic %RETRY%billing_Orders --to-topic --dry-run", groupResendRetries},
 	{"release GROUP", releaseSummary, "billing\nbilling --topic Orders --hidden-for 0 --dry-run", groupRelease},
+	{"subscriptions GROUP", subscriptionsSummary, "billing", groupSubscriptions},
+	{"forget-subscription GROUP", forgetSummary, "billing --topic Orders --tag 'new || paid' --force", groupForgetSubscription},
 }}
 
 var groups = kind[remoting.GroupConfig]{admin.GroupKind}
