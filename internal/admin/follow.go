@@ -22,8 +22,21 @@ const (
 // until ctx ends. With f.From it begins there instead. It commits nothing. After an
 // error for which Partial is true it goes on, and resumes the queue where it stopped.
 func (a *Admin) Follow(ctx context.Context, topic string, f Filter, n int) iter.Seq2[message.Ext, error] {
+	return a.follow(ctx, topic, "", f, n)
+}
+
+// Peek is Follow from the offsets of a group on. It enters a queue in which the group has none at
+// f.From. It leaves out the group's retries.
+func (a *Admin) Peek(ctx context.Context, topic, group string, f Filter) iter.Seq2[message.Ext, error] {
+	return a.follow(ctx, topic, group, f, 0)
+}
+
+func (a *Admin) follow(ctx context.Context, topic, group string, f Filter, n int) iter.Seq2[message.Ext, error] {
 	return func(yield func(message.Ext, error) bool) {
-		w := follower{a: a, topic: topic, filter: f, since: f.From, pulls: make(chan pulled), cursors: make(map[remoting.MessageQueue]*cursor)}
+		w := follower{a: a, topic: topic, group: group, filter: f, since: f.From, pulls: make(chan pulled), cursors: make(map[remoting.MessageQueue]*cursor)}
+		if group != "" {
+			w.filter.From = time.Time{}
+		}
 		defer w.wg.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -34,7 +47,7 @@ func (a *Admin) Follow(ctx context.Context, topic string, f Filter, n int) iter.
 				return
 			}
 			for _, m := range ms {
-				if f.covers(&m) && !yield(m, nil) {
+				if w.filter.covers(&m) && !yield(m, nil) {
 					return
 				}
 			}
@@ -51,6 +64,7 @@ func (a *Admin) Follow(ctx context.Context, topic string, f Filter, n int) iter.
 type follower struct {
 	a       *Admin
 	topic   string
+	group   string // at whose offsets it enters the queues, or ""
 	filter  Filter
 	since   time.Time // where a queue without a cursor is entered
 	cursors map[remoting.MessageQueue]*cursor
@@ -74,7 +88,7 @@ type pulled struct {
 func (w *follower) begin(ctx context.Context, n int) ([]message.Ext, error) {
 	start := time.Now()
 	queues, listErr := w.queues(ctx)
-	if !w.since.IsZero() {
+	if !w.since.IsZero() || w.group != "" {
 		return nil, errors.Join(listErr, w.resume(ctx, queues))
 	}
 	w.since = start
@@ -100,11 +114,11 @@ func (w *follower) resume(ctx context.Context, queues []Queue) error {
 	for _, q := range queues {
 		c := w.cursors[q.MessageQueue()]
 		if c == nil {
-			rest, err := w.a.narrow(ctx, q, Filter{From: w.since})
+			at, err := w.entry(ctx, q)
 			if err != nil {
 				return err
 			}
-			c = &cursor{at: rest.MinOffset}
+			c = &cursor{at: at}
 			w.cursors[q.MessageQueue()] = c
 		}
 		if c.queue = q.QueueRef; !c.pulling {
@@ -112,6 +126,17 @@ func (w *follower) resume(ctx context.Context, queues []Queue) error {
 		}
 	}
 	return nil
+}
+
+// entry returns the offset at which the follower enters a queue.
+func (w *follower) entry(ctx context.Context, q Queue) (int64, error) {
+	if w.group != "" {
+		if at, ok, err := w.a.c.CommittedOffset(ctx, w.group, q.MessageQueue()); ok || err != nil {
+			return max(at, q.MinOffset), err
+		}
+	}
+	rest, err := w.a.narrow(ctx, q, Filter{From: w.since})
+	return rest.MinOffset, err
 }
 
 func (w *follower) pull(ctx context.Context, c *cursor) {

@@ -33,6 +33,7 @@ type clientFlags struct {
 	skipVerify bool
 	anyName    bool
 	timeout    time.Duration // of one request; 0: the default of the client
+	idSuffix   string        // see client.Options
 
 	certificate, key string
 	passwordFile     string
@@ -88,7 +89,7 @@ func (a *app) connect(given *clientFlags) (*client.Client, error) {
 		return nil, err
 	}
 	a.context = f.context
-	o := client.Options{Network: a.network, NameServers: []string{f.namesrv}, Timeout: f.timeout, Logger: a.logger(slog.LevelWarn)}
+	o := client.Options{Network: a.network, NameServers: []string{f.namesrv}, Timeout: f.timeout, IDSuffix: given.idSuffix, Logger: a.logger(slog.LevelWarn)}
 	if o.TLS, err = f.tlsConfig(); err == nil {
 		o.Credentials, err = f.credentials(a.note)
 	}

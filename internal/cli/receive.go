@@ -33,6 +33,11 @@ that are there. (Brokers of RocketMQ 4.x also give a new group what they still h
 in memory.) The messages of a queue come in order, and to one member of the group at
 a time.
 
+A group that is somebody else's is only looked at, as with --peek: the command prints what
+the group has yet to consume, and takes nothing from it. That is a group with another kind of
+member, with subscription.conflict=wait, or which an application has read last. --join
+consumes in such a group all the same.
+
 With --pop any number of members share all queues, in no order (RocketMQ 5). A message
 is acknowledged when it is printed; otherwise it comes again after --invisible.
 
@@ -51,6 +56,8 @@ still fails when --idle has passed, the exit code is 3.`,
 	fromEarliest := f.Bool("from-earliest", false, "a new group begins with the messages that are there")
 	byPop := f.Bool("pop", false, "take single messages from all queues, and acknowledge each")
 	invisible := f.Duration("invisible", time.Minute, "with --pop: hide a message from other members for this `long`")
+	peek := f.Bool("peek", false, "print what the group has yet to consume, and take nothing from it")
+	join := f.Bool("join", false, "consume as a member also of somebody else's group, whose other members then miss these messages")
 	oneLine := f.Bool("oneline", false, "print each message in one line: time, queue:offset, tag, keys and body")
 	idle := f.Duration("idle", 0, "stop when no message came for this `long` (5s, 1m); 0 means never")
 	return runs(cmd, func(ctx context.Context, args []string) error {
@@ -61,6 +68,8 @@ still fails when --idle has passed, the exit code is 3.`,
 			return usagef("--idle %v is negative", *idle)
 		case *tag != "" && *sql != "":
 			return usagef("--tag and --sql exclude each other")
+		case *peek && *join:
+			return usagef("--peek and --join exclude each other")
 		case *group == "":
 			return usagef("--group is empty")
 		case cmd.Flags().Changed("invisible") && !*byPop:
@@ -73,6 +82,7 @@ still fails when --idle has passed, the exit code is 3.`,
 		if *sql != "" {
 			expr = client.SQL(*sql)
 		}
+		cf.idSuffix = receiveSuffix(args[0], expr, *byPop)
 		c, err := a.connect(&cf)
 		if err != nil {
 			return err
@@ -110,26 +120,44 @@ still fails when --idle has passed, the exit code is 3.`,
 					"To read the topic from its beginning, take a new group: --group NAME --from-earliest", *group, args[0])
 			}
 		}
-		if *byPop {
-			p := popper{r, c, remoting.PopMessageRequest{
-				ConsumerGroup: *group, Topic: args[0], QueueID: -1, InvisibleTime: invisible.Milliseconds(), Exp: expr.Text, ExpType: cmp.Or(expr.Type, remoting.ExpressionTag),
-			}}
-			p.announce(ctx)
+		consume := func(alone context.Context) {
+			if *byPop {
+				p := popper{r, c, remoting.PopMessageRequest{
+					ConsumerGroup: *group, Topic: args[0], QueueID: -1, InvisibleTime: invisible.Milliseconds(), Exp: expr.Text, ExpType: cmp.Or(expr.Type, remoting.ExpressionTag),
+				}}
+				p.announce(ctx)
+				begin()
+				p.run(alone, *idle)
+				return
+			}
+			cons, err := client.NewConsumer(ctx, c, opts)
+			if err != nil {
+				r.fail(err)
+				return
+			}
 			begin()
-			p.run(ctx, *idle)
-			return r.outcome()
+			r.wait(alone, *idle)
+			if err := cons.Close(); err != nil && r.printed() {
+				a.note("messages that were printed may come again: %v", err)
+			}
+			if r.err == nil && (*n == 0 || r.count < *n) {
+				r.err = r.stillRefused(ctx, c, client.PullRequest{Group: *group, Expression: expr, Max: 1})
+			}
 		}
-		cons, err := client.NewConsumer(ctx, c, opts)
-		if err != nil {
-			return failed(err)
+		probe, sign := groupProbe{c, *group, args[0], cf.idSuffix}, ""
+		switch {
+		case *join:
+			consume(ctx)
+		case !*peek:
+			if sign = probe.sign(ctx); sign == "" {
+				sign = probe.whileAlone(ctx, consume)
+			}
 		}
-		begin()
-		r.wait(ctx, *idle)
-		if err := cons.Close(); err != nil && r.printed() {
-			a.note("messages that were printed may come again: %v", err)
-		}
-		if r.err == nil && (*n == 0 || r.count < *n) {
-			r.err = r.stillRefused(ctx, c, client.PullRequest{Group: *group, Expression: expr, Max: 1})
+		if (*peek || sign != "") && !r.hasEnded() {
+			if sign != "" {
+				a.note("group %s %s, so this only looks at what it has yet to consume; --join consumes as a member", *group, sign)
+			}
+			r.peek(ctx, admin.New(c), args[0], *group, admin.Filter{From: opts.FromTime, Expression: expr}, *idle)
 		}
 		return r.outcome()
 	})
@@ -315,6 +343,19 @@ func (r *receiver) printed() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.count > 0
+}
+
+func (r *receiver) fail(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.endLocked()
+	r.err = cmp.Or(r.err, err)
+}
+
+func (r *receiver) hasEnded() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.ended || r.interrupted()
 }
 
 func (r *receiver) endLocked() {

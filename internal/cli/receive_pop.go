@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -89,13 +88,6 @@ func (p *popper) follow(ctx context.Context, broker string) {
 func refusesPop(err error) bool {
 	e, ok := errors.AsType[*remoting.Error](err)
 	return ok && e.Code != remoting.CodeSystemBusy && e.Code != remoting.CodeServiceNotAvailable
-}
-
-func (p *popper) fail(err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.endLocked()
-	p.err = cmp.Or(p.err, err)
 }
 
 // round pops once, and waits for messages if there were none.

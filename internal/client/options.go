@@ -40,6 +40,8 @@ type Options struct {
 	// address, the process id and a random number. Two clients of a group
 	// must not have the same.
 	ClientID string
+	// IDSuffix ends the id that is made for an empty ClientID.
+	IDSuffix string
 	// Timeout bounds one request to one server unless its ctx ends sooner.
 	// 0 means 3 s.
 	Timeout time.Duration
@@ -93,7 +95,7 @@ func (o Options) withDefaults() (Options, error) {
 	o.Network = vnet.OrOS(o.Network)
 	o.ip = localIP(o.Network)
 	if o.ClientID == "" {
-		o.ClientID = fmt.Sprintf("%s@%d#%08x", o.ip, os.Getpid(), rand.Uint32())
+		o.ClientID = fmt.Sprintf("%s@%d#%08x%s", o.ip, os.Getpid(), rand.Uint32(), o.IDSuffix)
 	}
 	o.Timeout = cmp.Or(o.Timeout, defaultTimeout)
 	o.maxInFlight = cmp.Or(o.maxInFlight, 4096)
