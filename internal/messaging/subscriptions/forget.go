@@ -10,7 +10,6 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // ErrInUse refuses to forget a version. Its consumer would lose the messages that are skipped before
@@ -41,7 +40,7 @@ func (t *Tracker) Counting(group string) waitwire.Subscriptions {
 
 // ForgetVersion makes a version count no more, and saves the table. It succeeds for one that is not known.
 func (t *Tracker) ForgetVersion(f waitwire.Forgetting) error {
-	named := remoting.Subscription{Topic: f.Topic, ExpressionType: f.Type, SubString: f.Expression}
+	named := metadata.Version{Topic: f.Topic, Type: f.Type, Expression: f.Expression}.Subscription()
 	// A client may send codes beside its expression, so the text counts as a name too.
 	versions := slices.DeleteFunc(t.env.Members.Versions(f.Group, f.Topic).All, func(v membership.Version) bool {
 		return !v.Selects(named) && (v.Data().SubString != f.Expression || v.Data().ExpressionType != f.Type)
