@@ -16,6 +16,7 @@ import (
 func TestDrainNamesTheServersInItsProcess(t *testing.T) {
 	withSite(t, func(s *site) {
 		const controllerAddr = "10.0.0.1:9878"
+		t := s.t
 		o := s.brokerOptions("10.0.0.1", "broker-a")
 		o.NameServer = &namesrv.Options{Listen: namesAddr, Dir: "/names", FS: memfs.New()}
 		o.Controller = &controller.Options{Listen: controllerAddr, Dir: "/controller", FS: memfs.New()}

@@ -15,7 +15,7 @@ func TestSpread(t *testing.T) {
 		r.post("topic-settings", "new=1&name=Pay&broker=broker-a&messageType=FIFO").confirmed(200)
 		b := r.addBroker("broker-b")
 		r.get("broker?addr="+b).press("Spread the cluster to broker-b").
-			want(200, "billing group is created", "Orders topic is created billing", "Pay topic is left out ordered", "Nothing has been changed yet")
+			want(200, "billing group is created", "Orders may be ordered topic is created billing", "Pay topic is left out ordered", "Nothing has been changed yet")
 		r.post("spread", "broker=broker-b&exclude=Kyed").want(400, "Kyed")
 		r.post("spread", "broker=broker-x").want(404, "not registered")
 		asked := r.post("spread", "broker=broker-b&exclude=Keyed").want(200, "Keyed topic is left out excluded")
