@@ -52,7 +52,7 @@ func (b *Broker) serve(listeners ...net.Listener) (err error) {
 	opts := b.serverOptions()
 	opts.Mux, opts.Inline, opts.OnClose, opts.Observe = b.api.Mux(), b.api.Inline, b.api.ConnectionClosed, requests.Observe
 	opts.Runs = b.api // it checks the rights itself
-	opts.Admit = b.api.Recording(b.access.Admit(b.messageAt))
+	opts.Admit, opts.OnRefusal = b.access.Admit(b.messageAt), b.api.NoteRefusal
 	opts.GRPC, opts.Malformed = b.newGRPC(), &b.malformed
 	if b.server, err = remoting.NewServer(opts); err != nil {
 		b.stopGRPC(context.Background())

@@ -41,18 +41,19 @@ func (s *Server) describeMalformed() string {
 	if s.access != nil {
 		for i := range recent {
 			recent[i].Remote, recent[i].Reason = netip.AddrPort{}, ""
+			recent[i].Topic, recent[i].Group = "", ""
 		}
 	}
 	return malformed.Encode(recent)
 }
 
-// describeRefused returns the clients that have lately got no route to send by. With access control,
+// describeRefused returns the clients that have lately been turned away. With access control,
 // it tells who they are only to a user who may read the cluster.
 func (s *Server) describeRefused(c *remoting.Conn, req *remoting.Command) string {
 	recent := s.refused.Recent()
 	if len(recent) > 0 && s.access != nil && !s.access.MayReadCluster(c, req) {
 		for i := range recent {
-			recent[i].Remote, recent[i].Client, recent[i].Group = netip.AddrPort{}, "", ""
+			recent[i].Remote, recent[i].Client, recent[i].Group, recent[i].Reason = netip.AddrPort{}, "", "", ""
 		}
 	}
 	return refused.Encode(recent)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -45,6 +46,7 @@ func (s *Server) registerBroker(_ context.Context, c *remoting.Conn, req *remoti
 	if err != nil {
 		return nil, err
 	}
+	s.noteArrival(c, r)
 	resp := handler.HeaderResponse(&found)
 	if !opts.DisableReturnOrderTopicConfig {
 		if entries, ok := s.kv.namespace(orderNamespace); ok {
@@ -52,6 +54,18 @@ func (s *Server) registerBroker(_ context.Context, c *remoting.Conn, req *remoti
 		}
 	}
 	return resp, nil
+}
+
+// noteArrival records what the routes do not show: that a broker starts again and again, or that two
+// take one id from each other.
+func (s *Server) noteArrival(c *remoting.Conn, r *registration) {
+	if c.Value() == nil {
+		c.SetValue(true)
+		s.refused.Note(refused.Refusal{Kind: refused.Joined, Broker: r.BrokerName, Addr: r.BrokerAddr})
+	}
+	if r.displaced {
+		s.refused.Note(refused.Refusal{Kind: refused.Duplicate, Broker: r.BrokerName, Addr: r.BrokerAddr})
+	}
 }
 
 // newRegistration checks a request. Invalid topics are left out and the rest is

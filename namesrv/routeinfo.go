@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/remoting"
@@ -55,6 +56,13 @@ func (s *Server) getRouteInfoByTopic(ctx context.Context, c *remoting.Conn, req 
 func (s *Server) noteNoRoute(c *remoting.Conn, topic, why string) {
 	topic = clipped(topic)
 	s.missing.Note(s.log, slog.LevelInfo, topic+why, "no route for a client", "topic", topic, "remote", c.RemoteAddr(), "err", why)
+}
+
+// noteRefusal records what the server has refused, apart from the missing routes of noteAsker.
+func (s *Server) noteRefusal(c *remoting.Conn, req *remoting.Command, err error) {
+	if call.Code(err) != remoting.CodeTopicNotExist {
+		s.refused.NoteRequest(c, req, err)
+	}
 }
 
 // noteAsker records a client whose route has no queue to send to.

@@ -42,7 +42,7 @@ type Server struct {
 	leftOut base.RefusalLog // of topics in registrations
 
 	malformed malformed.Record
-	refused   refused.Record // requests for routes
+	refused   refused.Record // requests for routes, and registrations
 	roster    rosterFile
 
 	requests      map[int32]*atomic.Uint64 // by code; no key is added after start
@@ -130,6 +130,7 @@ func newServer(opts Options) (*Server, error) {
 	ro := opts.remoting(mux)
 	ro.OnClose = func(c *remoting.Conn, _ error) { s.routes.ownerGone(c) }
 	ro.Observe, ro.Admit, ro.Malformed = s.observe, s.admit(), &s.malformed
+	ro.OnRefusal = s.noteRefusal
 	if s.server, err = remoting.NewServer(ro); err != nil {
 		return nil, fmt.Errorf("name server: %w", err)
 	}

@@ -37,6 +37,10 @@ type registration struct {
 	complete bool
 	owner    owner
 	conn     uint64 // the id of the connection; later ones have larger ids
+
+	// displaced is set by register if a member in the same state has had the id until then. A
+	// fail-over is no such case, because it raises the version of the state.
+	displaced bool
 }
 
 // topicQueues is a topic with its queues on the broker.
@@ -78,6 +82,7 @@ func (t *routeTable) register(r *registration) (remoting.RegisterBrokerResponse,
 				"id", old.id, "addr", r.BrokerAddr, "holder", old.addr)
 			return remoting.RegisterBrokerResponse{}, nil
 		}
+		r.displaced = old.version.StateVersion == r.version.StateVersion
 		t.logLocked(slog.LevelWarn, "broker address replaced", "cluster", b.cluster, "broker", b.name, "id", old.id, "addr", r.BrokerAddr, "was", old.addr)
 	}
 	changed := old == nil || moved || old.version != r.version

@@ -171,6 +171,7 @@ type inbound struct {
 	inline  bool        // its handler runs on the reading goroutine
 	lent    bool        // the body is part of the read buffer
 	polled  bool        // see Command.MarkLongPoll
+	denied  bool        // Options.Admit has refused it
 	since   time.Duration
 	state   requestState // under conn.mu
 	fields  [inlineFields]Field

@@ -44,12 +44,13 @@ var secretRequests = map[string]bool{
 }
 
 // noteMalformed records the fault of a request.
-func (c *Conn) noteMalformed(code int32, language Language, version int32, fault *malformed.Error) {
+func (c *Conn) noteMalformed(req *Command, fault *malformed.Error) {
 	r := malformed.Refusal{
-		Language: language.String(), Version: fmt.Sprintf("%d (%s)", version, VersionName(version)), Field: fault.Field, Reason: fault.Error(),
+		Language: req.Language.String(), Version: fmt.Sprintf("%d (%s)", req.Version, VersionName(req.Version)), Field: fault.Field, Reason: fault.Error(),
+		Topic: cmp.Or(malformed.TopicOf(fault), req.Ext.Value("topic"), SendTopic(req)), Group: req.Ext.Value("consumerGroup"),
 	}
-	if _, known := findCode(requestCodes, code); known {
-		r.Request = RequestName(code)
+	if _, known := findCode(requestCodes, req.Code); known {
+		r.Request = RequestName(req.Code)
 	}
 	if secretRequests[r.Request] {
 		r.Reason = "not shown, since it may quote a secret; the response has it"

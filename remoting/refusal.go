@@ -3,6 +3,7 @@ package remoting
 import (
 	"errors"
 	"log/slog"
+	"net"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/certs"
@@ -20,10 +21,26 @@ type refusalLogs struct {
 	sendBacks  base.RefusalLog
 }
 
+// isFailure reports whether a response code says more than that a consumer has found no message.
+func isFailure(code int32) bool {
+	switch code {
+	case CodeSuccess, CodePullNotFound, CodePullRetryImmediately, CodePullOffsetMoved, CodePollingTimeout:
+		return false
+	}
+	return true
+}
+
+func (c *Conn) tellRefusal(req *Command, err error) {
+	if f := c.ep.accept.onRefusal; f != nil {
+		f(c, req, err)
+	}
+}
+
 // noteHandshake logs why a peer has not got through TLS.
 func (c *Conn) noteHandshake(err error) {
 	c.logged = true
 	c.ep.refusals.handshakes.Note(c.ep.log, c.RemoteAddr(), c.local, err)
+	c.tellRefusal(nil, certs.HandshakeFailure(err))
 }
 
 // noteRefusal logs why an accepted connection was not opened.
@@ -34,6 +51,9 @@ func (c *Conn) noteRefusal(cause error) {
 	}
 	remote := c.RemoteAddr()
 	c.ep.refusals.others.Note(c.ep.log, slog.LevelInfo, remote.Addr().String()+cause.Error(), "connection refused", "remote", remote, "local", c.local, "err", cause)
+	if _, isNetworks := errors.AsType[*net.OpError](cause); !isNetworks && !errors.Is(cause, ErrHandshakeTimeout) { // a health check says nothing
+		c.tellRefusal(nil, cause)
+	}
 }
 
 // explain adds to the error that ends a client's connection what it says about TLS.

@@ -305,6 +305,8 @@ func (c *Conn) call(h Handler, req *Command) (resp *Command, err error) {
 	}()
 	if admit := c.ep.opts.Admit; admit != nil {
 		if err := admit(c, req); err != nil {
+			req.in.denied = true
+			c.tellRefusal(req, err)
 			return nil, err
 		}
 	}
@@ -398,8 +400,9 @@ func (c *Conn) settle(in *inbound, resp *Command, write bool) (writer, others bo
 	req, code := &in.cmd, CodeSuccess
 	var unqueued *base.Loan
 	var fault *malformed.Error
+	var remark string
 	if resp != nil {
-		code, unqueued, fault = resp.Code, resp.loan, resp.fault // resp may be released once it is queued
+		code, unqueued, fault, remark = resp.Code, resp.loan, resp.fault, resp.Remark // resp may be released once it is queued
 	}
 	if c.withholds(req, resp) {
 		c.noteWithheld(req, resp)
@@ -450,7 +453,9 @@ func (c *Conn) settle(in *inbound, resp *Command, write bool) (writer, others bo
 		c.shut(err)
 	}
 	if fault != nil {
-		c.noteMalformed(req.Code, req.Language, req.Version, fault)
+		c.noteMalformed(req, fault)
+	} else if isFailure(code) && !in.denied {
+		c.tellRefusal(req, &Error{Code: code, Remark: remark})
 	}
 	if f := c.ep.opts.Observe; f != nil {
 		f(c, req, code, c.ep.now()-in.since)

@@ -87,7 +87,7 @@ func (r *Run) Reply(respond func(i int) *Command) {
 	for _, o := range outcomes {
 		c.ep.opts.Runs.ObserveRun(o.request, o.oneway, o.code, took, o.n)
 		for i := 0; o.fault != nil && i < o.n; i++ {
-			c.noteMalformed(o.request, r.language, r.version, o.fault)
+			c.noteMalformed(&Command{Code: o.request, Language: r.language, Version: r.version}, o.fault)
 		}
 	}
 }

@@ -38,6 +38,11 @@ type ServerOptions struct {
 	// Malformed gets the requests that are refused for their form; only this module can set it.
 	// nil: they are only logged.
 	Malformed *malformed.Record
+	// OnRefusal, if set, is told of each request that fails for another reason than its form, apart from
+	// those of runs. err is the error of Admit, or else an *Error with the code and the remark of the
+	// response; the body of req is valid only in the first case. req is nil for a connection that is
+	// closed before its first request. OnRefusal must not wait.
+	OnRefusal func(c *Conn, req *Command, err error)
 }
 
 type acceptOptions struct {
@@ -47,6 +52,7 @@ type acceptOptions struct {
 	trusted     []netip.Prefix
 	grpc        func(net.Conn)
 	malformed   *malformed.Record
+	onRefusal   func(*Conn, *Command, error)
 }
 
 // Validate reports options that contradict each other.
@@ -76,7 +82,7 @@ func NewServer(opts ServerOptions) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{ep: newEndpoint(opts.Options)}
-	s.ep.accept = acceptOptions{serverTLS(opts.TLS), opts.TLSRequired, opts.Proxy, opts.TrustedProxies, opts.GRPC, cmp.Or(opts.Malformed, new(malformed.Record))}
+	s.ep.accept = acceptOptions{serverTLS(opts.TLS), opts.TLSRequired, opts.Proxy, opts.TrustedProxies, opts.GRPC, cmp.Or(opts.Malformed, new(malformed.Record)), opts.OnRefusal}
 	return s, nil
 }
 
@@ -149,6 +155,9 @@ func (s *Server) ServeConn(nc net.Conn) { s.serveConn(newConn(s.ep, nc)) }
 func (s *Server) serveConn(c *Conn) {
 	if err := s.ep.add(c); err != nil {
 		s.ep.log.Debug("connection refused", "remote", c.RemoteAddr(), "err", err)
+		if errors.Is(err, ErrTooManyConns) {
+			c.tellRefusal(nil, err)
+		}
 		c.shut(err)
 		return
 	}

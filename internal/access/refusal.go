@@ -75,6 +75,9 @@ func (r *refusal) Unwrap() []error {
 	return []error{class, &remoting.Error{Code: remoting.CodeNoPermission, Remark: r.text}}
 }
 
+// Explain implements refused.Denial.
+func (r *refusal) Explain() (reason string, login bool) { return Reason(r), r.reason != noPermission }
+
 // Reason returns the text of a refusal for others than the client. It leaves out the name of a user
 // that does not exist, which may be a secret in the wrong field.
 func Reason(err error) string {

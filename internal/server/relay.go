@@ -31,7 +31,7 @@ func (p *Process) startRelay(_ context.Context, s *Servers) (err error) {
 		s.Relay, err = s.Broker.StartRelay(relay)
 	} else {
 		relay.Server.GRPC, relay.Server.Malformed = s.Proxy.ServeConn, s.Proxy.Metrics.Malformed
-		relay.Cluster = o.Proxy.Cluster
+		relay.Cluster, relay.Refused = o.Proxy.Cluster, s.Proxy.Refused
 		s.Relay, err = proxy.StartRelay(relay)
 	}
 	if err != nil {

@@ -72,7 +72,7 @@ func (s *Server) conclude(c call, req proto.Message, err error) *pb.Status {
 	if err != nil && st.Code != pb.Code_MESSAGE_NOT_FOUND {
 		s.logRefusal(c.stream, c.remote(), req, st)
 		if fault := faultOf(err); fault != nil {
-			s.noteMalformed(c.stream, fault)
+			s.noteMalformed(c.stream, req, fault)
 		} else {
 			s.noteRefused(c.stream, c, req, err)
 		}

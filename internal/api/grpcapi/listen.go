@@ -29,7 +29,7 @@ func (s *Server) Serve(l net.Listener, config *tls.Config, tlsRequired bool) err
 	if config != nil {
 		config = config.Clone()
 		config.NextProtos = []string{"h2"}
-		l = certs.Listener(l, config, tlsRequired, s.log)
+		l = certs.TellingListener(l, config, tlsRequired, s.log, s.noteHandshake)
 	}
 	defer l.Close()
 	if !s.addListener(l) {

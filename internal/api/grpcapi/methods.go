@@ -101,9 +101,9 @@ func (s *Server) noteUnreadable(c *grpctransport.Call, err error) {
 	switch {
 	case errors.Is(err, grpctransport.ErrAborted), errors.Is(err, base.ErrNoMemory):
 	case grpctransport.CodeOf(err) != codes.Unimplemented:
-		s.noteMalformed(c, &malformed.Error{Field: "request", Err: err})
+		s.noteMalformed(c, nil, &malformed.Error{Field: "request", Err: err})
 	case isOfProtocol(c.Path()): // other paths would let a client invent kinds
-		s.noteMalformed(c, &malformed.Error{Field: "method", Err: err})
+		s.noteMalformed(c, nil, &malformed.Error{Field: "method", Err: err})
 	}
 }
 

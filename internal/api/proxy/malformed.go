@@ -2,17 +2,28 @@ package proxy
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/malformed"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
+	"github.com/gantrymq/gantry/remoting"
 )
 
-// reportInterval is less than the time between the doctor's two looks.
+// reportInterval is the time after which the doctor knows of a refusal.
 const reportInterval = 2 * time.Second
+
+// noteRefusal records the refusals that are the relay's own: those of its port, of its access control,
+// and for a broker that it does not reach. Brokers and name servers record theirs.
+func (r *Relay) noteRefusal(c *remoting.Conn, req *remoting.Command, err error) {
+	if _, isDenial := errors.AsType[refused.Denial](err); req == nil || isDenial || call.Code(err) == remoting.CodeServiceNotAvailable {
+		r.opts.Refused.NoteRequest(c, req, err)
+	}
+}
 
 // reportMalformed passes the refusals of a proxy to a broker whenever there are new ones, until ctx
 // ends. A proxy registers nowhere, so the doctor cannot ask it.

@@ -40,6 +40,8 @@ type RelayOptions struct {
 	// LendsRights serves a client with the rights of the relay where the client would otherwise be
 	// refused, as RocketMQ's proxy does. It is for the port that stands in for that proxy's.
 	LendsRights bool
+	// Refused gets the clients that the relay turns away. It may be nil.
+	Refused *refused.Record
 }
 
 // A LocalBroker is the broker in the process of a relay, which reaches it without the network.
@@ -89,6 +91,9 @@ func StartRelay(o RelayOptions) (*Relay, error) {
 	failed := make(chan error, 1)
 	r := &Relay{Addr: l.Addr().(*net.TCPAddr), Failed: failed, opts: o, log: base.LoggerOrDiscard(o.Server.Logger)}
 	o.Server.Mux, o.Server.Inline = r.mux(), keepsOrder
+	if o.Refused != nil {
+		o.Server.OnRefusal = r.noteRefusal
+	}
 	if o.Server.GRPC != nil && o.withholdsRights() {
 		o.Server.GRPC = r.gated(o.Server.GRPC)
 	}

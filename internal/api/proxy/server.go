@@ -19,6 +19,7 @@ type Server struct {
 	Addr    *net.TCPAddr
 	Failed  <-chan error // receives the error of a failed listener
 	Metrics stats.Proxy
+	Refused *refused.Record // it is reported to a broker
 
 	grpc    *grpcapi.Server
 	cluster *Cluster
@@ -48,7 +49,7 @@ func Start(o ServerOptions) (*Server, error) {
 	o.GRPC.CreateTopic = s.cluster.CreateTopic
 	calls := new(stats.Calls)
 	o.GRPC.Observe, o.GRPC.Malformed, o.GRPC.Refused = calls.Observe, new(malformed.Record), new(refused.Record)
-	s.grpc = grpcapi.New(o.GRPC)
+	s.grpc, s.Refused = grpcapi.New(o.GRPC), o.GRPC.Refused
 	host, _ := os.Hostname() // as RocketMQ's proxy is named; without one the label is empty
 	s.Metrics = stats.Proxy{Cluster: o.ClusterName, Name: host, Calls: calls, Clients: s.grpc.EachClient, Malformed: o.GRPC.Malformed}
 	s.cluster.spawn(func(ctx context.Context) {

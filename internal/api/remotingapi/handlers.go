@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -38,7 +39,7 @@ func (a *API) Mux() *remoting.Mux {
 			switch {
 			case err == nil:
 				return resp, nil
-			case isOfApplications(cmd.Code):
+			case refused.IsOfApplications(cmd.Code):
 				return errorResponse(err), nil
 			}
 			return codedResponse(err), nil

@@ -51,23 +51,6 @@ func markFault(err error) error {
 	return err
 }
 
-// isOfApplications reports whether producers and consumers send a request. Tools send the others,
-// and show their user why a value is refused, so such a slip is no matter for the doctor.
-func isOfApplications(code int32) bool {
-	switch code {
-	case remoting.ReqSendMessage, remoting.ReqSendMessageV2, remoting.ReqSendBatchMessage, remoting.ReqSendReplyMessage, remoting.ReqSendReplyMessageV2,
-		remoting.ReqConsumerSendMsgBack, remoting.ReqEndTransaction, remoting.ReqRecallMessage,
-		remoting.ReqPullMessage, remoting.ReqLitePullMessage, remoting.ReqQueryConsumerOffset, remoting.ReqUpdateConsumerOffset,
-		remoting.ReqGetMaxOffset, remoting.ReqGetMinOffset, remoting.ReqSearchOffsetByTimestamp,
-		remoting.ReqPopMessage, remoting.ReqPopLiteMessage, remoting.ReqNotification, remoting.ReqQueryAssignment, remoting.ReqLiteSubscriptionCtl,
-		remoting.ReqAckMessage, remoting.ReqBatchAckMessage, remoting.ReqChangeMessageInvisibleTime,
-		remoting.ReqHeartBeat, remoting.ReqUnregisterClient, remoting.ReqGetConsumerListByGroup, remoting.ReqCheckClientConfig,
-		remoting.ReqLockBatchMQ, remoting.ReqUnlockBatchMQ:
-		return true
-	}
-	return false
-}
-
 // reportMalformed handles 60204 GANTRY_REPORT_MALFORMED. The doctor does not know of proxies, so
 // they leave their refusals with a broker.
 func (a *API) reportMalformed(_ context.Context, _ *remoting.Conn, r ownreq.Refusals) (none, error) {

@@ -1,51 +1,48 @@
 package remotingapi
 
 import (
-	"cmp"
+	"errors"
+	"strconv"
 
-	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// Recording returns admit, a check for remoting.Options.Admit, so that the sends which it refuses are recorded.
-func (a *API) Recording(admit func(*remoting.Conn, *remoting.Command) error) func(*remoting.Conn, *remoting.Command) error {
-	if admit == nil {
-		return nil
-	}
-	return func(c *remoting.Conn, cmd *remoting.Command) error {
-		err := admit(c, cmd)
-		if err != nil && (cmd.Code == remoting.ReqSendMessage || cmd.Code == remoting.ReqSendMessageV2 || cmd.Code == remoting.ReqSendBatchMessage) {
-			a.noteDenied(c, cmd, err)
+// NoteRefusal is the remoting.ServerOptions.OnRefusal of the broker. The handlers record the sends
+// that they refuse, since the error says more than the response.
+func (a *API) NoteRefusal(c *remoting.Conn, cmd *remoting.Command, err error) {
+	if _, isDenial := errors.AsType[refused.Denial](err); !isDenial && cmd != nil {
+		hasPassedProbe := cmd.Ext.Value("queueId") == strconv.Itoa(probeQueueID) && call.Code(err) != remoting.CodeNoPermission
+		if refused.IsSend(cmd.Code) || hasPassedProbe {
+			return
 		}
-		return err
 	}
-}
-
-// noteDenied records a send that access control has refused.
-func (a *API) noteDenied(c *remoting.Conn, cmd *remoting.Command, err error) {
-	a.noteSend(c, cmd, refused.Denied, access.Reason(err))
+	a.Counters.Refused.NoteRequest(c, cmd, err)
 }
 
 // noteRefused records a send that has failed. A fault of form has a record of its own.
 func (a *API) noteRefused(c *remoting.Conn, cmd *remoting.Command, err error) {
 	if err != nil && malformed.Of(markFault(err)) == nil {
-		a.noteSend(c, cmd, ops.RefusalOf(err), err.Error())
+		n := refused.Sender(cmd, c.RemoteAddr())
+		n.Kind, n.Reason = ops.RefusalOf(err), err.Error()
+		a.Counters.Refused.Note(n)
 	}
 }
 
-func (a *API) noteSend(c *remoting.Conn, cmd *remoting.Command, kind refused.Kind, reason string) {
-	a.Counters.Refused.Note(refused.Refusal{
-		Kind: kind, Topic: remoting.SendTopic(cmd), Group: cmp.Or(cmd.Ext.Value("a"), cmd.Ext.Value("producerGroup")),
-		Remote: c.RemoteAddr(), Producer: true, Reason: reason,
-	})
+// withTopic adds the topic of a send to an error of its form. A run does not keep its requests.
+func withTopic(cmd *remoting.Command, err error) error {
+	if malformed.Of(markFault(err)) == nil {
+		return err
+	}
+	return malformed.About(remoting.SendTopic(cmd), err)
 }
 
 // maxNoted keeps one heartbeat from filling the record.
-const maxNoted = 16
+const maxNoted = refused.MaxOfRequest
 
 // noteUnknownGroup records the subscriptions of a consumer whose group the broker lacks.
 func (a *API) noteUnknownGroup(c *remoting.Conn, clientID string, cd *remoting.ConsumerData) {

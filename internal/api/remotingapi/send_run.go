@@ -85,6 +85,7 @@ func (a *API) beginRun(ctx context.Context, c *remoting.Conn, cmds []*remoting.C
 	for i, req := range d.reqs {
 		if err := sends.Outcomes[i].Err; err != nil && req != nil {
 			a.noteRefused(c, cmds[i], err)
+			sends.Outcomes[i].Err = withTopic(cmds[i], err)
 		}
 	}
 	d.responses = a.responder()
@@ -136,10 +137,10 @@ func (a *API) decodeRun(c *remoting.Conn, cmds []*remoting.Command, d *decodedRu
 		if err == nil {
 			err = a.decodeSend(c, cmd, req)
 		} else {
-			a.noteDenied(c, cmd, err)
+			a.NoteRefusal(c, cmd, err)
 		}
 		if err != nil {
-			req = nil
+			req, err = nil, withTopic(cmd, err)
 		}
 		d.reqs, d.refusals = append(d.reqs, req), append(d.refusals, err)
 	}

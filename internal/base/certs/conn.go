@@ -69,8 +69,13 @@ const handshakeTimeout = 30 * time.Second
 // handshake; a slow client delays no other, and log, which may be nil, is told of
 // failed handshakes. With a nil config it refuses TLS, and tells log of that.
 func Listener(l net.Listener, config *tls.Config, required bool, log *slog.Logger) net.Listener {
+	return TellingListener(l, config, required, log, func(net.Addr, error) {})
+}
+
+// TellingListener is Listener, and also calls tell for each failed handshake.
+func TellingListener(l net.Listener, config *tls.Config, required bool, log *slog.Logger, tell func(remote net.Addr, err error)) net.Listener {
 	ctx, stop := context.WithCancel(context.Background())
-	s := &listener{Listener: l, config: config, required: required, log: log, ready: make(chan accepted), closed: ctx.Done(), stop: stop}
+	s := &listener{Listener: l, config: config, required: required, log: log, tell: tell, ready: make(chan accepted), closed: ctx.Done(), stop: stop}
 	s.running.Go(func() { s.run(ctx) })
 	return s
 }
@@ -80,6 +85,7 @@ type listener struct {
 	config   *tls.Config
 	required bool
 	log      *slog.Logger
+	tell     func(net.Addr, error)
 	failures FailureLog
 
 	ready   chan accepted
@@ -142,6 +148,7 @@ func (l *listener) open(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	}
 	if !errors.Is(ctx.Err(), context.Canceled) { // as when the listener closes
 		l.failures.Note(l.log, raw.RemoteAddr(), raw.LocalAddr(), cmp.Or(ctx.Err(), err))
+		l.tell(raw.RemoteAddr(), HandshakeFailure(cmp.Or(ctx.Err(), err)))
 	}
 	return nil, err
 }

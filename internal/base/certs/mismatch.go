@@ -36,11 +36,17 @@ type FailureLog struct{ refusals base.RefusalLog }
 
 // Note reports the handshake of a connection. log may be nil.
 func (f *FailureLog) Note(log *slog.Logger, remote, local fmt.Stringer, err error) {
-	if isHangUp(err) {
-		err = fmt.Errorf("the peer closed the connection, as clients do that do not trust the certificate: %w", hangUpCause(err))
-	}
+	err = HandshakeFailure(err)
 	host, _, _ := net.SplitHostPort(remote.String()) // Peers without a host share one key.
 	f.refusals.Note(log, slog.LevelInfo, fmt.Sprint(host, local, err), "TLS handshake failed", "remote", remote.String(), "local", local.String(), "err", err)
+}
+
+// HandshakeFailure adds to the error of a server's handshake what a closed connection means there.
+func HandshakeFailure(err error) error {
+	if isHangUp(err) {
+		return fmt.Errorf("the peer closed the connection, as clients do that do not trust the certificate: %w", hangUpCause(err))
+	}
+	return err
 }
 
 // isHangUp reports whether err says that the peer has closed or reset the connection.

@@ -39,6 +39,23 @@ func Within(member string, err error) error {
 	return &Error{member, err}
 }
 
+type topicError struct {
+	error
+	topic string
+}
+
+func (e topicError) Unwrap() error { return e.error }
+
+// About adds the topic of a request to its error, for a server that no longer has the request when
+// it records the fault. It does not mark err as a fault.
+func About(topic string, err error) error { return topicError{err, topic} }
+
+// TopicOf returns the topic that About has added to err, or "".
+func TopicOf(err error) string {
+	e, _ := errors.AsType[topicError](err)
+	return e.topic
+}
+
 // Of returns the fault with the whole text of err, or nil if err is not marked.
 func Of(err error) *Error {
 	if e, ok := errors.AsType[*Error](err); ok {

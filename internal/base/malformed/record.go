@@ -32,7 +32,7 @@ const (
 	// which varies its requests does not push out those of the others.
 	maxSeries, maxOfHost = 48, 12
 	// Bounds of texts in bytes.
-	maxName, maxReason = 100, 300
+	maxName, maxSubject, maxReason = 100, 255, 300
 	// maxEncoded is more than Encode returns.
 	maxEncoded = 1 << 20
 )
@@ -53,10 +53,13 @@ type Refusal struct {
 	Version  string         `json:"version"`
 	Field    string         `json:"field"`
 	Reason   string         `json:"reason,omitempty"`
+	// Topic and Group, which is one of consumers, are "" if they are not known.
+	Topic string `json:"topic,omitempty"`
+	Group string `json:"group,omitempty"`
 }
 
-// A Series is the refusals of one host that have the same kind, language, version and field. It
-// describes the last of them.
+// A Series is the refusals of one host that have the same kind, language, version, field, topic
+// and group. It describes the last of them.
 type Series struct {
 	Refusal
 	Proxy string `json:"proxy,omitempty"` // the proxy that has refused them, if it was not this server
@@ -88,6 +91,7 @@ func (r *Record) Note(log *slog.Logger, n Refusal) {
 		*name = cmp.Or(Inert(*name, maxName), Unknown)
 	}
 	n.Reason, n.Remote = Inert(n.Reason, maxReason), withoutZone(n.Remote)
+	n.Topic, n.Group = Inert(n.Topic, maxSubject), Inert(n.Group, maxSubject)
 	s := Series{Refusal: n, Count: 1, at: time.Now()}
 	r.mu.Lock()
 	if r.counts == nil {
@@ -113,7 +117,7 @@ func (r *Record) makeRoomLocked(s *Series) (continued Series) {
 		if old.Proxy != s.Proxy || old.Remote.Addr() != s.Remote.Addr() {
 			continue
 		}
-		if old.Kind == s.Kind && old.Language == s.Language && old.Version == s.Version && old.Field == s.Field {
+		if old.Kind == s.Kind && old.Language == s.Language && old.Version == s.Version && old.Field == s.Field && old.Topic == s.Topic && old.Group == s.Group {
 			continued = *old
 			r.series = slices.Delete(r.series, i, i+1)
 			return continued
@@ -199,7 +203,7 @@ func Decode(text string) ([]Series, error) {
 			*name = Inert(*name, maxName)
 		}
 		s.Reason, s.Age = Inert(s.Reason, maxReason), min(max(s.Age, 0), Memory)
-		s.Remote = withoutZone(s.Remote)
+		s.Remote, s.Topic, s.Group = withoutZone(s.Remote), Inert(s.Topic, maxSubject), Inert(s.Group, maxSubject)
 		all = append(all, *s)
 	}
 	return all, nil

@@ -1,6 +1,6 @@
 // Package refused keeps track of the clients that a server turns away although their requests are
-// well-formed: producers that get no route or whose sends fail, and consumers of a group that the
-// broker lacks. A client's own error seldom names the cause, so the doctor asks the servers.
+// well-formed, whatever the reason and the port. A client's own error seldom names the cause, so the
+// doctor asks the servers. The record also has the brokers that cannot keep their place in the routes.
 //
 // A server only records. Whether a series of refusals is a fault is for the doctor to judge.
 package refused
@@ -36,13 +36,21 @@ const (
 	NoGroup     Kind = "no-group"    // a consumer's heartbeat names a group that does not exist
 	LeftOut     Kind = "left-out"    // access control has taken a consumer out of its process's heartbeat
 	Namespaced  Kind = "namespaced"  // the client is served, but without the namespace that it asks for
+	Barred      Kind = "barred"      // a setting forbids a connection, or another request than a send
+	Failed      Kind = "failed"      // another request than a send has failed, for a reason that may pass
+
+	// These are about a broker.
+	Duplicate Kind = "duplicate" // another one has its name and id
+	Joined    Kind = "joined"    // it has registered on a new connection, as it does after each start
 )
 
 const (
 	// Memory is how long a series is kept after its last refusal.
 	Memory = 5 * time.Minute
 	// pause ends a series of refusals that may have a passing cause, such as a switch of masters.
-	pause     = 30 * time.Second
+	pause = 30 * time.Second
+	// longPause is that for requests which clients repeat only every 30 s.
+	longPause = 45 * time.Second
 	maxSeries = 256
 	// Bounds of texts in bytes.
 	maxName, maxReason = 255, 300
@@ -53,13 +61,20 @@ const (
 type Refusal struct {
 	Kind   Kind           `json:"kind"`
 	Topic  string         `json:"topic"`
-	Group  string         `json:"group,omitempty"` // of producers; for NoGroup and LeftOut, of consumers
+	Group  string         `json:"group,omitempty"` // of producers; for NoGroup, LeftOut and a Consumer, of consumers
 	Client string         `json:"client,omitempty"`
 	Remote netip.AddrPort `json:"remote,omitzero"`
-	// Producer is false if the client has only asked for a route, as consumers and tools do too.
-	Producer  bool   `json:"producer,omitempty"`
+	// Both are false if the request does not tell what the client is, as one for a route.
+	Producer bool `json:"producer,omitempty"`
+	Consumer bool `json:"consumer,omitempty"`
+	// Request is the name of a code or of a gRPC method, or Connection. It may be "".
+	Request   string `json:"request,omitempty"`
+	Login     bool   `json:"login,omitempty"` // for Denied: the credentials are refused, and not a right
 	Reason    string `json:"reason,omitempty"`
 	Namespace string `json:"namespace,omitempty"` // for Namespaced
+	// The name and the advertised address of the broker, for Duplicate and Joined.
+	Broker string `json:"brokerName,omitempty"`
+	Addr   string `json:"brokerAddr,omitempty"`
 }
 
 // A Series is the refusals of one kind, topic, group and host. It describes the last of them.
@@ -75,16 +90,18 @@ type Series struct {
 }
 
 type key struct {
-	kind         Kind
-	topic, group string
-	namespace    string
-	remote       netip.AddrPort
+	kind                 Kind
+	topic, group         string
+	namespace            string
+	broker, addr         string
+	consumer, connection bool
+	remote               netip.AddrPort
 }
 
 func (n *Refusal) key() key {
-	k := key{n.Kind, n.Topic, n.Group, n.Namespace, n.Remote}
+	k := key{n.Kind, n.Topic, n.Group, n.Namespace, n.Broker, n.Addr, n.Consumer, n.Request == Connection, n.Remote}
 	switch {
-	case n.Kind == Namespaced:
+	case n.Kind == Namespaced, n.Broker != "":
 		k.remote = netip.AddrPort{}
 	case n.Group != "" || n.Kind != NoTopic && n.Kind != NoQueue:
 		k.remote = netip.AddrPortFrom(n.Remote.Addr(), 0)
@@ -94,7 +111,7 @@ func (n *Refusal) key() key {
 
 // clean makes the texts bounded and printable copies.
 func (n *Refusal) clean() {
-	for _, name := range []*string{(*string)(&n.Kind), &n.Topic, &n.Group, &n.Client, &n.Namespace} {
+	for _, name := range []*string{(*string)(&n.Kind), &n.Topic, &n.Group, &n.Client, &n.Namespace, &n.Request, &n.Broker, &n.Addr} {
 		*name = malformed.Inert(*name, maxName)
 	}
 	reason, _, _ := strings.Cut(n.Reason, "\n") // a second line only refers to RocketMQ's FAQ
@@ -123,8 +140,11 @@ func (r *Record) Note(n Refusal) {
 	n.clean()
 	s := &Series{Refusal: n, Count: 1, last: time.Now()}
 	gap := Memory
-	if n.Kind == Unavailable || n.Kind == Closed || n.Kind == OverLimit {
+	switch n.Kind {
+	case Unavailable, Closed, OverLimit:
 		gap = pause
+	case Failed, Barred:
+		gap = longPause
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -225,7 +245,8 @@ func (r *Record) Recent() (recent []Series) {
 		}
 	}
 	base.SortFunc(recent, func(a, b Series) int {
-		return cmp.Or(cmp.Compare(a.Age, b.Age), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group), a.Remote.Compare(b.Remote), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Namespace, b.Namespace))
+		return cmp.Or(cmp.Compare(a.Age, b.Age), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Group, b.Group), a.Remote.Compare(b.Remote), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Namespace, b.Namespace),
+			cmp.Compare(a.Request, b.Request), cmp.Compare(a.Broker, b.Broker), cmp.Compare(a.Addr, b.Addr))
 	})
 	return recent
 }
