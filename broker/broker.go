@@ -189,7 +189,7 @@ type Broker struct {
 
 // Start opens the store in opts.Dir, creating it if there is none, and serves.
 // When it returns, the broker has registered with those of its name servers
-// that answered, and is ready. Cancelling ctx stops the opening only.
+// that answered, and is ready unless it is a Duplicate. Cancelling ctx stops the opening only.
 //
 // The directory of a Java broker is taken over as it is, unless messages wait
 // in it that this broker would not deliver: see ErrUnservedState.
@@ -309,7 +309,10 @@ func (b *Broker) Healthy() error {
 
 // Ready returns why the broker should get no clients, or nil: it is not healthy, has no
 // role in its group, or is a slave that has not caught up.
-func (b *Broker) Ready() error { return cmp.Or(b.Healthy(), b.replica.Ready()) }
+func (b *Broker) Ready() error { return cmp.Or(b.Healthy(), b.replica.Ready(), b.Duplicate()) }
+
+// Duplicate returns an error while another master has the broker's name, so that no client is sent here.
+func (b *Broker) Duplicate() error { return b.registrar.Duplicate() }
 
 // ReadyForConsumers is Ready for a broker that need not take messages. One whose disk is full or
 // slow still serves consumers, and they may be what frees the disk.
@@ -317,7 +320,7 @@ func (b *Broker) ReadyForConsumers() error {
 	if err := b.Healthy(); err != nil && !errors.Is(err, store.ErrDiskFull) && !errors.Is(err, store.ErrBusy) {
 		return err
 	}
-	return b.replica.Ready()
+	return cmp.Or(b.replica.Ready(), b.Duplicate())
 }
 
 // Failed receives an error when a listener failed for good: the broker serves

@@ -16,6 +16,8 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/stats"
 	"github.com/gantrymq/gantry/internal/messaging/stats/exporter"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
+	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -89,8 +91,16 @@ func (b *Broker) startRegistrar() {
 		ClusterName: cfg.ClusterName, BrokerName: cfg.BrokerName, Addr: b.Addr, HAAddr: b.haAddr,
 		Zone:   strings.TrimSpace(cmp.Or(b.opts.Zone, os.Getenv(zoneEnv))),
 		Topics: b.topics, Static: b.static, Role: b.replica.Role, LogRange: b.store.Range, CheckMaster: b.replica.CheckDuplicateMaster,
-		MasterAt: b.replica.NoteAddresses, Settings: b.values.Load, Patience: b.opts.registerPatience, Log: b.log,
+		ReportDuplicate: b.reportDuplicate, MasterAt: b.replica.NoteAddresses, Settings: b.values.Load, Patience: b.opts.registerPatience, Log: b.log,
 	})
+}
+
+// reportDuplicate tells the master at addr that this broker has its name. The doctor asks only the
+// brokers that are registered.
+func (b *Broker) reportDuplicate(ctx context.Context, addr string) {
+	report := refused.Series{Refusal: refused.Refusal{Kind: refused.Duplicate, Broker: b.config().BrokerName, Addr: b.Addr()}, Count: 1}
+	// Java's broker takes no report. The registrar logs the duplicate in any case.
+	_, _ = ownreq.ReportMalformed.Call(ctx, call.Via(b.peers), addr, ownreq.Refusals{Clients: refused.Encode([]refused.Series{report})})
 }
 
 // startLoops starts the background work, which b.stop ends.

@@ -209,6 +209,7 @@ type readyJSON struct {
 	Console    string `json:"console,omitempty"`
 	Data       string `json:"data,omitempty"`
 	ProcessID  int    `json:"pid"`
+	NotReady   string `json:"notReady,omitempty"` // why no client is sent to the broker
 	protection
 }
 
@@ -240,6 +241,9 @@ func (a *app) printReady(p *server.Process, o *serverOptions) error {
 			parts = append(parts, "gRPC "+r.GRPC)
 		}
 		flags = append(flags, "--advertise HOST")
+		if err := b.Duplicate(); err != nil {
+			r.NotReady = err.Error()
+		}
 	}
 	if s.Proxy != nil {
 		open = append(open, !s.Proxy.Addr.IP.IsLoopback())
@@ -260,6 +264,9 @@ func (a *app) printReady(p *server.Process, o *serverOptions) error {
 			r.Console = port.URL + "/"
 			parts = append(parts, "console "+r.Console)
 		}
+	}
+	if r.NotReady != "" {
+		return a.report(r, "gantry is NOT ready, and gets no clients: %s. It waits with %s\n", r.NotReady, strings.Join(parts, ", "))
 	}
 	hint := ""
 	if slices.Contains(open, false) {

@@ -54,9 +54,28 @@ func (r *Registrar) claimName(ctx context.Context, s *nameServer, role replica.R
 				r.env.Log.Error("this broker stays out of the routes while another master has its name", "nameServer", s.addr, "err", err)
 			}
 			s.claim.duplicate = addr
+			s.duplicate.Store(&err)
+			if r.env.ReportDuplicate != nil {
+				r.env.ReportDuplicate(ctx, addr)
+			}
 			return err
 		}
 	}
 	s.claim = claimState{granted: time.Now()}
+	s.duplicate.Store(nil)
+	return nil
+}
+
+// Duplicate returns an error while the broker stays out of the routes of a name server because another
+// master has its name.
+func (r *Registrar) Duplicate() error {
+	if !r.started.Load() {
+		return nil
+	}
+	for _, s := range r.servers() {
+		if err := s.duplicate.Load(); err != nil {
+			return *err
+		}
+	}
 	return nil
 }

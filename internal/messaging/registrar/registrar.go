@@ -57,6 +57,8 @@ type Env struct {
 	LogRange func() (first, end message.PhysicalOffset)
 	// CheckMaster returns an error if another live master of this name is at addr.
 	CheckMaster func(ctx context.Context, addr string) error
+	// ReportDuplicate, unless nil, is called with the address of such a master in each round that finds one.
+	ReportDuplicate func(ctx context.Context, addr string)
 	// MasterAt, unless nil, gets the master's addresses from the response to a slave's registration.
 	MasterAt func(addr, haAddr string)
 
@@ -109,6 +111,8 @@ type nameServer struct {
 	known, knownTopics atomic.Uint64
 	// needsAll makes the next round register the broker and all its topics.
 	needsAll atomic.Bool
+	// duplicate is the error of Env.CheckMaster while that keeps the broker from registering.
+	duplicate base.Atomic[*error]
 
 	// These belong to the running round.
 	wipe        wipeState
