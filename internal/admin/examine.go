@@ -84,10 +84,14 @@ func (a *Admin) Certificates(ctx context.Context, addr string) (chain []*x509.Ce
 		return secured.ConnectionState().PeerCertificates, nil
 	}
 	host, _, _ := net.SplitHostPort(addr) // it has been dialled
-	err = tls.Client(conn, &tls.Config{ServerName: host, InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
+	config := &tls.Config{ServerName: host, InsecureSkipVerify: true, VerifyConnection: func(s tls.ConnectionState) error {
 		chain = s.PeerCertificates
 		return nil
-	}}).HandshakeContext(ctx)
+	}}
+	if opts.TLS != nil { // without the client's certificate, the server would record a refused client
+		config.Certificates, config.GetClientCertificate = opts.TLS.Certificates, opts.TLS.GetClientCertificate
+	}
+	err = tls.Client(conn, config).HandshakeContext(ctx)
 	if len(chain) > 0 { // the server may go on to demand a certificate of ours
 		return chain, nil
 	}

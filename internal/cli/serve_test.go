@@ -36,6 +36,21 @@ func TestServe(t *testing.T) {
 	})
 }
 
+// cases5/operator.md, row 16
+func TestASecondBrokerOfOneNameIsNotReady(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		b := newBench(t)
+		first := b.serve()
+		second := b.server("broker", "-n", first.at.NameServer, "--listen", "127.0.0.1:0", "--data", "/second")
+		if first.at.NotReady != "" || !strings.Contains(second.at.NotReady, first.at.Broker+": the group has a master already") {
+			t.Errorf("the first says %+v, the second %+v", first.at, second.at)
+		}
+		if out := first.must(exitFound, "doctor"); !strings.Contains(out, "The broker at "+second.at.Broker+" stays out of the routes") {
+			t.Error(out)
+		}
+	})
+}
+
 // TestReadyLine: the ready line names the addresses for clients, and what protects them.
 func TestReadyLine(t *testing.T) {
 	const open = "; TLS off, authentication off, authorization off"

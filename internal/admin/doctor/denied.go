@@ -6,27 +6,63 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 )
 
-// ConsumerDenied is a consumer that lacks a right, in a process whose other clients are served.
+// ConsumerDenied is a consumer whose credentials access control refuses, or that lacks a right.
 const ConsumerDenied Cause = "consumer-denied"
 
 func consumerDenied(e *exam) {
-	groups, byGroup := e.refusalsBy(refusal.group, func(r refusal) bool { return r.Kind == refused.LeftOut && e.goesOn(r) })
+	groups, byGroup := e.refusalsBy(refusal.group, func(r refusal) bool {
+		return r.Kind == refused.LeftOut || r.Kind == refused.Denied && r.Consumer && r.Group != ""
+	})
 	for _, name := range groups {
-		all := byGroup[name]
-		f := Finding{
-			Severity: Critical, Group: name, Broker: all[0].broker,
-			Summary:  textf("Access control keeps a consumer out of group %s.", name),
-			Harm:     textf("It gets no messages of any of its topics. The other producers and consumers of its process are served."),
-			Remedy:   textf("Give its user the right to consume in the group and from each of its topics; put the user's name for NAME."),
-			Commands: []string{e.line("user allow", "NAME", "--group", name, "--actions", "sub")},
-		}
-		for _, r := range all {
+		e.addDeniedConsumer(name, byGroup[name])
+	}
+}
+
+func (e *exam) addDeniedConsumer(name string, all []refusal) {
+	f := Finding{
+		Severity: e.severityOfDenied(name, all), Group: name, Broker: all[0].broker,
+		Summary:  textf("Access control keeps a consumer out of group %s.", name),
+		Harm:     textf("It gets no messages, and they expire."),
+		Remedy:   textf("Give its user the right to consume in the group and from each of its topics; put the user's name for NAME."),
+		Commands: []string{e.line("user allow", "NAME", "--group", name, "--actions", "sub")},
+	}
+	for _, r := range all {
+		if r.Kind == refused.LeftOut {
+			f.Harm = textf("It gets no messages of any of its topics. The other producers and consumers of its process are served.")
 			f.Evidence = append(f.Evidence, textf("%v Broker %s says: %s", textf("%v is left out of its heartbeat.", e.describeClient(r)), r.broker, r.Reason))
-			if r.Topic != "" && !slices.Contains(f.others, r.Topic) {
-				f.others = append(f.others, r.Topic)
-				f.Commands = append(f.Commands, e.line("user allow", "NAME", "--topic", r.Topic, "--actions", "sub"))
-			}
+		} else {
+			e.addRefusals(&f, []refusal{r})
 		}
-		e.add(f)
+		if r.Topic != "" && !isRetry(r.Topic) && !slices.Contains(f.others, r.Topic) {
+			f.others = append(f.others, r.Topic)
+			f.Commands = append(f.Commands, e.line("user allow", "NAME", "--topic", r.Topic, "--actions", "sub"))
+		}
+	}
+	e.adviseOnLogin(&f, all)
+	if g := e.group(name); g != nil && len(g.members) == 0 && f.Severity != Note {
+		g.explained = true
+	}
+	e.cover(all)
+	e.add(f)
+}
+
+// severityOfDenied allows for a consumer that starts together with its user, and reaches a slave before
+// that has copied the user. A consumer that was refused may also have exited, and so be refused no more.
+func (e *exam) severityOfDenied(name string, all []refusal) Severity {
+	going := only(all, e.goesOn)
+	switch g := e.group(name); {
+	case total(going) >= minRefused, slices.ContainsFunc(going, func(r refusal) bool { return r.Kind == refused.LeftOut }):
+		return Critical
+	case slices.ContainsFunc(all, func(r refusal) bool { return !r.atSlave }) && (len(going) > 0 || g == nil || len(g.members) == 0):
+		return Warning
+	}
+	return Note
+}
+
+// adviseOnLogin replaces the remedy if only credentials were refused, since no right helps then.
+func (e *exam) adviseOnLogin(f *Finding, all []refusal) {
+	if !slices.ContainsFunc(all, func(r refusal) bool { return !r.Login }) {
+		f.Remedy = textf("Its credentials are refused, so no right helps. Give the application the name and the current password of an enabled user. The finding ends five minutes after the last refusal.")
+		f.Commands = []string{e.line("user list")}
 	}
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -111,10 +112,20 @@ func (e *exam) growths(s *server, logBytes float64) (all []growth) {
 		all = append(all, growth{lately, recent})
 	}
 	first := int64(r.Number("earliestMessageTimeStamp"))
-	if age := e.since(first); first > 0 && age >= e.Patience && logBytes > 0 && (lately > 0 || s.logEnd(1) > s.logEnd(0)) {
+	if age := e.since(first); first > 0 && age >= e.Patience && logBytes > 0 && (lately > 0 || e.isBeingWritten(s)) {
 		all = append(all, growth{logBytes / age.Seconds(), age})
 	}
 	return all
+}
+
+// isBeingWritten reports whether the log of s has grown between the looks, or within a Window before them.
+func (e *exam) isBeingWritten(s *server) bool {
+	for _, queues := range s.queues {
+		if slices.ContainsFunc(queues, func(q admin.Queue) bool { return e.since(q.LastTimestamp) < e.Window }) {
+			return true
+		}
+	}
+	return s.logEnd(1) > s.logEnd(0)
 }
 
 // diskBytes returns the size of which commitLogDiskRatio is the used share, or 0. Java's brokers

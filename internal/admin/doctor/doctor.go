@@ -1,14 +1,18 @@
 // Package doctor says why consumers lag and messages are lost. It asks a cluster only what
 // package admin can ask, so it examines Java's brokers too.
 //
-// An examination looks at the cluster twice, Options.Window apart. The first look reads the tables
-// and offsets of all brokers. The second returns only to the groups that the first has made suspect,
-// so that a state which lasts can be told from a rebalance or a backlog that shrinks. Each
-// diagnosis then judges both looks, and may ask further questions of its own.
+// An examination looks at the cluster twice. The first look reads the tables and offsets of all
+// brokers. The second returns only to the groups that the first has made suspect, so that a state
+// which lasts can be told from a rebalance or a backlog that shrinks. The looks are Options.Window
+// apart if anything is suspect, and otherwise a second. Each diagnosis then judges both looks, and
+// may ask further questions of its own.
 //
 // A symptom is reported once, under its cause: a diagnosis marks the queues that it explains, and
 // later ones skip them. A state that may well be meant is no finding without evidence of a mistake or
 // of harm; it is in Report.Notes. What could not be judged is in Report.Unchecked.
+//
+// Three diagnoses report the symptoms that are left without a cause: [ServerDown], [ClientsRefused]
+// and [LagGrows]. The others may therefore be strict about their evidence.
 package doctor
 
 import (
@@ -22,6 +26,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 )
 
 // Defaults of Options.
@@ -37,11 +42,14 @@ const (
 	// parallel bounds the concurrent requests to a broker. It is half of the requests that Gantry
 	// relays to clients at a time, so that two examinations do not refuse each other.
 	parallel = 8
+	// glance is the time between the looks if nothing is suspect. A slave that follows its master
+	// has copied by then what that had at the first look.
+	glance = time.Second
 )
 
 // Options say how a cluster is examined. Zero fields have the defaults.
 type Options struct {
-	// Window is the time between the two looks.
+	// Window is the time between the two looks, if something is suspect.
 	Window time.Duration
 	// Patience is how long a message must have waited before its queue is suspect. It counts twice
 	// where a route, a lock or a long poll may still be on its way.
@@ -72,7 +80,10 @@ var diagnoses = []diagnosis{
 	{VanishedBroker, vanishedBroker},
 	{NoMaster, noMaster},
 	{NameServersDiffer, nameServersDiffer},
+	{DuplicateBroker, duplicateBroker},
 	{ReplicaBehind, replicaBehind},
+	{BrokerRestarts, brokerRestarts},
+	{ServerDown, serverDown},
 	{WrongClock, perBroker(wrongClock)},
 	{DiskFills, perBroker(diskFills)},
 	{ArchiveDisputed, perBroker(archiveDisputed)},
@@ -111,6 +122,7 @@ var diagnoses = []diagnosis{
 	{OffsetBeyondEnd, offsetBeyondEnd},
 	{FilterMatchesNothing, filterMatchesNothing},
 	{GroupPaused, groupPaused},
+	{ClientsRefused, clientsRefused},
 	{IdleMembers, perGroup(idleMembers)},
 	{StrandedRetries, askingPerGroup(strandedRetries)},
 	{UnheldQueue, unheldQueue},
@@ -120,7 +132,9 @@ var diagnoses = []diagnosis{
 	{StalledQueue, stalledQueue},
 	{UnreadQueues, unreadQueues},
 	{GroupOffline, groupOffline},
+	{NoCommits, noCommits},
 	{SlowGroup, slowGroup},
+	{LagGrows, lagGrows},
 	{RetriesGrow, askingPerGroup(retriesGrow)},
 	{DeadLettersGrow, askingPerGroup(deadLettersGrow)},
 }
@@ -166,7 +180,9 @@ type exam struct {
 	leaders   []*server // one of each name, whose tables were read
 	groups    []*group  // ordered by name
 	flights   flights
-	refusals  []refusal // the latest first
+	status    []admin.Server // at the first look
+	refusals  []refusal      // the latest first
+	covered   []refusal      // the denials of which a finding tells
 	producers func() []admin.Producer
 
 	mu        sync.Mutex
@@ -185,6 +201,9 @@ func Examine(ctx context.Context, a *admin.Admin, opts Options) (Report, error) 
 	e := &exam{Options: opts, ctx: ctx, admin: a, silent: make(map[string]error), routeless: make(map[string]bool)}
 	e.producers = sync.OnceValue(e.askForProducers)
 	began := time.Now()
+	var status sync.WaitGroup // beside the first look, so that a silent server costs one timeout for both
+	defer status.Wait()
+	status.Go(func() { e.status = e.askForStatus() })
 	brokers, err := e.lookAtNameServers()
 	if err != nil {
 		return Report{}, err
@@ -194,9 +213,9 @@ func Examine(ctx context.Context, a *admin.Admin, opts Options) (Report, error) 
 	}
 	e.lookAtBrokers(brokers)
 	e.lookAtGroups()
-	e.awaitSecondLook()
-	e.lookAgainAtNameServers()
+	status.Wait()
 	e.lookAgainAtBrokers()
+	e.lookAgainAtNameServers()
 	e.lookAgainAtGroups()
 	e.lookAtFlights()
 	e.lookAtRefusals()
@@ -208,6 +227,7 @@ func Examine(ctx context.Context, a *admin.Admin, opts Options) (Report, error) 
 		return Report{}, err
 	}
 	e.addLagGaps(brokers)
+	e.noteUnmeasured()
 	e.report.finish(opts.Skip)
 	e.report.Brokers, e.report.Topics, e.report.Groups = len(brokers), e.topicNames(), make(map[string][]string, len(e.groups))
 	for _, g := range e.groups {
@@ -217,17 +237,35 @@ func Examine(ctx context.Context, a *admin.Admin, opts Options) (Report, error) 
 	return e.report, nil
 }
 
-// awaitSecondLook lets the Window pass, and reads the ends of the topics meanwhile.
-func (e *exam) awaitSecondLook() {
-	end := time.Now().Add(e.Window)
+// lookAgainAtBrokers reads the ends of the topics, and then the statistics once their time has come.
+func (e *exam) lookAgainAtBrokers() {
+	began := time.Now()
 	e.lookAtTopics()
-	if e.between != nil {
-		e.between()
-		return
+	readAfter := func(d time.Duration) {
+		waiting := time.Now()
+		base.Sleep(e.ctx, time.Until(began.Add(d)))
+		e.report.Waited += time.Since(waiting)
+		e.readRuntimesAgain()
 	}
-	waiting := time.Now()
-	base.Sleep(e.ctx, time.Until(end))
-	e.report.Waited = time.Since(waiting)
+	switch {
+	case e.between != nil:
+		e.between()
+		e.readRuntimesAgain()
+	case e.Window <= glance, slices.ContainsFunc(e.groups, func(g *group) bool { return g.watched }), slices.ContainsFunc(e.status, isUnwell):
+		readAfter(e.Window)
+	default:
+		if readAfter(glance); slices.ContainsFunc(e.described(), e.mayPass) {
+			readAfter(e.Window)
+		}
+	}
+}
+
+// mayPass reports whether a broker shows a fault that counts only if it lasts for the Window.
+func (e *exam) mayPass(s *server) bool {
+	r := s.runtime[1]
+	holds, _ := r.Holds() // logHeld reports the error
+	return r[ownfield.BackupError] != "" || slices.ContainsFunc(holds, func(h admin.Hold) bool { return h.Overdue > 0 }) ||
+		slices.ContainsFunc(e.described(), func(m *server) bool { return m.Name == s.Name && m.ID == 0 && s.logEnd(1) < m.logEnd(0) })
 }
 
 // each calls ask for all items, some at a time, and returns the first error. It gives up after a

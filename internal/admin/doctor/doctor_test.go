@@ -439,7 +439,7 @@ func TestEachCauseIsFoundAlone(t *testing.T) {
 	t.Parallel()
 	plants := slices.Concat(plants, limitPlants, mixedPlants, strandedPlants, unreadPlants, namespacePlants, comparePlants, deniedPlants)
 	for _, cause := range Causes() {
-		isTrouble := slices.ContainsFunc(troubles, func(c trouble) bool { return c.cause == cause })
+		isTrouble := slices.ContainsFunc(slices.Concat(troubles, symptoms), func(c trouble) bool { return c.cause == cause })
 		if cause != OpenPorts && !isTrouble && !slices.ContainsFunc(plants, func(p plant) bool { return p.cause == cause }) { // see TestOpenPorts
 			t.Errorf("%s is not planted", cause)
 		}
@@ -631,6 +631,10 @@ func TestHealthyBusyCluster(t *testing.T) {
 		}
 		work()
 		report := r.examine(work)
+		if u := report.Unchecked; len(u) != 1 || u[0].Failed || !strings.HasSuffix(u[0].Reason.String(), "not examined: broadcast.") {
+			t.Errorf("unchecked: %+v", u)
+		}
+		report.Unchecked = nil
 		r.expectHealthy(report)
 		if report.Brokers != 3 || len(report.Topics) != 2 || len(report.Groups) != 5 {
 			t.Errorf("examined %d brokers, %v and %v", report.Brokers, report.Topics, report.Groups)

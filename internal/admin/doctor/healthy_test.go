@@ -11,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -79,6 +80,33 @@ var workloads = []workload{
 		r.produce("T", 2*time.Second)
 		time.Sleep(70 * time.Second)
 		r.consume("m", options{Orderly: true, Handler: taking(time.Second)})
+	}},
+	{"a consumer commits every two minutes", NoCommits, func(r *rig) {
+		r.produce("T", time.Second)
+		commit := r.pullWithoutCommits()
+		time.Sleep(2 * time.Minute)
+		commit()
+	}},
+	{"a slow listener works off a burst while a few messages arrive", "", func(r *rig) {
+		r.send(30, "a", 0, 1)
+		r.consume("m", options{Orderly: true, Handler: taking(14 * time.Second)})
+		r.produce("T", 20*time.Second)
+	}},
+	{"a monitor asks for the members of a group that is offline", "", func(r *rig) {
+		r.repeat(r.a.Addr(), func() *remoting.Command {
+			return remoting.NewRequest(remoting.ReqGetConsumerListByGroup, &remoting.ConsumerGroupRequest{ConsumerGroup: "G"})
+		})
+	}},
+	{"a master is switched again and again", "", func(r *rig) {
+		settings := []string{"enableControllerMode=true", "controllerAddr=" + servertest.Controller(r, r.network)}
+		b, _ := r.second(settings...)
+		r.startBroker("broker-b", nil, settings...)
+		r.consume("m", options{})
+		r.produce("T", time.Second)
+		for master, n := b.Addr(), 0; n < 6; n++ {
+			time.Sleep(20 * time.Second)
+			master = must(r.ElectAnother(r.Context(), master))(r)
+		}
 	}},
 	{"a broker is drained", "", func(r *rig) {
 		r.topic(r.startBroker("broker-b", nil), "T", 2, 2)

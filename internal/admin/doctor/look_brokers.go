@@ -23,11 +23,12 @@ import (
 
 // The causes that depend on what a look reads.
 var (
-	brokerCauses = []Cause{ReplicaBehind, WrongClock, DiskFills, LogHeld, ArchiveDisputed, ArchiveLacks, ArchiveFails, BackupBehind, BackupDamaged, BackupHeld, LostUnarchived, ArchiveErased, ExpiredUnread, SubscriptionSkips, CertificateExpires, OpenPorts, MalformedRequests, SendsRefused, SendsLimited, SharedNamespaces, ConsumerDenied}
+	brokerCauses = []Cause{DuplicateBroker, ReplicaBehind, BrokerRestarts, ServerDown, ClientsRefused, WrongClock, DiskFills, LogHeld, ArchiveDisputed, ArchiveLacks, ArchiveFails, BackupBehind, BackupDamaged, BackupHeld, LostUnarchived, ArchiveErased, ExpiredUnread, SubscriptionSkips, CertificateExpires, OpenPorts, MalformedRequests, SendsRefused, SendsLimited, SharedNamespaces, ConsumerDenied}
 	topicCauses  = []Cause{NoRoute, PartialTopic, TopicDiffers, BrokersDiffer, ReplicaCannotKeep, UnreadableQueues, HotQueue, UnansweredTransactions, FilterMatchesNothing, RetriesGrow, DeadLettersGrow}
 	memberCauses = []Cause{SharedClientID, PullAndPop, SubscriptionsDiffer, MissingGroup, GroupDisabled, MissingTopic, FIFOUnordered, FilterMatchesNothing, IdleMembers, RetriesGrow}
-	offsetCauses = []Cause{OffsetBeyondEnd, StrandedRetries, UnheldQueue, OrderBlocked, StuckMember, StalledQueue, UnreadQueues, GroupOffline, SlowGroup, GroupPaused, RateLimited}
+	offsetCauses = []Cause{OffsetBeyondEnd, StrandedRetries, UnheldQueue, OrderBlocked, StuckMember, StalledQueue, UnreadQueues, GroupOffline, SlowGroup, GroupPaused, RateLimited, NoCommits, LagGrows}
 	tableCauses  = slices.Concat(topicCauses, memberCauses, offsetCauses)
+	groupCauses  = slices.Concat(memberCauses, offsetCauses, []Cause{ConsumerDenied, ClientsRefused})
 )
 
 // A server is a registered broker, master or slave, with what it has told.
@@ -151,7 +152,7 @@ func (e *exam) lookAtBrokers(brokers []admin.Broker) {
 	e.leaders = only(e.servers, func(s *server) bool { return s.topics != nil })
 }
 
-func (e *exam) lookAgainAtBrokers() {
+func (e *exam) readRuntimesAgain() {
 	atOnce(only(e.servers, func(s *server) bool { return s.runtime[0] != nil }), func(s *server) { e.readRuntime(s, 1) })
 }
 

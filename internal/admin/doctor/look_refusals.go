@@ -5,9 +5,11 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/remoting"
@@ -16,28 +18,45 @@ import (
 // A refusal is a series of requests that a server has turned away.
 type refusal struct {
 	refused.Series
-	broker string // "": a name server
+	broker  string // "": a name server
+	atSlave bool
 }
+
+// interval returns the mean time between the refusals of a series.
+func (r refusal) interval() time.Duration { return r.Lasted / time.Duration(max(r.Count-1, 1)) }
+
+func total(all []refusal) (count int64) {
+	for _, r := range all {
+		count += r.Count
+	}
+	return count
+}
+
+// cover keeps clientsRefused from reporting denials a second time.
+func (e *exam) cover(all []refusal) { e.covered = append(e.covered, all...) }
 
 // lookAtRefusals reads what the servers have told at the second look.
 func (e *exam) lookAtRefusals() {
-	take := func(text, broker string) {
+	take := func(text, broker string, atSlave bool) {
 		all, err := refused.Decode(text)
-		e.failed(err, broker, NoRoute, SendsRefused, ConsumerDenied, MissingGroup, SharedNamespaces)
+		e.failed(err, broker, NoRoute, SendsRefused, ConsumerDenied, MissingGroup, SharedNamespaces, ClientsRefused, DuplicateBroker, BrokerRestarts)
 		for _, series := range all {
-			e.refusals = append(e.refusals, refusal{series, broker})
+			// Tools, and the doctor among them, read in the brokers' own groups, and show their user the error.
+			if isTools := series.Consumer && metadata.IsBuiltInGroup(series.Group) && series.Group != metadata.ReceiveGroup; !isTools {
+				e.refusals = append(e.refusals, refusal{series, broker, atSlave})
+			}
 		}
 	}
 	for _, l := range e.listings {
-		take(l.Additions.Value(ownfield.Refused), "")
+		take(l.Additions.Value(ownfield.Refused), "", false)
 		if l.Roster == nil {
 			e.cannotTell("", textf("The name server at %s does not tell who gets no route.", l.Addr), NoRoute)
 		}
 	}
 	for _, s := range e.described() {
-		take(s.runtime[1][ownfield.Refused], s.Name)
+		take(s.runtime[1][ownfield.Refused], s.Name, s.ID != 0)
 		if !s.isGantry() {
-			e.cannotTell(s.Name, textf("The broker does not tell which sends it refuses."), SendsRefused)
+			e.cannotTell(s.Name, textf("The broker does not tell which clients it refuses."), SendsRefused, ConsumerDenied, ClientsRefused)
 		}
 	}
 	base.SortStableFunc(e.refusals, func(a, b refusal) int { return cmp.Compare(a.Age, b.Age) })
@@ -62,7 +81,12 @@ func (e *exam) goesOn(r refusal) bool { return r.Age < 2*e.Patience }
 func (e *exam) addRefusals(f *Finding, all []refusal) {
 	for _, r := range all {
 		line := textf("%v asked for %s. Failed requests: %d, the last one %s ago.", e.describeClient(r), r.Topic, r.Count, span(r.Age))
-		if r.Reason != "" {
+		if r.Topic == "" || r.Kind == refused.Barred || r.Kind == refused.Failed {
+			line = textf("%v has failed at %s. Failed requests: %d, the last one %s ago.", e.describeClient(r), strings.TrimSpace(r.Request+" "+r.Topic), r.Count, span(r.Age))
+		}
+		if r.Reason != "" && r.broker == "" {
+			line = textf("%v The name server says: %s", line, r.Reason)
+		} else if r.Reason != "" {
 			line = textf("%v Broker %s says: %s", line, r.broker, r.Reason)
 		}
 		f.Evidence = append(f.Evidence, line)
@@ -80,7 +104,7 @@ func (e *exam) describeClient(r refusal) Text {
 	switch {
 	case r.Group != "":
 		return textf("%v, of group %s,", who, r.Group)
-	case r.Client == "" && len(e.producerGroupsAt(r.Remote.Addr())) > 0:
+	case r.Client == "" && !r.Consumer && len(e.producerGroupsAt(r.Remote.Addr())) > 0:
 		return textf("%v, a machine with the producer groups %s,", who, list(e.producerGroupsAt(r.Remote.Addr())))
 	}
 	return who

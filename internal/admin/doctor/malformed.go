@@ -72,10 +72,22 @@ func (e *exam) addMalformed(broker string, summary Text, all []malformed.Series)
 		if r.Remote.IsValid() {
 			line = textf("%s It came from %s, with the client id %s: %s", line, r.Remote.String(), r.Client, r.Reason)
 		}
+		if r.Topic != "" {
+			line = textf("%v Its topic is %s.", line, r.Topic)
+		}
 		f.Evidence = append(f.Evidence, line)
+		if r.Topic != "" && !slices.Contains(f.others, r.Topic) {
+			f.others = append(f.others, r.Topic)
+		}
+		if r.Group != "" {
+			f.groups = append(f.groups, r.Group)
+		}
 		for _, g := range only(e.groups, func(g *group) bool { return g.member(r.Client) != nil }) {
 			f.groups = append(f.groups, g.name)
 		}
 	}
+	// A request that does not tell its topic may be about any.
+	isUntold := slices.ContainsFunc(all, func(r malformed.Series) bool { return r.Topic == "" })
+	f.affects = func(string) bool { return isUntold }
 	e.add(f)
 }

@@ -69,6 +69,8 @@ type Report struct {
 	Findings  []Finding // the critical ones first
 	Notes     []Finding // of the severity Note; they are no alarms
 	Unchecked []Unchecked
+	// Elsewhere has the causes of the findings that Narrow has left out.
+	Elsewhere []Cause
 	// LagGaps are the brokers that make the lag of a group, or of all, incomplete.
 	LagGaps admin.Gaps
 
@@ -81,32 +83,25 @@ type Report struct {
 	Took, Waited time.Duration // Waited is the idle part of Took
 }
 
-// Concerns reports whether a finding is about a group or a topic; one of them is "". A finding about
-// a whole group concerns the group's topics, and one about a topic concerns its groups. A broker that
-// has vanished concerns its topics and their groups.
-func (r *Report) Concerns(f Finding, group, topic string) bool {
-	if f.Cause == VanishedBroker && f.affects != nil {
-		return topic != "" && f.affects(topic) || slices.ContainsFunc(r.Groups[group], f.affects)
-	}
-	if group != "" {
-		return f.Group == group || f.Group == "" && slices.Contains(r.Groups[group], f.Topic)
-	}
-	return f.Topic == topic || f.Topic == "" && slices.Contains(r.Groups[f.Group], topic)
-}
-
-// Touches is Concerns, and is also true of a finding about a server that affects the group or topic.
+// Touches reports whether a finding concerns a group or a topic; one of them is "". A finding about a
+// whole group, or about its retries, concerns the group's topics, and one about a topic concerns its
+// groups. A finding about a server concerns the topics that it affects, and their groups.
 func (r *Report) Touches(f Finding, group, topic string) bool {
+	tellsOf := func(topic string) bool {
+		return f.Topic == topic || slices.Contains(f.others, topic) || f.affects != nil && f.affects(topic)
+	}
+	if group == "" {
+		return topic != "" && (tellsOf(topic) || (f.Topic == "" || admin.IsOfGroup(f.Topic)) && slices.Contains(r.Groups[f.Group], topic))
+	}
 	topics, known := r.Groups[group]
 	switch {
-	case r.Concerns(f, group, topic):
+	case f.Group == group || slices.Contains(f.groups, group):
 		return true
-	case group == "":
-		return f.affects != nil && f.affects(topic)
-	case f.Group != "" || f.affects == nil:
-		return slices.Contains(f.groups, group)
+	case f.Group != "":
+		return false
 	}
-	// A group that is not known may be on the very broker that is away.
-	return slices.ContainsFunc(topics, f.affects) || !known && (f.Cause == VanishedBroker || f.Cause == Unreachable)
+	// A group that has no topics yet may be on the very broker that is away, or be the client that is refused.
+	return slices.ContainsFunc(topics, tellsOf) || (!known || len(topics) == 0) && f.Topic == "" && f.affects != nil && (f.Cause == VanishedBroker || f.affects(""))
 }
 
 // Narrow keeps only what concerns this group and this topic; "" stands for all. It fails for a name
@@ -114,6 +109,11 @@ func (r *Report) Touches(f Finding, group, topic string) bool {
 func (r *Report) Narrow(group, topic string) error {
 	concerns := func(f Finding) bool {
 		return (group == "" || r.Touches(f, group, "")) && (topic == "" || r.Touches(f, "", topic))
+	}
+	for _, f := range only(r.Findings, func(f Finding) bool { return !concerns(f) }) {
+		if !slices.Contains(r.Elsewhere, f.Cause) {
+			r.Elsewhere = append(r.Elsewhere, f.Cause)
+		}
 	}
 	r.Findings, r.Notes = only(r.Findings, concerns), only(r.Notes, concerns)
 	_, known := r.Groups[group]
@@ -130,13 +130,22 @@ func (r *Report) Narrow(group, topic string) error {
 // maxLines bounds the evidence and the commands of a finding.
 const maxLines = 8
 
-// servingCauses are the faults of a broker that hold up or lose the messages of its topics.
-var servingCauses = []Cause{Unreachable, NoMaster, NameServersDiffer, ReplicaBehind, WrongClock, DiskFills, ArchiveDisputed, LostUnarchived, ArchiveErased}
+// housekeeping are the faults of a server that neither hold up nor lose messages. Any other finding
+// about a server affects all topics of its broker, or of the cluster, unless it says which.
+var housekeeping = []Cause{OpenPorts, BackupBehind, BackupDamaged, BackupHeld, LogHeld}
+
+// found returns the findings and the notes so far.
+func (e *exam) found() []Finding {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.report.Findings
+}
 
 // add reports a finding of the running diagnosis.
 func (e *exam) add(f Finding) {
 	f.Cause = e.cause
-	if slices.Contains(servingCauses, f.Cause) {
+	isDistant := f.Cause == CertificateExpires && f.Severity != Critical
+	if f.affects == nil && f.Topic+f.Group == "" && !slices.Contains(housekeeping, f.Cause) && !isDistant {
 		topics := e.leader(f.Broker).topics // nil if it has not told them
 		f.affects = func(topic string) bool { return topics == nil || topics[topic].TopicName != "" }
 	}

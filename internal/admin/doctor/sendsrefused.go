@@ -14,7 +14,9 @@ const minRefused = 3
 
 func sendsRefused(e *exam) {
 	for _, kind := range []refused.Kind{refused.Denied, refused.Rejected, refused.NoTopic, refused.Closed, refused.Unavailable} {
-		topics, byTopic := e.refusalsBy(refusal.topic, func(r refusal) bool { return r.Kind == kind && r.broker != "" && r.Producer && e.isFault(r) })
+		topics, byTopic := e.refusalsBy(refusal.topic, func(r refusal) bool {
+			return r.Kind == kind && r.broker != "" && r.Producer && r.Topic != "" && e.isFault(r)
+		})
 		for _, topic := range topics {
 			e.addRefusedSends(kind, topic, byTopic[topic])
 		}
@@ -28,9 +30,9 @@ func (e *exam) isFault(r refusal) bool {
 	case refused.Denied, refused.Rejected:
 		return true
 	case refused.Unavailable:
-		return r.Count >= minRefused && r.Lasted >= e.Patience && r.Age < e.Patience/2
+		return e.persists(r, e.Patience)
 	}
-	return r.Count >= minRefused && r.Lasted >= routeInterval+e.Patience && r.Age < e.Patience/2 && !e.routeless[r.Topic]
+	return e.persists(r, routeInterval+e.Patience) && !e.routeless[r.Topic]
 }
 
 func (e *exam) addRefusedSends(kind refused.Kind, topic string, all []refusal) {
@@ -46,6 +48,8 @@ func (e *exam) addRefusedSends(kind refused.Kind, topic string, all []refusal) {
 		f.Summary = textf("Access control refuses clients of %s.", topic)
 		f.Remedy = textf("Give the application valid credentials, and its user the right to send; put the user's name for NAME. The finding ends five minutes after the last refusal.")
 		f.Commands = []string{e.line("user list"), e.line("user allow", "NAME", "--topic", topic, "--actions", "pub")}
+		e.adviseOnLogin(&f, all)
+		e.cover(all)
 		// A client that starts together with its user may reach a replica before that has copied the user.
 		if !slices.ContainsFunc(all, func(r refusal) bool { return r.Count >= minRefused }) {
 			f.Severity = Note

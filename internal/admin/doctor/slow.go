@@ -26,19 +26,27 @@ func slowGroup(e *exam) {
 	})
 }
 
+// progressIn returns the first unfinished message of a queue at each look, and with how many
+// messages of it the listener may be busy at the second.
+func (m *member) progressIn(q *queue) (from, to, busy int64) {
+	first, _ := m.holds(q, 0)
+	second, _ := m.holds(q, 1)
+	_, from = unfinished(first)
+	busy, to = unfinished(second)
+	if m.isOrderly() {
+		return from, to, min(busy, 1)
+	}
+	return from, to, min(busy, m.threads())
+}
+
 // consumed returns how many messages a group has got through in a queue between the looks, and
 // whether that is exact. Committed offsets are not: they are late, or wait for one message.
 func (e *exam) consumed(g *group, q *queue) (n int64, exact bool) {
 	if m := g.holder(q); m != nil && g.kind == remoting.ConsumePassively {
-		first, _ := m.holds(q, 0)
 		second, _ := m.holds(q, 1)
-		_, from := unfinished(first)
-		busy, to := unfinished(second)
+		from, to, busy := m.progressIn(q)
 		if to == from && busy > 0 && second.LastConsumeTimestamp > 0 {
 			// The listener takes longer than the Window, so all that is known is how fast it is at most.
-			if busy = min(busy, m.threads()); m.isOrderly() {
-				busy = 1
-			}
 			window := g.at[1].Sub(g.at[0])
 			return int64(math.Ceil(float64(busy) * window.Seconds() / max(e.since(second.LastConsumeTimestamp), window).Seconds())), true
 		}

@@ -33,7 +33,9 @@ func stalledQueue(e *exam) {
 			f.Evidence = []Text{textf("Connected members: %d. None has received a message lately. Waiting messages: %d, the oldest for %s.", len(g.members), count, span(age))}
 			f.Commands = []string{e.command("consumerStatus", "-g", g.name, "-i", g.members[0].ClientID, "-s")}
 			g.explain(topic)
-			if g.kind == remoting.ConsumeActively && !e.isAtRisk(untaken) { // the application decides when it asks for messages
+			// The application decides when it asks for messages, but should not let them pile up for long.
+			pilesUp := age >= 10*e.Patience && slices.ContainsFunc(e.queuesOf(topic), func(q admin.Queue) bool { return e.since(q.LastTimestamp) < min(age/2, recent) })
+			if g.kind == remoting.ConsumeActively && !e.isAtRisk(untaken) && !pilesUp {
 				f.Severity = Note
 			}
 		}

@@ -229,7 +229,11 @@ var troubles = []trouble{
 
 func TestTroublesAreNamedUntilTheyAreMended(t *testing.T) {
 	t.Parallel()
-	for _, c := range tier.Sample(3, troubles) {
+	testTroubles(t, tier.Sample(3, troubles))
+}
+
+func testTroubles(t *testing.T, all []trouble) {
+	for _, c := range all {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
@@ -262,14 +266,15 @@ func TestDeniedProducerIsNamed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t).live()
-		b := r.startBroker("broker-b", nil, "authenticationEnabled=true", `initAuthenticationUser={"username":"root","password":"12345678"}`)
-		r.Admin = admin.New(r.connect(client.Options{Credentials: client.Credentials{AccessKey: "root", SecretKey: "12345678"}}))
-		r.topic(b, "T", 2, 2)
+		r.guarded()
 		for range minRefused {
 			r.expectHealthy(r.examineLive())
 			_, _ = r.sender.SendTo(r.Context(), &message.Message{Topic: "T", Body: []byte("x")}, remoting.MessageQueue{Topic: "T", BrokerName: "broker-b"})
 		}
-		r.expect(r.examineLive(), SendsRefused, critical, "Access control refuses clients of T", "of group senders", "Failed requests: 3,", "user allow NAME --topic T")
+		r.expect(r.examineLive(), SendsRefused, critical, "Access control refuses clients of T", "of group senders", "Failed requests: 3,", "current password", "not: user allow")
+		unentitled := must(client.NewProducer(r.connect(client.Options{Credentials: client.Credentials{AccessKey: "worker", SecretKey: password}}), client.ProducerOptions{Group: "senders"}))(r)
+		_, _ = unentitled.SendTo(r.Context(), &message.Message{Topic: "T", Body: []byte("x")}, remoting.MessageQueue{Topic: "T", BrokerName: "broker-b"})
+		r.expect(r.examineLive(), SendsRefused, critical, "user allow NAME --topic T --actions pub")
 	})
 }
 
@@ -306,7 +311,7 @@ func TestNarrowKeepsOnlyWhatConcernsTheGroup(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		all := must(Examine(context.Background(), r.Admin, Options{}))(r)
 		for scope, want := range map[[2]string]string{
-			{"", ""}: "vanished-broker no-route malformed-requests", {"G", ""}: "", {"H", ""}: "vanished-broker", {"", "T"}: "", {"", "U"}: "vanished-broker", {"", "Other"}: "no-route",
+			{"", ""}: "vanished-broker no-route malformed-requests", {"G", ""}: "malformed-requests", {"H", ""}: "vanished-broker", {"", "T"}: "malformed-requests", {"", "U"}: "vanished-broker", {"", "Other"}: "no-route",
 		} {
 			report := all
 			r.check(report.Narrow(scope[0], scope[1]))

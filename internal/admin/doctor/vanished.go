@@ -21,7 +21,7 @@ const registrationTime = 45 * time.Second
 func vanishedBroker(e *exam) {
 	for _, l := range e.listings {
 		if l.Roster == nil {
-			e.cannotTell("", textf("The name server at %s does not remember brokers; only Gantry's do.", l.Addr), VanishedBroker)
+			e.cannotTell("", textf("The name server at %s does not remember brokers; only Gantry's do.", l.Addr), VanishedBroker, DuplicateBroker, BrokerRestarts)
 		} else if l.Roster.Problem != "" {
 			e.cannotTell("", textf("The name server at %s may forget brokers: %s.", l.Addr, l.Roster.Problem), VanishedBroker)
 		}

@@ -99,9 +99,18 @@ func (s *session) printReport(r doctor.Report) {
 		}
 		s.Row(u, "NOT CHECKED%s: %s\n  %s\n\n", where, joinCauses(u.Causes), u.Reason.String())
 	}
+	if len(r.Elsewhere) > 0 {
+		s.Row(object{"elsewhere": r.Elsewhere}, "Other subjects have findings: %s. Run the doctor without -g and -t to see them.\n\n", joinCauses(r.Elsewhere))
+	}
 	verdict := "No findings"
 	if len(r.Findings) > 0 {
 		verdict = fmt.Sprintf("Findings: %d", len(r.Findings))
+	}
+	if len(r.Notes) > 0 {
+		verdict += fmt.Sprintf(". Notes: %d", len(r.Notes))
+	}
+	if len(r.Unchecked) > 0 {
+		verdict += ". Not all was checked"
 	}
 	s.Row(object{
 		"findings": len(r.Findings), "notes": len(r.Notes), "brokers": r.Brokers, "topics": len(r.Topics), "groups": len(r.Groups), "tookMillis": r.Took.Milliseconds(),

@@ -182,6 +182,7 @@ func (c *cluster) watchForAlarms() (await func()) {
 			if c.fail(findings, err); err != nil {
 				return
 			}
+			time.Sleep(doctor.DefaultWindow - report.Waited) // an examination that suspects nothing is short
 		}
 	})
 	return func() {
@@ -195,9 +196,9 @@ func (c *cluster) isDeserved(f doctor.Finding) bool {
 	return isOfDeployment(f) || isOfPoison(f) || c.isOfOwnRetries(f) || isOfReplay(f)
 }
 
-// isOfReplay reports whether a finding is of the group that commits nothing, and whose messages so expire unread.
+// isOfReplay reports whether a finding is of the group that commits nothing, so that it lags and its messages expire unread.
 func isOfReplay(f doctor.Finding) bool {
-	return f.Cause == doctor.ExpiredUnread && f.Group == replaying.Group
+	return slices.Contains([]doctor.Cause{doctor.ExpiredUnread, doctor.NoCommits, doctor.LagGrows}, f.Cause) && f.Group == replaying.Group
 }
 
 // isOfOwnRetries reports whether a finding tells the truth about the consumer that fails half of its
