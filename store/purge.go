@@ -34,8 +34,8 @@ type Purge struct {
 // offsets go on. Light queues lose these messages too. The bytes stay in the log until Clean
 // removes their file, and so long MessageAt and RecordAt return them.
 //
-// When Purge returns nil, no crash and no rebuild of the queues brings the messages back. After
-// an error none has ended, but all may have after the next Open.
+// When Purge returns nil, only Replication.PlanRestore brings the messages back, and no crash or
+// rebuild of the queues does. After an error none has ended, but all may have after the next Open.
 func (s *Store) Purge(ctx context.Context, purges ...Purge) (messages int64, err error) {
 	s.cleaner.Lock()
 	defer s.cleaner.Unlock()
@@ -108,8 +108,13 @@ func (s *Store) endsExpired(p Purge) bool {
 	if !s.opts.Follower || p.KeepFrom != nil || !s.hasQueues(p.Topic) {
 		return false
 	}
+	return p.Before == math.MaxInt64 || s.logBeginsBefore(p.Before)
+}
+
+// logBeginsBefore reports whether the log's first record is known to be from before a store time.
+func (s *Store) logBeginsBefore(ms int64) bool {
 	stored, err := s.log.StoreTimeOfFile(s.log.Min())
-	return p.Before == math.MaxInt64 || err == nil && 0 < stored && stored < p.Before
+	return err == nil && 0 < stored && stored < ms
 }
 
 func (s *Store) checkPurgeable(topic string) error {
@@ -131,12 +136,13 @@ func (s *Store) purgePosition(p Purge) (message.PhysicalOffset, error) {
 	if p.KeepFrom != nil {
 		kept = min(kept, *p.KeepFrom)
 	}
-	timeOf := s.SearchTimes()
-	if p.ByAge {
-		timeOf = s.ExpiryTimes()
-	}
+	timeOf := s.timesOf(p)
 	for q := range s.queues.Topic(p.Topic) {
-		oldTo, keptFrom, err := s.splitByTime(q, p.Before, timeOf)
+		first, err := s.queueMin(q)
+		if err != nil {
+			return 0, err
+		}
+		oldTo, keptFrom, err := s.splitByTime(q, first, p.Before, timeOf)
 		if err != nil {
 			return 0, err
 		}
@@ -145,16 +151,19 @@ func (s *Store) purgePosition(p Purge) (message.PhysicalOffset, error) {
 	return min(old, kept), nil
 }
 
+func (s *Store) timesOf(p Purge) TimeOf {
+	if p.ByAge {
+		return s.ExpiryTimes()
+	}
+	return s.SearchTimes()
+}
+
 // splitByTime returns the end of a queue's last message from before a time, or 0, and the position
-// of its first message from that time on, or the highest position. Only readable messages count,
-// because the age of a damaged one is not known.
-func (s *Store) splitByTime(q *consumequeue.Queue, ms int64, timeOf TimeOf) (oldTo, keptFrom message.PhysicalOffset, err error) {
+// of its first message from that time on, or the highest position. Only readable messages from the
+// offset first on count, because the age of a damaged one is not known.
+func (s *Store) splitByTime(q *consumequeue.Queue, first message.QueueOffset, ms int64, timeOf TimeOf) (oldTo, keptFrom message.PhysicalOffset, err error) {
 	if ms == math.MaxInt64 {
 		return q.MaxPhysical(), math.MaxInt64, nil
-	}
-	first, err := s.queueMin(q)
-	if err != nil {
-		return 0, 0, err
 	}
 	search := timeSearch{log: s.log, check: s.readCheck(), queue: q, from: first, timeOf: timeOf}
 	place := func(ms int64, bound Bound) (consumequeue.Place, error) {

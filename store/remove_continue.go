@@ -122,7 +122,7 @@ func (r *Replication) ContinueTopics(ctx context.Context, isBatch map[string]boo
 	moved, removed, formers := make(removals.Table), s.currentRemovals(), s.formers()
 	for topic := range isBatch {
 		f := formers[topic]
-		if at := min(f.At, max(removed[topic], s.log.Min())); f.Continued && at > s.purgedTo(topic) {
+		if at := min(f.At, max(removed[topic], s.log.Min())); f.Continued && !f.Restored && at > s.purgedTo(topic) {
 			moved[topic] = at
 		}
 	}
@@ -190,6 +190,9 @@ func (s *Store) applyFormers(next removals.Formers) error {
 			continue
 		}
 		for _, id := range base.SortedKeys(was.Ends) {
+			if now.Continued && now.Batch == was.Batch && now.Ends[id] == was.Ends[id] {
+				continue // a reader must not see the queue end at 0 for a moment
+			}
 			if q := s.dispatcher.Table.Find(topic, id); q != nil && q.Next() == was.Ends[id] {
 				q.SetNext(now.Ends[id])
 			}

@@ -34,6 +34,9 @@ type Former struct {
 	// Continued says that a new topic goes on from Ends, with batch queues if Batch is set.
 	Continued bool `json:"continued,omitempty"`
 	Batch     bool `json:"batch,omitempty"`
+	// Restored says that the removal was taken back, wholly or in part. Ends then serves only the
+	// queues that have no record left.
+	Restored bool `json:"restored,omitempty"`
 	// Earlier has the positions of the topic's removals before its last one, in order. A restore to a
 	// moment between two removals needs them, because the log does not show where a topic was continued.
 	Earlier []message.PhysicalOffset `json:"earlier,omitempty"`
@@ -56,7 +59,8 @@ func (f Former) EarlierUpTo(last, first message.PhysicalOffset) (earlier []messa
 // Equal reports whether f and other say the same.
 func (f Former) Equal(other Former) bool {
 	return f.At == other.At && f.Time == other.Time && f.HadConsumers == other.HadConsumers &&
-		f.Continued == other.Continued && f.Batch == other.Batch && maps.Equal(f.Ends, other.Ends) && slices.Equal(f.Earlier, other.Earlier)
+		f.Continued == other.Continued && f.Batch == other.Batch && f.Restored == other.Restored &&
+		maps.Equal(f.Ends, other.Ends) && slices.Equal(f.Earlier, other.Earlier)
 }
 
 // IsRecent reports whether the removal is at most FormerKept before a time in ms.
