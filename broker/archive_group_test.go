@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/archived"
+	"github.com/gantrymq/gantry/internal/messaging/undo"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/store"
 )
@@ -118,7 +119,7 @@ func TestSuccessorRestoresATopicAndItsSlaveKnowsTheEnds(t *testing.T) {
 		a.must(a.b.ops.DeleteTopic(t.Context(), "T"))
 
 		switchOver("/b", "/a")
-		if restored, err := a.b.ops.RestoreTopic(t.Context(), "T", "", false); err != nil || len(restored.Gaps) > 0 {
+		if restored, err := a.b.ops.RestoreTopic(t.Context(), undo.Request{Topic: "T"}); err != nil || len(restored.Gaps) > 0 {
 			t.Fatalf("restored %+v: %v", restored, err)
 		}
 		if _, end := b.b.ops.QueueRange("T", 0); end != 2 {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/archived"
+	"github.com/gantrymq/gantry/internal/messaging/undo"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/tools/backup"
@@ -300,7 +301,7 @@ func TestBackupHasWhatRestoreTopicHasBroughtBack(t *testing.T) {
 		err = errors.Join(err, purgeErr, r.b.ops.DeleteTopic(t.Context(), "Deleted"))
 		time.Sleep(10 * time.Second)
 		for _, topic := range topics {
-			_, undoErr := r.b.ops.RestoreTopic(t.Context(), topic, "", false)
+			_, undoErr := r.b.ops.RestoreTopic(t.Context(), undo.Request{Topic: topic})
 			if err := errors.Join(err, undoErr); err != nil {
 				t.Fatal(err)
 			}

@@ -227,6 +227,7 @@ type ArchiveRequest struct {
 	ID        string // the generation of a deleted topic to restore; empty is the newest
 	DryRun    bool   // only say what would happen
 	Continues bool   // go on with the search for missing segments, and do not begin again
+	Force     bool   // also restore a topic whose deletion may have erased it
 }
 
 func (h *ArchiveRequest) fields(v *fieldVisitor) {
@@ -234,6 +235,7 @@ func (h *ArchiveRequest) fields(v *fieldVisitor) {
 	v.optStr("id", &h.ID)
 	v.optBool("dryRun", &h.DryRun, false)
 	v.optBool("continues", &h.Continues, false)
+	v.optBool("force", &h.Force, false)
 }
 
 // PurgeTopicResponse is the header of the response to 60300.

@@ -374,10 +374,10 @@ func (p *RestorePlan) moveRemoval(ctx context.Context) error {
 // RepeatRestore makes a follower move a topic's removal and purge back to those of its leader.
 // Appends and readers go on meanwhile. A RestorePlan.Refusal is an error.
 func (r *Replication) RepeatRestore(ctx context.Context, topic string, removed, purged message.PhysicalOffset) error {
-	if !r.following.Load() {
-		return errLeading
-	}
 	if own, _ := r.Ended(topic); own > removed {
+		if !r.following.Load() {
+			return errLeading
+		}
 		p, err := r.PlanRestore(ctx, TopicRestore{Topic: topic, From: removed})
 		if err == nil {
 			err = p.Refusal
@@ -397,4 +397,18 @@ func (r *Replication) RepeatRestore(ctx context.Context, topic string, removed, 
 			moved[topic] = purged
 		}
 	})
+}
+
+// EndOfRecordBefore returns where the record before an offset of a queue ends, also if it is purged. It
+// returns 0 if the log does not have that record.
+func (r *Replication) EndOfRecordBefore(topic string, queueID int32, off message.QueueOffset) (message.PhysicalOffset, error) {
+	q := r.s.queues.Get(topic, queueID)
+	if q == nil || min(off, q.Max()) <= q.Min() {
+		return 0, nil
+	}
+	p, err := q.PlaceAt(min(off, q.Max()) - 1)
+	if err == nil && !p.Valid() { // it is a gap, so all records of the queue count
+		return q.MaxPhysical(), nil
+	}
+	return p.End(), err
 }

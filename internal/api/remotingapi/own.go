@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/messaging/archived"
+	"github.com/gantrymq/gantry/internal/messaging/undo"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
@@ -89,7 +90,7 @@ func (a *API) purgeTopic(ctx context.Context, _ *remoting.Conn, h remoting.Purge
 }
 
 func (a *API) restoreTopic(ctx context.Context, _ *remoting.Conn, h remoting.ArchiveRequest) (archivewire.Restored, error) {
-	return a.Ops.RestoreTopic(ctx, h.Topic, h.ID, h.DryRun)
+	return a.Ops.RestoreTopic(ctx, undo.Request{Topic: h.Topic, ID: h.ID, DryRun: h.DryRun, Force: h.Force})
 }
 
 func (a *API) giveUpArchive(ctx context.Context, _ *remoting.Conn, h remoting.ArchiveRequest) (archivewire.Lacking, error) {

@@ -160,7 +160,7 @@ func (q *queue) removedTo(firstInLog message.QueueOffset) message.QueueOffset {
 		return firstInLog
 	}
 	formers, _ := q.s.Replication().FormerEnds()
-	if f := formers[q.name]; f.At <= start { // otherwise this store has not repeated the removal
+	if f := formers[q.name]; f.At <= start && !f.Restored { // otherwise this store has not repeated the removal
 		return min(f.Ends[q.id], firstInLog)
 	}
 	return 0

@@ -30,6 +30,8 @@ type deletion struct {
 	Offsets map[string]map[int32]int64    `json:"offsets,omitempty"`
 	// Undone says that the topic has come back. The entry stays until every slave has its Ends.
 	Undone bool `json:"undone,omitempty"`
+	// Replaced says that the topic goes on with the generation of an earlier one, and has not been deleted.
+	Replaced bool `json:"replaced,omitempty"`
 	// Begun says that the generation was there when its objects began to be deleted. Until then an
 	// absent generation may still arrive. AbsentAt is the running time at which it was first missed.
 	Begun    bool   `json:"begun,omitempty"`
@@ -51,28 +53,35 @@ func (g *groupLedger) dropDeletion(id string) {
 	g.Deleted = slices.DeleteFunc(g.Deleted, func(d deletion) bool { return d.ID == id })
 }
 
+// deletionOf returns the entry for a topic as it is now.
+func (s *Store) deletionOf(name string) (d deletion, hasArchive bool) {
+	t := s.topicOf(name)
+	config, exists := s.env.Topics.Get(name)
+	if t == nil || !exists || !archive.IsID(t.generation.ID) {
+		return d, false
+	}
+	d = deletion{
+		Topic: name, ID: t.generation.ID, Ran: s.runningTime(), Time: s.env.Now(), Config: config,
+		Ends: make(map[int32]message.QueueOffset), Offsets: make(map[string]map[int32]int64),
+	}
+	for _, info := range s.Store.TopicQueues(name) {
+		d.Ends[info.QueueID] = info.MaxOffset
+	}
+	for _, group := range s.env.Offsets.Groups(name) {
+		d.Offsets[group] = s.env.Offsets.Queues(group, name)
+	}
+	return d, true
+}
+
 // NoteDeletion must be called before topics are deleted. Their archives then follow in the
 // background, also after a crash. With erase they do not wait for archiveUndoTime, nor do those of
 // earlier topics of these names.
 func (s *Store) NoteDeletion(topics []string, erase bool) error {
 	var noted []deletion
 	for _, name := range topics {
-		t := s.topicOf(name)
-		config, exists := s.env.Topics.Get(name)
-		if t == nil || !exists || !archive.IsID(t.generation.ID) {
-			continue
+		if d, hasArchive := s.deletionOf(name); hasArchive {
+			noted = append(noted, d)
 		}
-		d := deletion{
-			Topic: name, ID: t.generation.ID, Ran: s.runningTime(), Time: s.env.Now(), Config: config,
-			Ends: make(map[int32]message.QueueOffset), Offsets: make(map[string]map[int32]int64),
-		}
-		for _, info := range s.Store.TopicQueues(name) {
-			d.Ends[info.QueueID] = info.MaxOffset
-		}
-		for _, group := range s.env.Offsets.Groups(name) {
-			d.Offsets[group] = s.env.Offsets.Queues(group, name)
-		}
-		noted = append(noted, d)
 	}
 	err := s.ledger.change(func(c *ledgerContent) {
 		for _, d := range noted {

@@ -19,8 +19,10 @@ const (
 
 // isPremature reports whether an expiry has ended messages that are not too old by the present reserve.time and clock.
 // One of the two was wrong, or has been changed since. Such a note is taken back, and never erased.
-func (q *queue) isPremature(n archive.Note) bool {
-	return n.Kind == archive.Expired && (q.hours >= lifetime.ForEver || n.Before > q.s.env.Now()-q.hours*time.Hour.Milliseconds()+expirySlack.Milliseconds())
+func (q *queue) isPremature(n archive.Note) bool { return q.isPrematureFor(q.hours, n) }
+
+func (q *queue) isPrematureFor(hours int64, n archive.Note) bool {
+	return n.Kind == archive.Expired && (hours >= lifetime.ForEver || n.Before > q.s.env.Now()-hours*time.Hour.Milliseconds()+expirySlack.Milliseconds())
 }
 
 // expire ends the archived messages that are older than the topic's time, and brings back those

@@ -322,7 +322,7 @@ func (r *rig) GiveUp(ctx context.Context, name string, confirm, continues bool) 
 	return l, err
 }
 
-func (r *rig) undo() archivewire.Restored { return must(r.Undo(background, "T", "", false)) }
+func (r *rig) undo() archivewire.Restored { return must(r.Undo(background, Undoing{Topic: "T"})) }
 
 func (r *rig) objects(part string) []string {
 	return slices.DeleteFunc(objectstest.Walk(r.t, cmp.Or(r.contents, r.env.Objects), ""), func(name string) bool {

@@ -7,13 +7,17 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -23,45 +27,90 @@ var (
 	ErrNewerTopic    = errors.New("a newer topic has that name")
 )
 
+// An Undoing says what comes back.
+type Undoing struct {
+	Topic string
+	// ID chooses among deleted topics of one name; "" is the newest.
+	ID     string
+	DryRun bool
+	// After, unless it is nil, is the configuration that the topic is about to get.
+	After *remoting.TopicConfig
+	// Continue, unless it is nil, says that the queues go on from the ends of the deleted topic ID already,
+	// and may have messages of a newer topic. It gives the topic that generation.
+	Continue func() error
+}
+
+// Deleted is a deleted topic that the archive can bring back.
+type Deleted struct {
+	ID      string
+	Time    int64 // of the deletion, in ms
+	Config  *remoting.TopicConfig
+	Ends    map[int32]message.QueueOffset
+	Offsets map[string]map[int32]int64
+	// MayHaveErased is false if none of its messages was erased before the deletion.
+	MayHaveErased bool
+}
+
+// Deleted returns the deleted topics of a name, the newest last.
+func (s *Store) Deleted(name string) (all []Deleted) {
+	for _, d := range s.undoableDeletions(name, "") {
+		deleted := Deleted{ID: d.ID, Time: d.Time, Config: d.Config, Ends: d.Ends, Offsets: d.Offsets}
+		s.ledger.use(func(c *ledgerContent) {
+			for id := range d.Ends {
+				deleted.MayHaveErased = deleted.MayHaveErased || c.Marks[d.ID][id] > 0 || c.Purges[d.ID][id].Ran == archive.Erased
+			}
+		})
+		all = append(all, deleted)
+	}
+	return all
+}
+
+func (s *Store) undoableDeletions(name, id string) []deletion {
+	return slices.DeleteFunc(s.deletions(), func(d deletion) bool {
+		_, isBack := s.topicUses(d) // the topic may have begun a new generation since
+		isMeant, isUndoable := d.Topic == name && (id == "" || d.ID == id), d.Config != nil && d.Ran != archive.Erased && !d.Replaced
+		return !isMeant || isBack || !isUndoable
+	})
+}
+
 // Undo brings back what the archive still has of a topic's ended messages, or of a deleted topic.
-// id chooses among deleted topics of one name; "" is the newest. With dryRun it only says what it
-// would do. Only a master may call it.
-func (s *Store) Undo(ctx context.Context, name, id string, dryRun bool) (archivewire.Restored, error) {
+// Only a master may call it.
+func (s *Store) Undo(ctx context.Context, u Undoing) (archivewire.Restored, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if !s.undoing.Acquire(ctx.Done()) {
 		return archivewire.Restored{}, ctx.Err()
 	}
 	defer s.undoing.Release()
-	deleted := slices.DeleteFunc(s.deletions(), func(d deletion) bool {
-		_, isBack := s.topicUses(d) // the topic may have begun a new generation since
-		isMeant, isUndoable := d.Topic == name && (id == "" || d.ID == id), d.Config != nil && d.Ran != archive.Erased
-		return !isMeant || isBack || !isUndoable
-	})
-	if _, exists := s.env.Topics.Get(name); !exists {
-		if len(deleted) == 0 {
-			return archivewire.Restored{}, fmt.Errorf("%w: the archive has no deleted topic %s", ErrNothingToUndo, strings.TrimSpace(name+" "+id))
+	name, deleted := u.Topic, s.undoableDeletions(u.Topic, u.ID)
+	if _, exists := s.env.Topics.Get(name); !exists || u.Continue != nil {
+		switch {
+		case len(deleted) > 0:
+			return s.undoDeletion(ctx, deleted[len(deleted)-1], u)
+		case u.Continue != nil && !u.DryRun:
+			return archivewire.Restored{}, fmt.Errorf("the archive of the deleted topic %s has just been erased", name)
 		}
-		return s.undoDeletion(ctx, deleted[len(deleted)-1], dryRun)
+		return archivewire.Restored{}, fmt.Errorf("%w: the archive has no deleted topic %s", ErrNothingToUndo, strings.TrimSpace(name+" "+u.ID))
 	}
-	var u archivewire.Restored
+	var r archivewire.Restored
 	var err error
-	if id == "" {
-		u, err = s.undoEndings(ctx, name, dryRun)
+	if u.ID == "" {
+		r, err = s.undoEndings(ctx, u)
 	}
 	switch {
-	case err != nil || len(u.Back)+len(u.Gaps)+len(u.Expired) > 0:
-		return u, err
+	case err != nil || len(r.Back)+len(r.Gaps)+len(r.Expired) > 0:
+		return r, err
 	case len(deleted) > 0:
 		d := deleted[len(deleted)-1]
-		return u, fmt.Errorf("%w, so the topic %s that was deleted at %s stays deleted; export its messages with gantry archive export --generation %s, or delete the newer topic and restore with --id %[4]s",
+		return r, fmt.Errorf("%w, so the topic %s that was deleted at %s stays deleted; gantry archive export --generation %s reads its messages",
 			ErrNewerTopic, name, time.UnixMilli(d.Time).UTC().Format(time.RFC3339), d.ID)
 	}
-	return u, fmt.Errorf("%w: the archive has no ended messages of %s", ErrNothingToUndo, name)
+	return r, fmt.Errorf("%w: the archive has no ended messages of %s", ErrNothingToUndo, name)
 }
 
 // undoEndings takes back the purges of a topic that exists, and the expiries that were premature.
-func (s *Store) undoEndings(ctx context.Context, name string, dryRun bool) (archivewire.Restored, error) {
+func (s *Store) undoEndings(ctx context.Context, u Undoing) (archivewire.Restored, error) {
+	name, dryRun := u.Topic, u.DryRun
 	var back, gaps, expired rangeList
 	err := s.eachQueue(ctx, name, func(q *queue) error {
 		q.checked = false
@@ -73,11 +122,15 @@ func (s *Store) undoEndings(ctx context.Context, name string, dryRun bool) (arch
 		}
 		v := q.view.Load()
 		firstInLog, _, _ := s.Store.QueueRange(name, q.id)
+		hours := q.hours
+		if u.After != nil {
+			hours = lifetime.PolicyOf(u.After, s.Tuning().Reserved).Hours
+		}
 		undone := slices.DeleteFunc(v.state.Notes.Of(archive.Purged, archive.Expired), func(n archive.Note) bool {
 			if n.Ran == archive.Erased {
 				return true
 			}
-			isStillTooOld := n.Kind == archive.Expired && !q.isPremature(n)
+			isStillTooOld := n.Kind == archive.Expired && !q.isPrematureFor(hours, n)
 			return isStillTooOld
 		})
 		state := v.state.Without(undone)
@@ -115,7 +168,7 @@ func (s *Store) undoEndings(ctx context.Context, name string, dryRun bool) (arch
 			gaps.add(q, v.state.End, firstInLog, whyNotCopied)
 		}
 		erased := state.Without(state.Notes.Of(archive.Expired)).First
-		expired.add(q, erased, state.First, "they are older than the topic's reserve.time; raise that")
+		expired.add(q, erased, state.First, "they are older than the topic's retention; raise that with gantry topic update")
 		if dryRun || first >= was {
 			return nil
 		}
@@ -147,7 +200,7 @@ func (q *queue) hidesLast(ctx context.Context, v *view, firstInLog message.Queue
 	return seal.Time > 0 && seal.Offset >= v.state.First && seal.Offset < firstInLog && q.isPurged(seal.Offset, seal.Position), nil
 }
 
-const whyNotCopied = "they were only in the log"
+const whyNotCopied = "they had not been archived, and the log cannot give them back"
 
 // describeUndo adds the offsets in [from, to) that come back to back, and those that were never copied to gaps.
 func (q *queue) describeUndo(state archive.State, undone archive.Notes, from, to message.QueueOffset, back, gaps *rangeList) {
@@ -245,7 +298,7 @@ func (old oldNotes) takeBack(ctx context.Context) error {
 
 // undoDeletion creates a deleted topic again. Its queues go on from their ends, so that the archive
 // continues them and no offset is given twice.
-func (s *Store) undoDeletion(ctx context.Context, d deletion, dryRun bool) (archivewire.Restored, error) {
+func (s *Store) undoDeletion(ctx context.Context, d deletion, u Undoing) (archivewire.Restored, error) {
 	t := s.newTopic(d.Topic, policy{ids: d.Config.Attributes[metadata.AttrArchiveID]})
 	if _, err := t.findGeneration(ctx); err != nil {
 		return archivewire.Restored{}, err
@@ -271,16 +324,22 @@ func (s *Store) undoDeletion(ctx context.Context, d deletion, dryRun bool) (arch
 		hasPurges = hasPurges || len(purges) > 0
 		q.describeUndo(state, purges, state.Without(purges).First, state.End, &back, &gaps)
 		gaps.add(q, state.End, end, whyNotCopied)
-		if state.End < end {
-			notes[id] = append(notes[id], archive.Note{Kind: archive.Lost, From: state.End, To: end, Seal: lostSeal(end - 1)})
+		if first, logEnd, _ := s.Store.QueueRange(d.Topic, id); u.Continue != nil && logEnd > 0 {
+			end = first // the log has the rest
 		}
-		if s.HasPurged(d.Topic) { // a later topic of that name may have been purged, which hides all earlier records
-			notes[id] = append(notes[id], archive.Note{Kind: archive.Restored, To: end})
+		for _, n := range append(purges, archive.Note{From: state.End, To: end}) {
+			if to := min(n.To, end); n.From < to {
+				notes[id] = append(notes[id], archive.Note{Kind: archive.Lost, From: n.From, To: to, Seal: lostSeal(to - 1)})
+			}
+		}
+		// A later topic of that name has hidden all earlier records by a purge, here or on a slave.
+		if to := max(end, state.End); to > 0 && (s.HasPurged(d.Topic) || u.Continue != nil) {
+			notes[id] = append(notes[id], archive.Note{Kind: archive.Restored, To: to})
 		}
 	}
-	u := archivewire.Restored{DeletedTimestamp: d.Time, Back: back.sorted(), Gaps: gaps.sorted()}
-	if dryRun {
-		return u, nil
+	r := archivewire.Restored{DeletedTimestamp: d.Time, Back: back.sorted(), Gaps: gaps.sorted()}
+	if u.DryRun {
+		return r, nil
 	}
 	for _, id := range base.SortedKeys(notes) {
 		for _, n := range notes[id] {
@@ -291,15 +350,99 @@ func (s *Store) undoDeletion(ctx context.Context, d deletion, dryRun bool) (arch
 		}
 	}
 	defer s.TopicsChanged()
-	if err := s.env.AdministerTopics(ctx, func() error { return s.createAgain(d) }); err != nil {
-		return u, err
+	create := func() error { return s.createAgain(d) }
+	if u.Continue != nil {
+		create = func() error { return s.continueWith(d, u.Continue) }
+	}
+	if err := s.env.AdministerTopics(ctx, create); err != nil {
+		return r, err
 	}
 	if hasPurges {
-		if _, err := s.undoEndings(ctx, d.Topic, false); err != nil {
-			return u, fmt.Errorf("the topic is back, and its purges are not undone; repeat the command: %w", err)
+		if _, err := s.undoEndings(ctx, Undoing{Topic: d.Topic}); err != nil {
+			return r, fmt.Errorf("the topic is back, and its purges are not undone; repeat the command: %w", err)
 		}
 	}
-	return u, nil
+	return r, nil
+}
+
+// continueWith lets setConfig give a topic the generation of a deleted one. A generation that the
+// newer topic has begun is deleted after the time for an undo. The log has all of its messages.
+func (s *Store) continueWith(d deletion, setConfig func() error) error {
+	d.Undone, d.Ran = true, s.runningTime()
+	newer, hasArchive := s.deletionOf(d.Topic)
+	newer.Replaced = true
+	if err := s.ledger.change(func(c *ledgerContent) {
+		if c.putDeletion(d); hasArchive {
+			c.putDeletion(newer)
+		}
+		c.Notifications++
+	}); err != nil {
+		return err
+	}
+	s.viewEpoch.Add(1) // a view from before the deletion lacks the new notes
+	return setConfig()
+}
+
+// CopyAgain is called when the log has got messages of a topic back. If the archive has passed over
+// some of those, the topic begins a new generation, which copies all of the log.
+func (s *Store) CopyAgain(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if !s.creating.Acquire(ctx.Done()) { // a generation that is being created may begin after them
+		return ctx.Err()
+	}
+	s.creating.Release()
+	var hasPassed atomic.Bool
+	err := s.eachQueue(ctx, name, func(q *queue) error {
+		v, err := q.readView(ctx)
+		if firstInLog, _, _ := s.Store.QueueRange(name, q.id); err == nil && q.copies && skipsFrom(v.state, firstInLog) {
+			q.needsGeneration.Store(true)
+			hasPassed.Store(true)
+		}
+		return err
+	})
+	if err == nil && hasPassed.Load() {
+		_, err = s.prepared(ctx, name)
+	}
+	return err
+}
+
+// skipsFrom reports whether a generation will never have some messages from an offset on.
+func skipsFrom(state archive.State, from message.QueueOffset) bool {
+	isAfter := func(n archive.Note) bool { return n.To > from }
+	return max(state.Kept, state.Began) > from || slices.ContainsFunc(state.Notes.Of(archive.Lost), isAfter)
+}
+
+// ErasedTo returns the position in the log before which the archive has erased a topic's messages, as
+// far as the log has their records. Only a master may call it.
+func (s *Store) ErasedTo(ctx context.Context, name string) (message.PhysicalOffset, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var erasedTo message.PhysicalOffset
+	err := s.eachQueue(ctx, name, func(q *queue) error {
+		if err := q.check(ctx); err != nil {
+			return err
+		}
+		v := q.view.Load()
+		var to message.QueueOffset
+		for _, state := range q.states(v) {
+			if state.Kept > state.Began {
+				to = max(to, state.Kept)
+			}
+			for _, n := range state.Notes.Of(archive.Purged) {
+				if n.Ran == archive.Erased {
+					to = max(to, n.To)
+				}
+			}
+		}
+		end, err := s.Replication().EndOfRecordBefore(name, q.id, to)
+		mu.Lock()
+		defer mu.Unlock()
+		erasedTo = max(erasedTo, end)
+		return err
+	})
+	return erasedTo, err
 }
 
 // createAgain gives the queues their ends before the topic exists, so that no send gets the offset 0.

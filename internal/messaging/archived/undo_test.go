@@ -84,7 +84,7 @@ func TestPurgeIsUndoneWithThePartInTheLog(t *testing.T) {
 		r.send(15, 20)
 		r.restart()
 		r.want(numbers(15, 20))
-		if u := must(r.Undo(background, "T", "", true)); offsets(u.Back) != "0-15" || len(u.Gaps) > 0 {
+		if u := must(r.Undo(background, Undoing{Topic: "T", DryRun: true})); offsets(u.Back) != "0-15" || len(u.Gaps) > 0 {
 			t.Errorf("the dry run says %+v", u)
 		}
 		r.want(numbers(15, 20))
@@ -95,7 +95,7 @@ func TestPurgeIsUndoneWithThePartInTheLog(t *testing.T) {
 		} else if _, err := r.ArchivedRecord(hits[0].Position, ""); err != nil {
 			t.Errorf("by its id: %v", err)
 		}
-		if _, err := r.Undo(background, "T", "", false); !errors.Is(err, ErrNothingToUndo) {
+		if _, err := r.Undo(background, Undoing{Topic: "T"}); !errors.Is(err, ErrNothingToUndo) {
 			t.Errorf("a second time: %v", err)
 		}
 		r.pass(2 * time.Hour)
@@ -148,14 +148,14 @@ func TestDeletedTopicComesBackAndGoesOn(t *testing.T) {
 
 		r.update("T", forADay)
 		r.archiveNumbers(100, 103)
-		if _, err := r.Undo(background, "T", "", false); !errors.Is(err, ErrNewerTopic) || !strings.Contains(err.Error(), first) {
+		if _, err := r.Undo(background, Undoing{Topic: "T"}); !errors.Is(err, ErrNewerTopic) || !strings.Contains(err.Error(), first) {
 			t.Errorf("beside a newer topic: %v", err)
 		}
 		r.want(numbers(100, 103))
 		r.deleteTopic(false)
 		r.restart()
 
-		if u := must(r.Undo(background, "T", first, false)); offsets(u.Back) != "0-15" || len(u.Gaps) > 0 {
+		if u := must(r.Undo(background, Undoing{Topic: "T", ID: first})); offsets(u.Back) != "0-15" || len(u.Gaps) > 0 {
 			t.Errorf("the result is %+v", u)
 		}
 		r.send(15, 17)
@@ -178,7 +178,7 @@ func TestRestoredTopicIsNoNewerOneAfterANewGeneration(t *testing.T) {
 		r.undo()
 		r.fork()
 		r.ledger.use(func(c *ledgerContent) { c.putDeletion(noted) }) // as a promoted slave may still have it
-		if _, err := r.Undo(background, "T", "", false); !errors.Is(err, ErrNothingToUndo) {
+		if _, err := r.Undo(background, Undoing{Topic: "T"}); !errors.Is(err, ErrNothingToUndo) {
 			t.Errorf("the error is %v", err)
 		}
 	})
@@ -228,7 +228,7 @@ func TestErasingAndAFullDiskDeleteAtOnce(t *testing.T) {
 			r.archiveNumbers(0, 10)
 			erase(r)
 			r.pass(7 * time.Second)
-			if _, err := r.Undo(background, "T", "", false); len(r.objects(".seg")) > 0 || !errors.Is(err, ErrNothingToUndo) {
+			if _, err := r.Undo(background, Undoing{Topic: "T"}); len(r.objects(".seg")) > 0 || !errors.Is(err, ErrNothingToUndo) {
 				t.Errorf("%s: the archive has %q, and an undo ends with %v", name, r.objects(".seg"), err)
 			}
 		})
@@ -373,7 +373,7 @@ func TestPurgeOfANewerTopicHidesNoRestoredMessage(t *testing.T) {
 		r.send(100, 103)
 		r.check(r.purge(Purge{}))
 		r.deleteTopic(false)
-		must(r.Undo(background, "T", first, false))
+		must(r.Undo(background, Undoing{Topic: "T", ID: first}))
 		r.pass(5 * time.Second)
 		r.want(numbers(0, 10))
 	})

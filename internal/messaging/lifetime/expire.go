@@ -71,6 +71,9 @@ func (k *Keeper) expire(ctx context.Context) error {
 			if err := k.MayDelete(ctx, Grounds{Shared: true, DueAt: now}); err != nil {
 				return err
 			}
+			// So may a retention, and a restore may have brought the messages back.
+			hours := k.shortLived()
+			due = slices.DeleteFunc(due, func(p store.Purge) bool { return hours[p.Topic] != topics[p.Topic] })
 			_, err := k.env.Store.Purge(ctx, due...)
 			return err
 		}))

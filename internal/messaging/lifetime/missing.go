@@ -137,7 +137,7 @@ func (k *Keeper) groupNeeds(p *LeftOut, group, topic string, queueID int32) bool
 		return false
 	}
 	_, exists := k.env.Groups.Get(group)
-	return exists && k.unconsumed(group, topic, queueID) < s.To
+	return exists && k.Unconsumed(group, topic, queueID) < s.To
 }
 
 // groupsNeeding returns the groups among readers that need a message of a part, sorted, by parent topic.

@@ -86,7 +86,7 @@ func (k *Keeper) retryHold(t retryTopic) Hold {
 	for _, q := range k.env.Store.TopicQueues(t.name) {
 		var needed message.QueueOffset // any retry may be in flight, unless the broker knows better
 		if k.env.KnowsInFlight() {
-			needed = k.unconsumed(t.group, t.name, q.QueueID)
+			needed = k.Unconsumed(t.group, t.name, q.QueueID)
 		}
 		from, _ := FirstRecord(k.env.Store, q, needed) // it is Unknown after an error
 		from = max(from, k.env.UncopiedFrom(t.name, q.QueueID))

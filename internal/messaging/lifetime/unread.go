@@ -20,7 +20,7 @@ const unreadWarningInterval = time.Hour
 func (k *Keeper) KeptOffset(topic string, queueID int32) message.QueueOffset {
 	from := message.QueueOffset(math.MaxInt64)
 	for _, group := range k.keepingGroups(func(name string) bool { return name == topic })[topic] {
-		from = min(from, k.unconsumed(group, topic, queueID))
+		from = min(from, k.Unconsumed(group, topic, queueID))
 	}
 	return from
 }
@@ -81,8 +81,8 @@ func (k *Keeper) addKeepingGroups(readers, keeping map[string][]string) {
 	}
 }
 
-// unconsumed returns the first offset of a queue that a group has not consumed, or 0 if it has no offset.
-func (k *Keeper) unconsumed(group, topic string, queueID int32) message.QueueOffset {
+// Unconsumed returns the first offset of a queue that a group has not consumed, or 0 if it has no offset.
+func (k *Keeper) Unconsumed(group, topic string, queueID int32) message.QueueOffset {
 	// A pop moves messages from after the offset into flight, so the offset is read first.
 	committed, _ := k.env.Offsets.Query(group, topic, queueID)
 	if first, ok := k.env.FirstInFlight(group, topic, queueID); ok {
@@ -126,7 +126,7 @@ func (k *Keeper) oldestUnread() unreadMessages {
 		for _, q := range k.env.Store.TopicQueues(topic) {
 			for _, group := range groups {
 				m := unreadMessage{topic: topic, queueID: q.QueueID}
-				m.at, m.err = FirstRecord(k.env.Store, q, k.unconsumed(group, topic, q.QueueID))
+				m.at, m.err = FirstRecord(k.env.Store, q, k.Unconsumed(group, topic, q.QueueID))
 				// The group still needs missing messages. Deleting any log file would end them; see retentionHasPassed.
 				if m.err == nil && k.groupNeeds(leftOut, group, topic, q.QueueID) {
 					m.at = leftOut.To

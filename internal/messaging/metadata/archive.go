@@ -73,12 +73,34 @@ func (t *Topics) ReplaceArchiveID(name, old, value string) bool {
 
 // Recreate creates a deleted topic exactly as it was, with the generations of its archive.
 func (t *Topics) Recreate(config remoting.TopicConfig) error {
-	name := config.TopicName
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if _, exists := t.table.get(name); exists {
-		return invalid("topic ", name, " exists")
+	if _, exists := t.table.get(config.TopicName); exists {
+		return invalid("topic ", config.TopicName, " exists")
 	}
+	return t.recreateLocked(config)
+}
+
+// Reinstate gives a topic exactly the configuration that next returns for the present one. That is nil
+// if the topic does not exist. next must not call t.
+func (t *Topics) Reinstate(name string, next func(now *remoting.TopicConfig) remoting.TopicConfig) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	old, exists := t.table.get(name)
+	if !exists {
+		return t.recreateLocked(next(nil))
+	}
+	t.putLocked(&topicEntry{config: next(&old.config), unknown: old.unknown, sizedAt: nowMillis()})
+	return nil
+}
+
+// Plain returns the configuration of a topic of which only the name is known. It has one queue.
+func Plain(name string) remoting.TopicConfig {
+	return newTopic(name, 1, remoting.PermRead|remoting.PermWrite)
+}
+
+func (t *Topics) recreateLocked(config remoting.TopicConfig) error {
+	name := config.TopicName
 	if t.table.len() >= MaxTopics {
 		return fmt.Errorf("topic %s: %w", name, ErrFull)
 	}

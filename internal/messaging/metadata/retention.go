@@ -48,6 +48,29 @@ func hasReserveTime(c *remoting.TopicConfig) bool {
 	return err == nil && hours > 0
 }
 
+// A Retention is a topic's reserve.time as it is stored.
+type Retention struct {
+	Value  string `json:"value,omitempty"`
+	WasSet bool   `json:"set,omitempty"`
+}
+
+// RetentionOf returns what In puts back.
+func RetentionOf(c *remoting.TopicConfig) Retention {
+	return Retention{c.Attributes[AttrReserveTime], ReserveTimeWasSet(c)}
+}
+
+// In returns a copy of c that has this retention.
+func (r Retention) In(c remoting.TopicConfig) remoting.TopicConfig {
+	attributes := make(map[string]string)
+	maps.Copy(attributes, c.Attributes)
+	if delete(attributes, AttrReserveTime); r.Value != "" {
+		attributes[AttrReserveTime] = r.Value
+	}
+	c.Attributes = attributes
+	markReserveTime(&c, r.WasSet)
+	return c
+}
+
 // ReplaceReserveTime sets a topic's reserve.time if that still is old, and reports whether it was.
 func (t *Topics) ReplaceReserveTime(name, old string, hours int64) bool {
 	t.mu.Lock()

@@ -2,34 +2,11 @@ package ops
 
 import (
 	"context"
-	"errors"
 	"net/netip"
 
-	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
 )
-
-// RestoreTopic brings back what the archive still has of a topic's ended messages, or of a deleted
-// topic; see archived.Store.Undo.
-func (b *Broker) RestoreTopic(ctx context.Context, topic, id string, dryRun bool) (archivewire.Restored, error) {
-	if !b.IsMaster() {
-		return archivewire.Restored{}, errChangeAtMaster
-	}
-	release, err := b.claims.claim(ctx, topic)
-	if err != nil {
-		return archivewire.Restored{}, err
-	}
-	defer release()
-	restored, err := b.queues.Undo(ctx, topic, id, dryRun)
-	switch {
-	case errors.Is(err, archived.ErrNothingToUndo):
-		err = errorf(ErrNoTopic, "%v", err)
-	case errors.Is(err, archived.ErrNewerTopic):
-		err = errorf(ErrInvalid, "%v", err)
-	}
-	return restored, err
-}
 
 // GiveUpArchive returns what the archive of a topic lacks, or this master's log for a topic without
 // one. Unless dryRun is set, readers skip that from now on.

@@ -72,13 +72,14 @@ func (b *Broker) deleteTopics(topics []string, erase bool) error {
 	if err != nil {
 		return err
 	}
+	noteDeletion := b.undo.BeginDeletion(topics, erase)
 	for i, topic := range topics {
 		if err = b.deleteConfig(topic); err != nil {
 			topics = topics[:i]
 			break
 		}
 	}
-	return errors.Join(err, b.deleteContents(topics), b.env.Offsets.Save(), b.env.Topics.Commit())
+	return errors.Join(err, b.deleteContents(topics), noteDeletion(), b.env.Offsets.Save(), b.env.Topics.Commit())
 }
 
 func isBlank(name string) bool { return strings.TrimSpace(name) == "" }

@@ -57,6 +57,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/subscriptions"
 	"github.com/gantrymq/gantry/internal/messaging/throttle"
 	"github.com/gantrymq/gantry/internal/messaging/transaction"
+	"github.com/gantrymq/gantry/internal/messaging/undo"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/message"
@@ -196,6 +197,7 @@ type Broker struct {
 	retries      *retries.Mover
 	lites        *lite.Topics
 	keeper       *lifetime.Keeper
+	undo         *undo.Keeper
 	unread       unreadState
 	forks        *forks.Guard
 	deleted      deletedTopics
@@ -236,6 +238,7 @@ func New(env Env) *Broker {
 	b.forks = newForkGuard(b)
 	b.keeper = newKeeper(b)
 	b.queues = newArchive(b)
+	b.undo = newUndo(b)
 	b.transactions = newTransactions(b)
 	b.reads = newReadHistory(b)
 	b.beginnings.b, b.beginnings.pending = b, make(map[groupTopic]map[int32]*round)

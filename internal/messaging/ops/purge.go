@@ -34,7 +34,16 @@ func (b *Broker) Purge(ctx context.Context, p archived.Purge) (messages int64, e
 	waiting, cancel := context.WithTimeout(ctx, positionWait)
 	defer cancel()
 	_ = b.env.Store.WaitDispatched(waiting) // what takes longer waits for a slave, and is not acknowledged
+	notePurge := func() error { return nil }
 	if !dryRun {
+		release, err := b.claims.claim(ctx, topic) // a running restore would bring the messages back
+		if err != nil {
+			return 0, err
+		}
+		defer release()
+		if b.IsMaster() {
+			notePurge = b.undo.BeginPurge(p)
+		}
 		b.unread.purging.Store(topic, true)
 		defer b.unread.purging.Delete(topic)
 	}
@@ -63,7 +72,10 @@ func (b *Broker) Purge(ctx context.Context, p archived.Purge) (messages int64, e
 		if messages += inLog; messages > 0 {
 			b.env.Log.Info("topic purged", "topic", topic, "messages", messages)
 		}
-		return err
+		if err != nil {
+			return err
+		}
+		return notePurge()
 	})
 	return messages, err
 }

@@ -54,8 +54,13 @@ func (b *Broker) updateTopics(topics ...remoting.TopicConfig) error {
 		if refused = b.checkArchivable(&t); refused != nil {
 			break
 		}
-		if _, refused = b.env.Topics.Update(t); refused != nil {
+		before, existed := b.env.Topics.Get(t.TopicName)
+		var after *remoting.TopicConfig
+		if after, refused = b.env.Topics.Update(t); refused != nil {
 			break
+		}
+		if existed {
+			b.undo.NoteUpdate(before, after)
 		}
 	}
 	defer b.queues.TopicsChanged()

@@ -55,7 +55,10 @@ func (b *Broker) former(topic string) removals.Former {
 
 // continuedFrom returns the offset from which a queue continues that of a deleted topic, or 0.
 func (b *Broker) continuedFrom(topic string, queueID int32) message.QueueOffset {
-	return b.former(topic).Ends[queueID]
+	if f := b.former(topic); !f.Restored {
+		return f.Ends[queueID]
+	}
+	return 0
 }
 
 // beginDeletion makes the messages wait that would create one of the topics, until end is called.
@@ -198,7 +201,7 @@ func (b *Broker) beginTopics(bySend bool, topics ...metadata.NewTopic) {
 	continued := make(map[string]bool)
 	for _, t := range topics {
 		f := b.former(t.Name)
-		if _, exists := b.env.Topics.Get(t.Name); exists || len(f.Ends) == 0 || !b.IsMaster() {
+		if _, exists := b.env.Topics.Get(t.Name); exists || len(f.Ends) == 0 || f.Restored || !b.IsMaster() {
 			continue
 		}
 		switch {
@@ -259,7 +262,7 @@ func (b *Broker) lacksFormerEnds(topic string) bool {
 	f := b.former(topic)
 	for id := range f.Ends {
 		_, end, _ := b.env.Store.QueueRange(topic, id)
-		if !f.Continued || end == 0 || !b.env.Store.HasPurged(topic) {
+		if !f.Continued || end == 0 || !f.Restored && !b.env.Store.HasPurged(topic) {
 			return true
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/messaging/undo"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -386,11 +387,11 @@ func TestArchiveOfAContinuedTopicHasOnlyItsOwnMessages(t *testing.T) {
 		r.crash(memfs.LoseUnsynced)
 		r.wantDrained(0, numbers(5, 12))
 		r.wantLost(0)
-		r.want(errOf(r.RestoreTopic(r.t.Context(), "T", first, false)), ErrInvalid)
+		r.want(errOf(r.RestoreTopic(r.t.Context(), undo.Request{Topic: "T", ID: first})), ErrInvalid)
 
 		for id, want := range []struct{ from, to int }{{5, 12}, {0, 5}} {
 			r.deleteT()
-			must(r.RestoreTopic(r.t.Context(), "T", []string{"", first}[id], false))
+			must(r.RestoreTopic(r.t.Context(), undo.Request{Topic: "T", ID: []string{"", first}[id]}))
 			r.pass(time.Minute)
 			r.wantDrained(0, numbers(want.from, want.to))
 		}

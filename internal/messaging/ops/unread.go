@@ -56,6 +56,9 @@ func (b *Broker) reportUnread(ranges []store.Expiry) {
 	if ranges[0].Purged {
 		cause = "purgeTopic or the topic's reserve.time"
 	}
+	if ranges[0].Purged && len(lost) > 0 {
+		b.undo.NoteEnded(ranges)
+	}
 	if isMaster {
 		text = "messages have ended that a group has not read"
 		b.unread.add(counts, b.env.Now())

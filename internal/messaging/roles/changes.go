@@ -40,6 +40,8 @@ type ChangesRequest struct {
 	Versions *uint64 `json:"versions,omitempty"`
 	// Archive asks for the archive's ledger, unless that has this digest.
 	Archive string `json:"archive,omitempty"`
+	// Undo asks for the records of undo.Keeper, unless those have this digest.
+	Undo string `json:"undo,omitempty"`
 	// Slave names the slave that asks, and LogStart is where its log begins.
 	Slave    string                 `json:"slave,omitempty"`
 	LogStart message.PhysicalOffset `json:"logStart,omitempty"`
@@ -88,7 +90,7 @@ type Changes struct {
 	KeepFrom *message.PhysicalOffset `json:"keepFrom,omitempty"`
 	// RetriesFrom is the master's lifetime.Keeper.RetriesForSlaves.
 	RetriesFrom *message.PhysicalOffset `json:"retriesFrom,omitempty"`
-	// LogStart is where the master's log begins. It comes in the response to CopyTimers.
+	// LogStart is where the master's log begins. It comes in the response to CopyTimers, and to Undo once a topic was restored.
 	LogStart message.PhysicalOffset `json:"logStart,omitempty"`
 	// WaitingFrom is the master's lifetime.Keeper.WaitingFrom.
 	WaitingFrom *message.PhysicalOffset `json:"waitingFrom,omitempty"`
@@ -98,6 +100,9 @@ type Changes struct {
 	// ArchiveDigest is that of the archive's ledger. Archive is the ledger, if it differs from the one in the request.
 	ArchiveDigest string          `json:"archiveDigest,omitempty"`
 	Archive       json.RawMessage `json:"archive,omitempty"`
+	// UndoDigest and Undo are the same for the records of undo.Keeper.
+	UndoDigest string          `json:"undoDigest,omitempty"`
+	Undo       json.RawMessage `json:"undo,omitempty"`
 	// Handover comes with Removals from a master that has paused.
 	Handover *membership.Handover `json:"handover,omitempty"`
 

@@ -21,7 +21,7 @@ import (
 // This file has what RocketMQ and earlier releases of Gantry need. Some know no request of ours,
 // and get a mirror and a survey. Others ignore the fields of a ChangesRequest that came after them.
 // They respond to RemovalsFrom with all removals, and their Changes may lack FormerChanges, Purges,
-// RetriesFrom, WaitingFrom, LeftOut and ArchiveDigest.
+// RetriesFrom, WaitingFrom, LeftOut, ArchiveDigest and UndoDigest.
 
 // askIfKnown is askChanges, but a broker that does not know the request has given no field.
 func askIfKnown(ctx context.Context, from replica.Peer, req ChangesRequest) (Changes, error) {
@@ -38,6 +38,14 @@ func (m *exactMirror) copyLedger(c Changes) error {
 		return nil
 	}
 	return m.Ops.Archive().TakeLedger(c.Archive)
+}
+
+// copyUndo keeps the local records if the source is of a release that has none.
+func (m *exactMirror) copyUndo(c Changes) error {
+	if c.UndoDigest == "" {
+		return nil
+	}
+	return m.Ops.Undo().Take(c.Undo)
 }
 
 // saveFormers keeps the local table if the source is of a release that has none.

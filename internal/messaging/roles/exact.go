@@ -3,6 +3,7 @@ package roles
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -32,6 +33,9 @@ type exactMirror struct {
 	purges   map[string]message.PhysicalOffset
 	formers  storeremovals.Formers
 	progress bool // offsets were applied since CopyChanges
+
+	knowsRestores bool                   // the source has sent its records of undo.Keeper
+	logStart      message.PhysicalOffset // of the source, if it has restored a topic
 
 	leftOutAt time.Time // when the source was last asked about the part that this log lacks
 	describes bool      // it has responded to that
@@ -110,13 +114,14 @@ func (m *exactMirror) replaceTopics(ctx context.Context) error {
 		return err
 	}
 	req := ChangesRequest{OfMaster: m.ofMaster, Removals: true}
-	_, req.Archive = m.Ops.Archive().Ledger() // it says how to restore the deleted topics
+	_, req.Archive = m.Ops.Archive().Ledger() // these two say how to restore the deleted topics
+	_, req.Undo = m.Ops.Undo().Records()
 	c, err := askWithRemovals(ctx, m.source, req, m.removals)
 	if err != nil {
 		return err
 	}
 	m.removals = c.Removals
-	if err := errors.Join(m.copyLedger(c), m.Ops.AddRemovals(ctx, m.removals)); err != nil {
+	if err := errors.Join(m.copyLedger(c), m.copyUndo(c), m.Ops.AddRemovals(ctx, m.removals)); err != nil {
 		return err
 	}
 	if err := m.dropExpiredTopics(ctx, topics); err != nil {
@@ -193,6 +198,26 @@ func (m *exactMirror) RestoreTopics(ctx context.Context, first message.PhysicalO
 	return m.undoPurges(ctx, first)
 }
 
+// repeatRestores moves back the removals and purges that the source has moved back.
+//
+// The records before the source's log stay removed, because they may be of an earlier topic of that
+// name. A purge moves all the way, or it would hide archived messages.
+func (m *exactMirror) repeatRestores(ctx context.Context) error {
+	if !m.knowsRestores || m.purges == nil {
+		return nil
+	}
+	for _, topic := range base.SortedKeys(m.Ops.Undo().Restored()) {
+		err := m.Store.Replication().RepeatRestore(ctx, topic, max(m.removals[topic], m.logStart), m.purges[topic])
+		if errors.Is(err, store.ErrOffsetsTaken) || errors.Is(err, store.ErrBatchQueues) {
+			err = m.RestoreTopics(ctx, m.logStart) // this builds the queues anew, while appends wait
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // FetchProgress takes the offsets as they are. A larger local one may be from before a
 // reset or a deletion. What consumers committed here while the master was away has been
 // fetched by the master, or is delivered again.
@@ -258,13 +283,25 @@ func (r *Roles) TakeTables(ctx context.Context, slave replica.Peer, first messag
 // CompleteTables implements replica.Broker.
 func (r *Roles) CompleteTables(ctx context.Context, slave replica.Peer, removals bool) error {
 	req := ChangesRequest{Removals: removals, Formers: new(uint64), Challenge: r.Access.Challenge()}
+	if removals && r.Ops.Undo().IsEmpty() {
+		_, req.Undo = r.Ops.Undo().Records()
+	}
 	c, err := askWithRemovals(ctx, slave, req, nil)
 	if err != nil {
 		return err
 	}
+	// The slave may lack a restore, and its removal or purge would end the messages again.
+	restored := r.Ops.Undo().Restored()
+	wasRestored := func(topic string, at message.PhysicalOffset) bool { return at <= restored[topic] }
+	maps.DeleteFunc(c.Removals, wasRestored)
+	if c.Undo != nil {
+		if err := r.Ops.Undo().Take(c.Undo); err != nil {
+			return err
+		}
+	}
 	if removals {
 		purges, err := askPurges(ctx, slave, false)
-		if err == nil {
+		if maps.DeleteFunc(purges, wasRestored); err == nil {
 			err = r.Store.Replication().AddPurges(ctx, purges)
 		}
 		if err != nil {

@@ -1,11 +1,14 @@
 package roles
 
 import (
+	"math"
 	"slices"
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
+	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/undo"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -112,5 +115,36 @@ func TestDeletionThatTheNewMasterLacksIsUndone(t *testing.T) {
 		former.check(mirror.RestoreTopics(former.t.Context(), 0))
 		former.copyAll(mirror)
 		former.wantTopic("T", true, 2)
+	})
+}
+
+func TestConnectedSlaveRepeatsARestoreAndCanMakeOne(t *testing.T) {
+	withGroup(t, func(master, slave *member) {
+		ctx, mirror := master.t.Context(), slave.ExactMirror(master.peer())
+		copyAll := func() {
+			slave.copyLog(master)
+			slave.copyAll(mirror)
+		}
+		master.check(master.put("T", 3))
+		master.check(master.Ops.DeleteTopic(ctx, "T"))
+		copyAll()
+		slave.wantTopic("T", false, 0)
+		master.check(master.put("T", 1))
+		must(master.Ops.RestoreTopic(ctx, undo.Request{Topic: "T"}))
+		copyAll()
+		slave.wantTopic("T", true, 4)
+
+		must(master.Ops.Purge(ctx, archived.Purge{Topic: "T", Before: math.MaxInt64, Erase: true}))
+		master.check(master.put("T", 2))
+		master.check(master.Ops.DeleteTopic(ctx, "T"))
+		copyAll()
+		slave.promote()
+		must(slave.Ops.RestoreTopic(ctx, undo.Request{Topic: "T"}))
+		slave.wantTopic("T", true, 2)
+
+		// The former master lacks the restore, and must not end the messages again.
+		slave.Demote()
+		slave.check(slave.CompleteTables(ctx, master.peer(), true))
+		slave.wantTopic("T", true, 2)
 	})
 }

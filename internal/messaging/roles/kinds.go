@@ -155,9 +155,16 @@ var kinds = []kind{{
 		if !x.req.Removals {
 			return
 		}
-		x.c.Removals = x.Store.Replication().Removals()
+		all := x.Store.Replication().Removals()
+		x.c.Removals = all
 		if x.req.RemovalsFrom != nil {
 			x.c.Removals, x.c.NextRemoval = pageOfRemovals(x.c.Removals, *x.req.RemovalsFrom)
+		}
+		for topic := range x.Ops.Undo().Restored() { // the caller asks only for later removals than it has
+			if x.c.Removals == nil {
+				x.c.Removals = make(removals)
+			}
+			x.c.Removals[topic] = all[topic]
 		}
 		if formers, changes := x.Store.Replication().FormerEnds(); x.req.Formers != nil {
 			if x.c.FormerChanges = 1 + changes; x.c.FormerChanges != *x.req.Formers {
@@ -187,6 +194,26 @@ var kinds = []kind{{
 		return err
 	},
 	save: func(ctx context.Context, m *exactMirror) error { return m.Store.Replication().AddPurges(ctx, m.purges) },
+}, {
+	// What a restore needs, and which removals and purges one has moved back.
+	files: []*statefile.Row{statefile.Undo}, withVersion: true,
+	ask: func(x *taking) { _, x.req.Undo = x.Ops.Undo().Records() },
+	give: func(_ context.Context, x *giving) {
+		if x.req.Undo == "" {
+			return
+		}
+		if x.c.Undo, x.c.UndoDigest = x.Ops.Undo().Records(); x.c.UndoDigest == x.req.Undo {
+			x.c.Undo = nil
+		}
+		if len(x.Ops.Undo().Restored()) > 0 {
+			x.c.LogStart, _ = x.Store.Range()
+		}
+	},
+	take: func(_ context.Context, x *taking) error {
+		x.knowsRestores, x.logStart = x.c.UndoDigest != "", x.c.LogStart
+		return x.copyUndo(x.c)
+	},
+	save: func(ctx context.Context, m *exactMirror) error { return m.repeatRestores(ctx) },
 }, {
 	files: []*statefile.Row{statefile.Users, statefile.Policies, statefile.UsersOrigin}, withVersion: true,
 	ask: func(x *taking) { x.req.Challenge = x.Access.Challenge() },

@@ -20,10 +20,22 @@ func PartOf(queueID int32, from, to int64, why string) Part {
 type Restored struct {
 	// DeletedTimestamp is the time of the deletion that is undone, or 0 if the topic exists.
 	DeletedTimestamp int64 `json:"deletedTimestamp,omitempty"`
-	// Back can be read again. Gaps had not been archived. Expired stay ended, because they are too old.
+	// Back can be read again. Gaps are among those, and were lost. Expired are older, and stay ended.
 	Back    []Part `json:"back"`
 	Gaps    []Part `json:"gaps"`
 	Expired []Part `json:"expired"`
+	// Changes says what else comes back, and Notes what else does not.
+	Changes []string  `json:"changes,omitempty"`
+	Notes   []string  `json:"notes,omitempty"`
+	Skipped []Skipped `json:"skipped,omitempty"`
+}
+
+// Skipped is a group that has gone past messages which come back, and that it had not consumed.
+type Skipped struct {
+	Group    string `json:"group"`
+	Messages int64  `json:"messages"`
+	// FromTimestamp is the store time of the first of them, or 0 if that is not known.
+	FromTimestamp int64 `json:"fromTimestamp,omitempty"`
 }
 
 // Lacking is the response to 60302 GANTRY_GIVE_UP_ARCHIVE. A part without offsets stands for a

@@ -1,0 +1,271 @@
+package undo
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/archived"
+	"github.com/gantrymq/gantry/internal/messaging/lifetime"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
+)
+
+// Env holds what a Keeper gets from the broker. Every field must be set.
+type Env struct {
+	Store   *store.Store
+	Archive *archived.Store
+	Topics  *metadata.Topics
+	Groups  *metadata.Groups
+	Offsets *metadata.Offsets
+	Now     func() int64 // ms since 1970
+	Log     *slog.Logger
+
+	IsStatic func(topic string) bool
+	// Unconsumed returns the first offset of a queue that a group has not got, or has not acknowledged.
+	Unconsumed func(group, topic string, queueID int32) message.QueueOffset
+	// RaiseOffset gives a group an offset, unless it has that or a higher one.
+	RaiseOffset func(group, topic string, queueID int32, offset int64) error
+	// Change makes a change as the master, and lets the slaves copy it. Administer also waits for them
+	// and for the name servers.
+	Change     func(change func() error) error
+	Administer func(ctx context.Context, change func() error) error
+}
+
+// A Keeper keeps the records, and restores topics. The calls that purge, delete or restore one topic
+// must not overlap.
+type Keeper struct {
+	env    Env
+	shared base.Atomic[*encoded]
+
+	saving    sync.Mutex // held across a write of the file; taken before mu
+	file      *statefile.File
+	isUnsaved bool
+
+	mu      sync.Mutex // held across no call that waits
+	records map[string]record
+}
+
+// New reads the records. Without them, all that has ended counts as unrecorded.
+func New(env Env) *Keeper {
+	k := &Keeper{env: env, file: statefile.Undo.In(env.Store.Options().FS, env.Store.Dir()), records: make(map[string]record)}
+	_ = statefile.Load(k.file, env.Log, func(c content) { maps.Copy(k.records, c.Topics) }) // it logs damage
+	k.share(encode(k.records))
+	return k
+}
+
+// saveOrWarn is save for a change that must succeed also on a full disk.
+func (k *Keeper) saveOrWarn() {
+	if err := k.save(); err != nil {
+		k.env.Log.Warn("after a restart, gantry topic restore may lack the settings and offsets of this change", "err", err)
+	}
+}
+
+func (k *Keeper) policyOf(c *remoting.TopicConfig) lifetime.Policy {
+	return lifetime.PolicyOf(c, k.env.Store.Tuning().Reserved)
+}
+
+// NoteUpdate is called after an administrator has changed a topic.
+func (k *Keeper) NoteUpdate(before, after *remoting.TopicConfig) {
+	if k.policyOf(after).Hours >= k.policyOf(before).Hours {
+		return
+	}
+	k.change(after.TopicName, k.recordOf(after.TopicName), func(r *record) {
+		next := shortening{k.env.Now(), metadata.RetentionOf(before), metadata.RetentionOf(after)}
+		if last := r.Shortening; last != nil && k.isRecent(last.Time) && last.To == next.From {
+			next.From = last.From
+		}
+		r.Shortening = &next
+	})
+	k.saveOrWarn()
+}
+
+// BeginPurge is called before a topic's archive is purged. The func that it returns is called after the log is.
+func (k *Keeper) BeginPurge(p archived.Purge) (end func() error) {
+	first := k.recordOf(p.Topic)
+	_, was := k.env.Store.Replication().Ended(p.Topic)
+	k.change(p.Topic, first, func(*record) {})
+	return func() error {
+		if !p.Erase {
+			k.saveOrWarn()
+			return nil
+		}
+		removed, purged := k.env.Store.Replication().Ended(p.Topic)
+		k.change(p.Topic, first, func(r *record) {
+			if p.Before == math.MaxInt64 {
+				r.ErasedTo = max(r.ErasedTo, removed, purged)
+				return
+			}
+			// An earlier purge may have gone further, so the position alone does not tell.
+			if r.ErasedBefore = max(r.ErasedBefore, min(p.Before, k.env.Now()+1)); purged > was {
+				r.ErasedTo = max(r.ErasedTo, purged)
+			}
+		})
+		return k.save()
+	}
+}
+
+// NoteEnded is told of messages that a purge or a retention has ended on the master.
+func (k *Keeper) NoteEnded(ranges []store.Expiry) {
+	unread, groups := make(map[string]groupOffsets), make(map[string][]string)
+	for _, e := range ranges {
+		if message.IsLight(e.Topic) {
+			continue
+		}
+		if unread[e.Topic] == nil {
+			unread[e.Topic], groups[e.Topic] = make(groupOffsets), k.env.Offsets.Groups(e.Topic)
+		}
+		for _, group := range groups[e.Topic] {
+			if from := max(k.env.Unconsumed(group, e.Topic, e.QueueID), e.From); from < e.To {
+				if unread[e.Topic][group] == nil {
+					unread[e.Topic][group] = make(map[int32]int64)
+				}
+				unread[e.Topic][group][e.QueueID] = int64(from)
+			}
+		}
+	}
+	isChanged := false
+	for topic, offsets := range unread {
+		r := k.recordOf(topic)
+		if !k.isRecent(r.Time) {
+			r.Unread = nil
+		}
+		if all := r.Unread.with(offsets, lower); !maps.EqualFunc(all, r.Unread, maps.Equal) {
+			k.change(topic, r, func(r *record) { r.Unread = all })
+			isChanged = true
+		}
+	}
+	if isChanged {
+		k.saveOrWarn()
+	}
+}
+
+func lower(a, b int64) int64 { return min(a, b) }
+
+// BeginDeletion is called before topics are deleted. The func that it returns is called when their
+// queues are removed, and before the table of topics is saved.
+func (k *Keeper) BeginDeletion(topics []string, erase bool) (end func() error) {
+	before, deleted := make(map[string]record), make(map[string]*deletion)
+	for _, topic := range topics {
+		if message.IsLight(topic) {
+			continue
+		}
+		before[topic], deleted[topic] = k.recordOf(topic), k.describe(topic)
+		if d := deleted[topic]; d != nil {
+			for _, group := range base.SortedKeys(d.Offsets) {
+				for _, retries := range popwire.RetryTopics(group, topic) {
+					if d := k.describe(retries); d != nil && (erase || k.hasUnconsumed(group, retries)) {
+						before[retries], deleted[retries] = k.recordOf(retries), d
+						deleted[topic].Retries = append(deleted[topic].Retries, retries)
+					}
+				}
+			}
+		} else if earlier := before[topic].Deletion; earlier != nil && erase {
+			for _, retries := range earlier.Retries {
+				before[retries] = k.recordOf(retries)
+			}
+		}
+	}
+	return func() error {
+		for topic, r := range before {
+			k.noteDeleted(topic, r, deleted[topic], erase)
+		}
+		if erase {
+			return k.save()
+		}
+		k.saveOrWarn()
+		return nil
+	}
+}
+
+// describe returns a topic as it is about to be deleted, or nil if it does not exist.
+func (k *Keeper) describe(topic string) *deletion {
+	config, exists := k.env.Topics.Get(topic)
+	if !exists {
+		return nil
+	}
+	d := &deletion{Time: k.env.Now(), Config: *config, Offsets: make(groupOffsets), IsStatic: k.env.IsStatic(topic)}
+	for _, group := range k.env.Offsets.Groups(topic) {
+		queues := make(map[int32]int64)
+		for id := range k.env.Offsets.Queues(group, topic) {
+			queues[id] = int64(k.env.Unconsumed(group, topic, id)) // the deletion forgets what is in flight
+		}
+		d.Offsets[group] = queues
+	}
+	formers, _ := k.env.Store.Replication().FormerEnds()
+	d.Ends = formers[topic].Ends // those that this topic has continued; noteDeleted replaces them
+	return d
+}
+
+func (k *Keeper) hasUnconsumed(group, topic string) bool {
+	return slices.ContainsFunc(k.env.Store.TopicQueues(topic), func(q store.QueueInfo) bool {
+		return k.env.Unconsumed(group, topic, q.QueueID) < q.MaxOffset
+	})
+}
+
+// noteDeleted changes the record of a topic that was before until its deletion. d is nil if the topic did not exist.
+func (k *Keeper) noteDeleted(topic string, before record, d *deletion, erase bool) {
+	removed, purged := k.env.Store.Replication().Ended(topic)
+	if _, exists := k.env.Topics.Get(topic); exists && removed <= max(before.Removal, before.UnrecordedRemoval) {
+		return // it was not deleted
+	}
+	if d == nil && !erase && removed == 0 {
+		return
+	}
+	formers, _ := k.env.Store.Replication().FormerEnds()
+	k.change(topic, before, func(r *record) {
+		r.Removal, r.UnrecordedRemoval, r.IsUnfinished = max(r.Removal, removed), before.UnrecordedRemoval, false
+		switch earlier := before.Deletion; {
+		case erase:
+			r.ErasedTo, r.Deletion, r.Shortening, r.Unread = max(r.ErasedTo, removed, purged), nil, nil, nil
+		case d != nil:
+			r.Deletion = k.joined(earlier, *d, formers[topic].Ends)
+			r.Unread = r.Unread.with(unreadAt(d.Offsets, r.Deletion.Ends), lower)
+		case earlier != nil && len(formers[topic].Ends) > 0: // a timer may have gone to the queues since
+			again := *earlier
+			again.Ends = formers[topic].Ends
+			r.Deletion = &again
+		default:
+			r.Deletion = earlier
+		}
+	})
+}
+
+// joined returns d with the ends of its queues. If it has continued an earlier deleted topic, or has
+// had no message, a restore brings back both as one.
+func (k *Keeper) joined(earlier *deletion, d deletion, ends map[int32]message.QueueOffset) *deletion {
+	hasContinued := len(d.Ends) > 0
+	d.Ends = ends
+	if earlier == nil || !hasContinued && len(ends) > 0 || whyAnotherKind(&earlier.Config, &d.Config) != "" {
+		return &d
+	}
+	if len(ends) == 0 {
+		d.Ends = earlier.Ends
+	}
+	d.Config = k.merged(&earlier.Config, &d.Config)
+	d.Offsets = earlier.Offsets.with(d.Offsets, func(a, b int64) int64 { return max(a, b) })
+	d.Retries = slices.Compact(slices.Sorted(slices.Values(slices.Concat(earlier.Retries, d.Retries))))
+	d.IsStatic = d.IsStatic || earlier.IsStatic
+	return &d
+}
+
+// unreadAt returns those of the offsets that are before the ends of their queues.
+func unreadAt(offsets groupOffsets, ends map[int32]message.QueueOffset) groupOffsets {
+	unread := make(groupOffsets)
+	for group, queues := range offsets {
+		queues = maps.Clone(queues)
+		maps.DeleteFunc(queues, func(id int32, offset int64) bool { return offset >= int64(ends[id]) })
+		if len(queues) > 0 {
+			unread[group] = queues
+		}
+	}
+	return unread
+}
