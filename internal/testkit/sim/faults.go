@@ -161,6 +161,7 @@ var faults = []fault{
 	{name: "due-on-full-disk", class: episode, weight: 2, targets: theMaster, cause: (*nemesis).fillDiskUntilDue, virtual: true, needs: withoutAsync},
 	{name: "groups-sought", class: episode, weight: 4, targets: theMaster, cause: (*nemesis).seekGroups, virtual: true, needs: withoutAsync},
 	{name: "slip-undone", class: episode, weight: 3, targets: theMaster, cause: (*nemesis).undoSlip, virtual: true, needs: forUndo},
+	{name: "topic-restored", class: episode, weight: 4, targets: theMaster, cause: (*nemesis).restoreUnderProducer, virtual: true, needs: forRestore},
 	{name: "archive-late", class: episode, weight: 1, cause: lateDirectory(archiveOfBroker), virtual: true, needs: with(Archive)},
 	{name: "queue-directory-late", class: episode, weight: 2, cause: lateDirectory(directoriesOfQueues), virtual: true, needs: with(Archive)},
 	{name: "old-generation-late", class: episode, weight: 3, cause: lateDirectory(oldGenerations), virtual: true, needs: with(Archive)},

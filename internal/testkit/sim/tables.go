@@ -26,6 +26,7 @@ type tables struct {
 	removals  map[string]position // of deleted topics, unless their messages may have expired
 	purges    map[string]position // likewise
 	lostPurge error               // a purge that was done is not among purges
+	undo      map[string]undoRecord
 	groups    map[string]remoting.GroupConfig
 	forbidden map[string]map[string]int32 // by group and topic
 	mappings  map[string]statictopic.Mapping
@@ -41,9 +42,10 @@ type tables struct {
 
 // comparisons has an entry for each row of "State outside the log" in docs/internals/replication.md.
 var comparisons = map[string]func(slave, master *tables) error{
-	"Topics":         func(s, m *tables) error { return firstDifference(s.topics, m.topics) },
-	"Deleted topics": func(s, m *tables) error { return firstDifference(s.removals, m.removals) },
-	"Purged topics":  func(s, m *tables) error { return errors.Join(m.lostPurge, firstDifference(s.purges, m.purges)) },
+	"Topics":                          func(s, m *tables) error { return firstDifference(s.topics, m.topics) },
+	"Deleted topics":                  func(s, m *tables) error { return firstDifference(s.removals, m.removals) },
+	"Purged topics":                   func(s, m *tables) error { return errors.Join(m.lostPurge, firstDifference(s.purges, m.purges)) },
+	"What a restore of a topic needs": func(s, m *tables) error { return firstDifference(s.undo, m.undo) },
 	"Groups and forbidden topics": func(s, m *tables) error {
 		return errors.Join(firstDifference(s.groups, m.groups), firstDifference(s.forbidden, m.forbidden))
 	},
@@ -97,7 +99,7 @@ func (g *group) readTables(b *host) (*tables, error) {
 		g.operator.ask(b.Addr, remoting.ReqGetAllDelayOffset, nil, "", &delays),
 		g.operator.ask(b.Addr, remoting.ReqGetAllMessageRequestMode, nil, "", &modes),
 		g.readFilter(b, &filter),
-		g.operator.ask(b.Addr, remoting.ReqGetTableChanges, nil, `{"removals":true,"purgesFrom":{},"versions":0}`, &changes),
+		g.operator.ask(b.Addr, remoting.ReqGetTableChanges, nil, `{"removals":true,"purgesFrom":{},"versions":0,"undo":"none"}`, &changes),
 	); err != nil {
 		return nil, err
 	}
@@ -110,7 +112,9 @@ func (g *group) readTables(b *host) (*tables, error) {
 		maps.DeleteFunc(table, func(_ string, at position) bool { return at <= expired })
 	}
 	t.lostPurge = g.findLostPurge(t.purges, expired)
-	return t, errors.Join(decodeRaw(groups.ForbiddenTable, &t.forbidden), decodeRaw(topics.MappingDetails, &t.mappings), g.readUsers(b, t), g.readEnds(b, t))
+	var err error
+	t.undo, err = undoRecords(changes.Undo, expired)
+	return t, errors.Join(err, decodeRaw(groups.ForbiddenTable, &t.forbidden), decodeRaw(topics.MappingDetails, &t.mappings), g.readUsers(b, t), g.readEnds(b, t))
 }
 
 func (g *group) readFilter(b *host, filter *remoting.SubscriptionAnswer) error {
