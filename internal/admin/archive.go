@@ -8,12 +8,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// RestoreTopic brings back what one master's archive still has of a topic's ended messages, or of a
-// deleted topic. If that is nothing, the error is ErrNotFound.
-func (a *Admin) RestoreTopic(ctx context.Context, addr string, req remoting.ArchiveRequest) (archivewire.Restored, error) {
-	return ownreq.RestoreTopic.Call(ctx, a.Invoke, addr, req)
-}
-
 // GiveUpArchive returns what one master's archive lacks of a topic. Unless req.DryRun is set, it gives that up.
 func (a *Admin) GiveUpArchive(ctx context.Context, addr string, req remoting.ArchiveRequest) (archivewire.Lacking, error) {
 	lacking, err := ownreq.GiveUpArchive.Call(ctx, a.Invoke, addr, req)

@@ -164,6 +164,9 @@ func weighRetention(w *topicWeighing) {
 		return
 	}
 	hours, before := min(asked, lifetime.ForEver), lifetime.PolicyOf(&w.Config, reserved)
+	if w.Exists && before.Shorter && (asked == 0 || hours > before.Own) {
+		w.plan.note(phrase.Of(`what the shorter retention has ended comes back only with "gantry topic restore %s"`, ShellWord(w.After.TopicName)))
+	}
 	switch {
 	case asked == 0 && (before.Compacted || !w.Exists):
 		return
@@ -178,6 +181,9 @@ func weighRetention(w *topicWeighing) {
 	}
 	if hours < before.Hours {
 		w.plan.note(phrase.Of("%s ends the topic's messages when they are %s old, consumed or not", w.Broker.Name, HoursText(hours)))
+		if w.Exists {
+			w.plan.note(phrase.Of(`"gantry topic restore %s" takes this back within a day, for the messages that the log or the archive still has`, ShellWord(w.After.TopicName)))
+		}
 	}
 	if hours < maxHours {
 		old := w.a.storedBefore(w.ctx, held(w), time.Now().Add(-time.Duration(hours)*time.Hour))

@@ -66,6 +66,7 @@ var commandWords = meanings(map[string]string{
 	"broker":         "mqbroker",
 	"store backup":   "backup",
 	"store restore":  "restore",
+	"topic restore":  "undo undelete",
 	"store verify":   "verify fsck",
 	"store repair":   "repair",
 	"store import":   "import",
@@ -94,6 +95,7 @@ var phrases = map[string]string{
 var successors = map[string]string{
 	"topicList": "topic list", "topicStatus": "topic describe TOPIC", "topicRoute": "topic describe TOPIC", "updateTopic": "topic create|update TOPIC",
 	"updateTopicPerm": "topic update TOPIC --permission", "deleteTopic": "topic delete TOPIC", "purgeTopic": "topic purge TOPIC",
+	"restoreTopic":   "topic restore TOPIC",
 	"updateSubGroup": "group create|update GROUP", "deleteSubGroup": "group delete GROUP", "getConsumerConfig": "group describe GROUP",
 	"consumerProgress": "lag", "consumerConnection": "group describe GROUP", "resetOffsetByTime": "group seek GROUP", "skipAccumulatedMessage": "group seek GROUP --to latest",
 	"clusterList": "cluster status", "queryMsgById": "message get ID", "queryMsgByUniqueKey": "message get ID", "queryMsgByKey": "message search",

@@ -37,6 +37,7 @@ var stages = map[string]func(r *pageReader){
 		r.openShopWithSecondBroker()
 		r.before["gantry admin remapping"] = func() { time.Sleep(time.Minute) }
 	},
+	"operating/undo.md":    stageUndo,
 	"operating/tools.md":   stageTools,
 	"reference/console.md": func(r *pageReader) { r.openShop("--http 127.0.0.1:8080") },
 }
@@ -79,7 +80,11 @@ func stageMonitoring(r *pageReader) {
 
 func stageArchive(r *pageReader) {
 	r.openShop("--listen 0.0.0.0:10911 --advertise 10.0.0.1")
-	r.before["gantry admin restoreTopic"] = func() { r.do("gantry topic purge Orders") }
+}
+
+func stageUndo(r *pageReader) {
+	r.openShop()
+	r.do("gantry topic delete Orders")
 }
 
 func stageBackup(r *pageReader) {

@@ -28,12 +28,13 @@ func TestExportDoesNotClaimThatAnUndonePurgeHolds(t *testing.T) {
 		b := newBench(t)
 		s := b.serve()
 		s.must(exitOK, "topic", "create", "Kept", "--retention", "365d")
+		s.must(exitOK, "topic", "create", "Back", "--retention", "365d")
 		time.Sleep(3 * time.Second)
-		for _, topic := range []string{"Kept", "Plain"} {
+		for _, topic := range []string{"Kept", "Back", "Plain"} {
 			s.must(exitOK, "send", topic, "--body", "x")
 			s.must(exitOK, "topic", "purge", topic, "--force")
 		}
-		s.must(exitOK, "admin", "restoreTopic", "-t", "Kept")
+		s.must(exitOK, "admin", "restoreTopic", "-t", "Back")
 		s.stop()
 		got := b.run("store", "export", "/data")
 		if got.code != exitOK || !strings.Contains(got.stderr, `their topics ["Plain"], or purged`) || !strings.Contains(got.stderr, `["Kept"]; if restoreTopic has undone that`) {

@@ -175,7 +175,7 @@ var (
 	ArchiveLocation = ofBroker("archiveLocation", text, "", atStart,
 		"Gantry's own. The directory or [bucket](../operating/buckets.md) of the [archive](../operating/archive.md). Empty: `archive/` in the store directory.")
 	ArchiveUndoTime = ofBroker("archiveUndoTime", hours, 24*time.Hour, live,
-		"Gantry's own. How long archived messages that have ended can be [brought back](../operating/archive.md#undo-a-slip). Only the time counts in which a master runs. 0 deletes them at once.")
+		"Gantry's own. How long archived messages that have ended can be [brought back](../operating/undo.md). Only the time counts in which a master runs. 0 deletes them at once.")
 	Compaction = ofBroker("enableCompaction", boolean, true, live,
 		"`false`: [compaction topics](../operating/archive.md#compaction-topics) get no new messages into the archive, so those expire with the log.")
 	CompactionInterval = ofBroker("compactionScheduleInternal", millis(1), 15*time.Minute, live,

@@ -179,7 +179,7 @@ func TestSettingsOfAnArchivedTopic(t *testing.T) {
 		if got := r.topicConfig(r.pair.Addr, "Orders"); !metadata.NamesArchive(&got, id) {
 			t.Errorf("got %+v", got)
 		}
-		r.post("delete-topic", "name=Orders").want(200, "restoreTopic", "!cannot be undone")
+		r.post("delete-topic", "name=Orders").want(200, "gantry topic restore", "!cannot be undone")
 	})
 }
 

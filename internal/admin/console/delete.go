@@ -9,7 +9,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
-	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -76,22 +75,15 @@ func (v *visit) askDeleteTopic() {
 	v.fail(err)
 	groups, err := v.admin.TopicProgress(v.ctx(), name)
 	v.fail(err)
-	copies, err := topicKind.CopiesAt(v.ctx(), v.admin, brokers, name)
-	if !v.needAll(err) {
+	if _, err := topicKind.CopiesAt(v.ctx(), v.admin, brokers, name); !v.needAll(err) {
 		return
 	}
 	c := deletion(name, name, brokers, func(v *visit, cluster []admin.Broker) error { return v.admin.DeleteTopic(v.ctx(), cluster, name) })
 	c.Question, c.Back, c.cancel = phrase.Of("Delete the topic %s?", name), "topics", "topic?name="+url.QueryEscape(name)
 	v.ask("ask delete topic", "topics", c, data{
 		"Brokers": namesOf(brokers), "Messages": sizes[name].Messages, "Bytes": sizes[name].Bytes, "Groups": v.groupTable("", admin.Map(groups, admin.Progress.Summary)),
-		"Warnings": warningsOf(v.admin.WeighTopicDeletion(v.ctx(), brokers, name)), "Archived": slices.ContainsFunc(copies, mayBeArchived),
+		"Warnings": warningsOf(v.admin.WeighTopicDeletion(v.ctx(), brokers, name)),
 	})
-}
-
-// mayBeArchived reports whether a topic has an archive, or settings with which it may be getting one.
-func mayBeArchived(c admin.TopicCopy) bool {
-	p := lifetime.PolicyOf(&c.Config, lifetime.AnyBroker)
-	return c.Config.Attributes[metadata.AttrArchiveID] != "" || p.Asked > 0 || p.Compacted
 }
 
 func (v *visit) askDeleteGroup() {

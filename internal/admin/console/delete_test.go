@@ -9,7 +9,7 @@ func TestDeleteTopic(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).busy()
-		asked := r.get("topic?name=Orders").submit("delete-topic", "name=Orders").want(200, "cannot be undone", "deleting topic Orders would end 2 messages", "Messages 2", "billing 1 online Orders 2")
+		asked := r.get("topic?name=Orders").submit("delete-topic", "name=Orders").want(200, "gantry topic restore", "!cannot be undone", "deleting topic Orders would end 2 messages", "Messages 2", "billing 1 online Orders 2")
 		r.get("topic?name=Orders").want(200)
 		asked.confirmed(200, "Orders is deleted")
 		r.get("topic?name=Orders").want(404)

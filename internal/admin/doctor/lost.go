@@ -48,7 +48,7 @@ func expiredUnread(e *exam, s *server) {
 			Severity: Critical, Broker: s.Name, Topic: n.Topic, Group: n.Group,
 			Summary:  textf("Messages of %s have expired before group %s read them.", n.Topic, n.Group),
 			Evidence: []Text{e.describeLoss(s, n)},
-			Harm:     textf("No consumer gets these messages any more. Only a back-up may have them."),
+			Harm:     textf("No consumer gets these messages any more. If the topic's retention has ended them, gantry topic restore may bring them back. Otherwise only a back-up may have them."),
 			Remedy:   textf("Keep messages for longer, or give the group the attribute keep.unread=true; a full disk overrules both. Delete the group if nobody uses it."),
 			Commands: []string{e.line("group describe", n.Group), e.line("group update", n.Group, "--keep-unread", "--broker", s.Name)},
 			Actions:  []Action{{Kind: ChangeGroup, Group: n.Group, Brokers: []string{s.Name}, Attributes: map[string]string{"keep.unread": "true"}}},

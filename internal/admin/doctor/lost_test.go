@@ -170,10 +170,18 @@ func claimAsACopy(r *rig) func() {
 	return nil
 }
 
+// purgeIntoArchive purges T so that only its archive can give the messages back. A purge archives them
+// first, and a removal that the broker has not recorded is not restored from the log.
+func (r *rig) purgeIntoArchive() {
+	must(r.PurgeTopic(r.Context(), r.a.Addr(), remoting.PurgeTopicRequest{Topic: "T", Before: math.MaxInt64}))(r)
+	r.check(r.a.Store().Replication().RemoveKeepingEnds(r.Context(), []string{"T"}, nil))
+	r.check(r.a.Store().Replication().ContinueTopics(r.Context(), map[string]bool{"T": false}))
+}
+
 func eraseAsACopy(r *rig) func() {
 	id := must(r.fs.List(r.archiveFolder() + "T+1"))(r)[0].Name
 	r.send(3, "a", 0)
-	must(r.PurgeTopic(r.Context(), r.a.Addr(), remoting.PurgeTopicRequest{Topic: "T", Before: math.MaxInt64}))(r) // it archives them first
+	r.purgeIntoArchive()
 	generation := archive.Generation{Objects: objects.Dir(r.fs, "/archive"), Broker: "broker-a", Topic: "T", ID: id}
 	r.check(generation.Queue(0).SetMark(r.Context(), archive.Mark{First: 3, Claim: "0123456789abcdef"}))
 	if _, err := r.RestoreTopic(r.Context(), r.a.Addr(), remoting.ArchiveRequest{Topic: "T"}); err == nil {
@@ -185,7 +193,7 @@ func eraseAsACopy(r *rig) func() {
 func loseSegment(r *rig) func() {
 	r.archiveFolder()
 	r.send(3, "a", 0)
-	must(r.PurgeTopic(r.Context(), r.a.Addr(), remoting.PurgeTopicRequest{Topic: "T", Before: math.MaxInt64}))(r) // it archives them first
+	r.purgeIntoArchive()
 	place := objects.Dir(r.fs, "/archive")
 	for _, name := range objectstest.Walk(r, place, "") {
 		if strings.HasSuffix(name, ".seg") {

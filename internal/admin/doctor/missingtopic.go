@@ -45,7 +45,7 @@ func missingTopic(e *exam) {
 				Severity: Warning, Group: g.name, Topic: topic, Evidence: evidence, others: []string{similar},
 				Summary:  textf("Group %s subscribes to %s, which does not exist.", g.name, topic),
 				Harm:     textf("The group gets nothing from this subscription."),
-				Remedy:   textf("Correct the name or the namespace in the application, or create the topic."),
+				Remedy:   textf("Correct the name or the namespace in the application, or create the topic. If it was deleted by mistake, gantry topic restore brings it back."),
 				Commands: []string{e.createTopic(topic)},
 				Actions:  []Action{{Kind: CreateTopic, Topic: topic, Brokers: e.mastersOf(e.leaders[0].Cluster)}},
 			})

@@ -68,7 +68,7 @@ func (e *exam) judgeUnknownTopic(topic string, askers []refusal) {
 		Severity: Note, Topic: topic,
 		Summary:  textf("Clients get no route for %s, which does not exist.", topic),
 		Harm:     textf("Its producers fail with \"No route info of this topic\" or the like, and its consumers get nothing."),
-		Remedy:   textf("Correct the name or the namespace in the application, or create the topic."),
+		Remedy:   textf("Correct the name or the namespace in the application, or create the topic. If it was deleted by mistake, gantry topic restore brings it back."),
 		Commands: []string{e.createTopic(topic)},
 	}
 	if len(e.leaders) > 0 {

@@ -3,20 +3,19 @@ package admincmd
 import (
 	"cmp"
 	"context"
-	"errors"
+	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 const (
-	restoreSummary = `Bring back a deleted topic, or ended messages, from the archive
-It undoes deleteTopic, and every purge whose messages the archive still has,
-which is for archiveUndoTime. It names the offsets that had not been archived.
-Consumers get the messages again after a seek.`
+	restoreSummary = `Take back a purge, a deletion or a shortened retention
+It is another spelling of "gantry topic restore", and lists the offsets of each queue.`
 
 	giveUpSummary = `List what the archive of a topic lacks, and give it up
 Readers get an error where a part of the archive is missing, until it is put back.
@@ -30,29 +29,21 @@ in their archive. Run this for the one that stays, and stop the other.`
 
 func restoreTopic(f flags) action {
 	topic, where := f.topic(), f.optionalTarget("clusterName")
-	id := f.name("id", "the generation of the deleted topic, if there are several; the default is the newest")
+	id, force := f.name("id", verbs.RestoreIDHelp), f.toggle("force", verbs.RestoreForceHelp)
 	dryRun := f.toggle("dry-run", "only say what would come back")
 	return func(ctx context.Context, s *session) error {
-		var nothing error
-		found := false
-		err := s.onMasters(ctx, where, func(b admin.Broker) error {
-			r, err := s.RestoreTopic(ctx, b.Addr, remoting.ArchiveRequest{Topic: *topic, ID: *id, DryRun: *dryRun})
-			if errors.Is(err, admin.ErrNotFound) { // the topic may never have been on this broker
-				nothing = err
-				return nil
-			}
-			if err == nil {
-				found = found || len(r.Back) > 0 || r.DeletedTimestamp > 0
-				s.showRestored(b, *topic, r, *dryRun)
-				for _, l := range s.UnkeptRestore(ctx, b) {
-					s.Note("%v", l.Text())
-				}
-			}
+		brokers, err := s.brokers(ctx, where)
+		if err != nil {
 			return err
-		})
-		if err == nil && !found {
-			return cmp.Or(nothing, admin.NotFoundf("no message of %s can be brought back", *topic))
 		}
+		all, err := s.RestoreEverywhere(ctx, brokers, remoting.ArchiveRequest{Topic: *topic, ID: *id, DryRun: *dryRun, Force: *force})
+		for _, r := range all {
+			if r.Nothing == nil {
+				s.showRestored(r.Broker, *topic, r.Restored, *dryRun)
+			}
+		}
+		s.NoteUnkept(ctx, all)
+		s.ShowSkipped(*topic, all, *dryRun)
 		return err
 	}
 }
@@ -70,6 +61,9 @@ func (s *session) showRestored(b admin.Broker, topic string, r archivewire.Resto
 	s.showRanges(outcome, r.Back)
 	s.showRanges("a gap", r.Gaps)
 	s.showRanges("still ended", r.Expired)
+	for _, text := range slices.Concat(r.Changes, r.Notes) {
+		s.Text("  %s\n", text)
+	}
 }
 
 func countOffsets(ranges []archivewire.Part) (n int64) {

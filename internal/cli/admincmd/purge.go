@@ -13,12 +13,12 @@ import (
 
 const purgeSummary = `End the messages of a topic, all or those before a time
 No reader gets them any more, whether or not a group has read them.
-The topic, its offsets and its groups stay.`
+The topic, its offsets and its groups stay. "gantry topic restore" takes it back.`
 
 func purgeTopic(f flags) action {
 	topic, before := f.topic(), f.moment("before", "keep the messages from this time on")
 	dryRun := f.toggle("dry-run", "only count the messages")
-	erase := f.toggle("erase", "delete the archived messages at once, so that restoreTopic cannot bring them back")
+	erase := f.toggle("erase", verbs.EraseHelp)
 	return func(ctx context.Context, s *session) error {
 		req := remoting.PurgeTopicRequest{Topic: *topic, Before: math.MaxInt64, DryRun: *dryRun, Erase: *erase}
 		if f.given("before") {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -138,7 +139,7 @@ func (s *session) changePerm(ctx context.Context, b admin.Broker, t remoting.Top
 
 func deleteTopic(f flags) action {
 	topic, cluster := f.topic(), f.name("c,clusterName!", "the cluster")
-	erase := f.toggle("erase", "delete its archive at once, so that restoreTopic cannot bring it back; also for a topic that is deleted already")
+	erase := f.toggle("erase", verbs.EraseHelp+"; also for a topic that is deleted already")
 	return func(ctx context.Context, s *session) error {
 		brokers, err := s.brokers(ctx, inCluster(cluster))
 		if err == nil && *erase {

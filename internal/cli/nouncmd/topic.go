@@ -15,7 +15,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-var topicNoun = noun{name: "topic", summary: "List, describe, create, change and delete topics", verbs: []verb{
+var topicNoun = noun{name: "topic", summary: "List, describe, create, change, delete and restore topics", verbs: []verb{
 	{"list", "List the topics\nThe figures are those of all brokers together; --queues of create and update is for each broker.", "\n--all", topicList},
 	{"describe TOPIC", "Show a topic's settings, brokers, queues and groups", "Orders", topicDescribe},
 	{"create TOPIC", `Create a topic
@@ -24,9 +24,13 @@ settings that no flag names are taken from there.`, "Orders --queues 16 --type f
 	{"update TOPIC", `Change the settings that the flags name, and no others
 It prints them before and after. A change that would hide or end messages, or break their
 order, is refused without --force.`, "Orders --retention 7d\nOrders --queues 32 --dry-run\nOrders --send-rate 2000 --send-bytes 10MiB", topicUpdate},
-	{"delete TOPIC...", "Delete topics with their messages\nA topic with unread messages is refused without --force.", "Orders", topicDelete},
+	{"delete TOPIC...", "Delete topics with their messages\nA topic with unread messages is refused without --force. \"gantry topic restore\" takes it back.", "Orders", topicDelete},
 	{"purge TOPIC", `End a topic's messages, all or those before a time
-The topic, its offsets and its groups stay. A purge of unread messages is refused without --force.`, "Orders --before -2h\nOrders --dry-run", topicPurge},
+The topic, its offsets and its groups stay. A purge of unread messages is refused without --force.
+"gantry topic restore" takes it back.`, "Orders --before -2h\nOrders --dry-run", topicPurge},
+	{"restore TOPIC", `Take back a purge, a deletion or a shortened retention
+All messages come back that the log or the archive still has, unless they were erased. Producers and
+consumers may run. A topic that was created again keeps its newer messages.`, "Orders --dry-run\nOrders", topicRestore},
 	{"move-timers TOPIC", moveTimersSummary, "Orders --from broker-b", topicMoveTimers},
 	{"give-up-transactions TOPIC", giveUpSummary, "Orders --group order-service --force", topicGiveUpTransactions},
 }}
@@ -47,8 +51,9 @@ func topicUpdate(f flags) action {
 }
 
 func topicDelete(f flags) action {
-	erase := f.Bool("erase", false, "delete its archive at once, so that it cannot be restored")
-	return topics.remove(f, func(a *admin.Admin, ctx context.Context, brokers []admin.Broker, topic string) (admin.Stakes, error) {
+	erase := f.Bool("erase", false, verbs.EraseHelp)
+	var deleted []string
+	remove := topics.remove(f, func(a *admin.Admin, ctx context.Context, brokers []admin.Broker, topic string) (admin.Stakes, error) {
 		if isSystem, err := a.SystemTopics(ctx, brokers[0].Addr); err == nil && isSystem(topic) { // else the broker refuses
 			return nil, fmt.Errorf("%s is a system topic and cannot be deleted", topic)
 		}
@@ -59,13 +64,24 @@ func topicDelete(f flags) action {
 				return err
 			}
 		}
-		return a.RemoveTopic(ctx, brokers, topic)
+		err := a.RemoveTopic(ctx, brokers, topic)
+		if err == nil && !*erase {
+			deleted = append(deleted, topic)
+		}
+		return err
 	})
+	return func(ctx context.Context, s *session) error {
+		err := remove(ctx, s)
+		for _, topic := range deleted {
+			s.NoteUndo(topic)
+		}
+		return err
+	}
 }
 
 func topicPurge(f flags) action {
 	before, g := f.moment("before", "keep the messages from this time on"), f.guard()
-	erase := f.Bool("erase", false, "delete the archived messages at once, so that they cannot be restored")
+	erase := f.Bool("erase", false, verbs.EraseHelp)
 	return func(ctx context.Context, s *session) error {
 		topic := s.Args[0]
 		req := remoting.PurgeTopicRequest{Topic: topic, Before: math.MaxInt64, DryRun: *g.dryRun, Erase: *erase}
@@ -90,6 +106,9 @@ func topicPurge(f flags) action {
 		}
 		if !req.DryRun {
 			s.announce("purge topic "+topic, brokers)
+		}
+		if !req.DryRun && !req.Erase {
+			defer s.NoteUndo(topic)
 		}
 		return admin.Each(brokers, func(b admin.Broker) error {
 			n, err := s.PurgeTopic(ctx, b.Addr, req)

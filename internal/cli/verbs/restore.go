@@ -1,0 +1,44 @@
+package verbs
+
+import (
+	"context"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
+)
+
+// The help of the flags that both spellings of a restore have.
+const (
+	RestoreIDHelp    = "the archive's generation of the deleted topic, if there are several; the default is the newest"
+	RestoreForceHelp = "also take back a deletion by an earlier release, which may have been made with --erase"
+	EraseHelp        = "make it final: gantry topic restore cannot take it back, and archived messages are deleted at once"
+)
+
+// NoteUndo names the command that takes back what was just done to a topic.
+func (s *Session) NoteUndo(topic string) {
+	s.Note("to take this back while the log or the archive has the messages: %s", admin.RestoreCommand(topic))
+}
+
+// NoteUnkept warns of the replicas that would drop a restore if they became the master.
+func (s *Session) NoteUnkept(ctx context.Context, all []admin.Restoration) {
+	for _, r := range all {
+		if r.Nothing != nil {
+			continue
+		}
+		for _, l := range s.UnkeptRestore(ctx, r.Broker) {
+			s.Note("%v", l.Text())
+		}
+	}
+}
+
+// ShowSkipped names the groups that have gone past restored messages, and the command that lets each read those.
+func (s *Session) ShowSkipped(topic string, all []admin.Restoration, dryRun bool) {
+	for _, g := range admin.SkippedIn(all) {
+		if dryRun {
+			s.Text("group %s has gone past %s that it had not consumed; it gets them after a seek\n", g.Group, base.Plural(g.Messages, "message"))
+			continue
+		}
+		s.Text("group %s has gone past %s that it had not consumed; this delivers them, and all later ones again:\n  %s\n",
+			g.Group, base.Plural(g.Messages, "message"), admin.SeekCommand(topic, g))
+	}
+}
