@@ -36,6 +36,9 @@ func purgeTopic(f flags) action {
 		if err != nil {
 			return err
 		}
+		if !req.DryRun && !req.Erase {
+			defer s.NoteUndo(*topic)
+		}
 		return admin.OnMasters(brokers, func(b admin.Broker) error {
 			n, err := s.PurgeTopic(ctx, b.Addr, req)
 			return s.Report(err, object{"topic": *topic, "brokerName": b.Name, "messages": n, "dryRun": req.DryRun},

@@ -152,7 +152,10 @@ func deleteTopic(f flags) action {
 		if !*erase && s.lacksTopic(ctx, brokers, *topic) { // it is deleted anyway: a name server may still list it
 			missing = admin.NotFoundf("topic %q does not exist on the brokers of cluster %q", *topic, *cluster)
 		}
-		return s.Report(cmp.Or(s.DeleteTopic(ctx, brokers, *topic), missing), object{"topic": *topic, "clusterName": *cluster},
+		if err = cmp.Or(s.DeleteTopic(ctx, brokers, *topic), missing); err == nil && !*erase {
+			defer s.NoteUndo(*topic)
+		}
+		return s.Report(err, object{"topic": *topic, "clusterName": *cluster},
 			"delete topic [%s] from cluster [%s] success.\ndelete topic [%[1]s] from NameServer success.\n", *topic, *cluster)
 	}
 }
