@@ -26,6 +26,7 @@ type holdings struct {
 	runtime   Runtime   // a FullRuntime; nil for a Java broker
 	slaves    []replica // see addSlaves
 	topics    map[string]remoting.TopicConfig
+	version   remoting.DataVersion // of the topics
 	isSystem  func(topic string) bool
 	static    map[string]bool
 	mappings  map[string]*statictopic.Mapping
@@ -127,7 +128,7 @@ func (a *Admin) addTopics(ctx context.Context, h *holdings) error {
 	if err != nil {
 		return err
 	}
-	h.topics = table.Topics
+	h.topics, h.version = table.Topics, table.DataVersion
 	if h.static, err = StaticTopicsIn(table); err != nil {
 		return badAnswer(h.Addr, remoting.ReqGetAllTopicConfig, err)
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
-	"github.com/gantrymq/gantry/remoting"
 )
 
 // Draining reports whether the broker is being taken out of its cluster.
@@ -34,6 +33,12 @@ type Drain struct {
 	// Unstarted has, if it is done, the groups of the broker that have no members, and no offset anywhere
 	// in one of its topics. Nothing says whether they will read that topic, so the drain has not waited for it.
 	Unstarted []string `json:"unstartedGroups,omitempty"`
+	// Java says that the broker is Java's, which drains only while a command waits for it.
+	Java bool `json:"java,omitempty"`
+	// OnRoster says that the name server will miss the broker until it is retired.
+	OnRoster bool `json:"-"`
+
+	java *javaDrain
 }
 
 // Obstacles returns the items that keep the drain from beginning.
@@ -52,8 +57,8 @@ func (d Drain) needsOperator() bool {
 func (d Drain) Outline() string {
 	var b strings.Builder
 	for _, i := range d.Items {
-		if i.Blocks && i.Kind != drainwire.Sends && i.Kind != drainwire.Unsettled {
-			fmt.Fprintln(&b, i.Kind, i.Topic, i.Group, i.Level, i.Count, i.Abandoned)
+		if i.Blocks && (i.Stuck || i.Kind != drainwire.Sends && i.Kind != drainwire.Unsettled) {
+			fmt.Fprintln(&b, i.Kind, i.Topic, i.Group, i.Level, i.Count, i.Abandoned, i.Stuck)
 		}
 	}
 	return b.String() + strings.Join(d.Unknown, "\n")
@@ -76,18 +81,19 @@ func (a *Admin) masterToDrain(ctx context.Context, name string) (Broker, Listing
 	case all[i].ID != 0:
 		return Broker{}, l, fmt.Errorf("broker %s has no master; repeat the command when it has one", name)
 	}
-	config, err := a.Config(ctx, all[i].Addr, remoting.ReqGetBrokerConfig)
-	if err == nil && !IsGantry(config) {
-		err = cannotDrain(name)
-	}
-	return all[i], l, err
+	return all[i], l, nil
 }
 
 // setDrain returns when the slaves that a send would wait for have the mode too.
 func (a *Admin) setDrain(ctx context.Context, name string, mode drainwire.Mode) error {
-	master, _, err := a.everywhere().masterToDrain(ctx, name)
+	master, l, err := a.everywhere().masterToDrain(ctx, name)
 	if err != nil {
 		return err
+	}
+	if j, err := a.javaDrainOf(ctx, master); err != nil {
+		return err
+	} else if j != nil && mode == drainwire.Off {
+		return j.end(ctx, master, l)
 	}
 	_, err = ownreq.SetDrain.Call(ctx, a.Invoke, master.Addr, mode)
 	return ofDrain(master, err)
@@ -101,12 +107,20 @@ func (a *Admin) Undrain(ctx context.Context, name string) error {
 // LookAtDrain says what waits at a broker and what only that broker has, and changes nothing. With
 // force the latter does not keep it from being done.
 func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain, error) {
+	return a.lookAtDrain(ctx, name, force, nil)
+}
+
+// lookAtDrain goes on with j, unless that is nil.
+func (a *Admin) lookAtDrain(ctx context.Context, name string, force bool, j *javaDrain) (Drain, error) {
 	a = a.everywhere()
 	master, l, err := a.masterToDrain(ctx, name)
+	if err == nil && j == nil {
+		j, err = a.javaDrainOf(ctx, master)
+	}
 	if err != nil {
 		return Drain{}, err
 	}
-	d := Drain{Broker: name, Items: []DrainItem{}}
+	d := Drain{Broker: name, Items: []DrainItem{}, OnRoster: l.Roster != nil}
 	others := slices.DeleteFunc(Leaders(l.Brokers), func(b Broker) bool { return b.Name == name })
 	leaving, leavingErr := a.departureOf(ctx, name, l.Brokers)
 	readers, readersErr := a.readersAmong(ctx, others)
@@ -116,7 +130,12 @@ func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain
 	if err := joinDistinct(leavingErr, readersErr, vanishedErr); err != nil {
 		d.Unknown = strings.Split(err.Error(), "\n")
 	}
-	own, err := ownreq.GetDrain.Call(ctx, a.Invoke, master.Addr, readers)
+	var own drainwire.Inventory
+	if j != nil {
+		own, err = j.inventory(ctx, master, l, readers)
+	} else {
+		own, err = ownreq.GetDrain.Call(ctx, a.Invoke, master.Addr, readers)
+	}
 	if err != nil {
 		return Drain{}, ofDrain(master, err)
 	}
@@ -131,6 +150,9 @@ func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain
 	}
 	for _, lack := range leaving.items(own.Mode, force) {
 		d.Items, d.Done = append(d.Items, lack), d.Done && !lack.Blocks
+	}
+	if j != nil {
+		j.amend(&d, master, force)
 	}
 	if d.Done {
 		if d.Unstarted, err = a.unstartedAt(ctx, master, others, readers); err != nil {
@@ -213,6 +235,8 @@ func (a *Admin) BeginDrain(ctx context.Context, name string, force bool) (Drain,
 	switch {
 	case err != nil:
 		return d, err
+	case d.Java && (force || len(d.Obstacles()) == 0):
+		return d.java.begin(ctx, d, force)
 	case force:
 		err = a.setDrain(ctx, name, drainwire.Forced)
 	case len(d.Obstacles()) > 0:
@@ -258,16 +282,20 @@ const (
 // Otherwise the error matches ErrNotNow, or is that of ctx.
 func (a *Admin) AwaitDrain(ctx context.Context, d Drain, w DrainWait) (Drain, error) {
 	end, moved := time.Now().Add(w.Limit), time.Now()
+	interval, again := drainInterval, func() Drain { return a.lookAgainAtDrain(ctx, d.Broker, w.Force) }
+	if d.Java {
+		interval, again = javaDrainInterval, func() Drain { return d.java.advance(ctx, w.Force) }
+	}
 	for !d.Done && d.Draining && time.Now().Before(end) {
 		onlyDecisions := !slices.ContainsFunc(d.Items, func(i DrainItem) bool { return i.Blocks && i.Waits })
 		if !w.Patient && d.needsOperator() && (onlyDecisions || time.Since(moved) >= drainStandstill) {
 			break
 		}
-		if !base.Sleep(ctx, min(drainInterval, time.Until(end))) {
+		if !base.Sleep(ctx, min(interval, time.Until(end))) {
 			return d, ctx.Err()
 		}
 		before := d.Outline()
-		d = a.lookAgainAtDrain(ctx, d.Broker, w.Force)
+		d = again()
 		if d.Outline() != before {
 			moved = time.Now()
 		}
@@ -285,6 +313,8 @@ func (d Drain) Err() error {
 		return nil
 	case !d.Draining:
 		return marked{errors.New(d.Verdict().String()), ErrNotNow}
+	case d.Java:
+		return marked{fmt.Errorf("%v %s", d.Verdict(), JavaDrainLapses), ErrNotNow}
 	}
 	return marked{fmt.Errorf("%v It goes on draining; repeat the command to look again", d.Verdict()), ErrNotNow}
 }
@@ -314,7 +344,7 @@ func (d Drain) Verdict() phrase.Phrase {
 // DrainingAmong returns the names of those brokers that drain. One that does not tell is taken not to.
 func (a *Admin) DrainingAmong(ctx context.Context, brokers []Broker) []string {
 	names, _ := Gather(brokers, func(b Broker) ([]string, error) {
-		if r, err := a.Runtime(ctx, b.Addr); err != nil || !r.Draining() {
+		if r, err := a.Runtime(ctx, b.Addr); err != nil || !r.Draining() && !a.isWithdrawnJava(ctx, b) {
 			return nil, err
 		}
 		return []string{b.Name}, nil

@@ -36,7 +36,7 @@ func (i DrainItem) EndsByItself() bool { return i.Waits && !i.Stuck }
 var drainKinds = []drainwire.Kind{
 	drainwire.Sends, drainwire.Lag, drainwire.NoReader, drainwire.Retries, drainwire.InFlight, drainwire.Timers, drainwire.Transactions, drainwire.Unsettled,
 	drainwire.LastBroker, drainwire.SoleTopic, drainwire.KeyedTopic, drainwire.DeadLetters, drainwire.Archive, drainwire.Broadcast, drainwire.SealedPart,
-	drainwire.GRPCClients,
+	drainwire.Uncounted, drainwire.GRPCClients,
 }
 
 // isObstacle reports whether a kind is lost when the drain begins. The others are lost with the broker.
@@ -130,6 +130,9 @@ func (i *DrainItem) describeOnlyHere(master Broker) bool {
 		i.What = phrase.Of("older part of a static topic")
 		i.advise(phrase.Of("The moved queues of %s still need this broker, and their consumers may stall without it. Purge its messages here once they are read; the need ends within an hour after that.", i.Topic),
 			i.endCommand(master))
+	case drainwire.Uncounted:
+		i.What = phrase.Of("not counted (%s)", i.Why)
+		i.advise(phrase.Of("A Java broker does not show these messages (%s). See that their consumers have finished, then use --force.", i.Why))
 	case drainwire.Timers:
 		if i.Cause != drainwire.TopicDeleted {
 			return false

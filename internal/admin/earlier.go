@@ -51,7 +51,7 @@ var (
 )
 
 func cannotDrain(name string) error {
-	return fmt.Errorf(`broker %s is RocketMQ or an earlier Gantry, which cannot drain; "gantry admin wipeWritePerm -b %s" keeps producers away until it restarts`, name, ShellWord(name))
+	return fmt.Errorf(`broker %s is an earlier Gantry, which cannot drain; "gantry admin wipeWritePerm -b %s" keeps producers away until it restarts`, name, ShellWord(name))
 }
 
 // ofDrain returns the error of a request about a master's drain.

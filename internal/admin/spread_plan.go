@@ -114,6 +114,9 @@ func (a *Admin) PlanSpread(ctx context.Context, s Spread) (p SpreadPlan, err err
 		return p, fmt.Errorf("not every broker has responded; --broker limits the command to the others:\n%v", err) // not wrapped: there is no partial result
 	}
 	p.Sources = Map(from, func(h *holdings) string { return h.Name })
+	if len(s.Topics) > 0 && IsGantry(target.config) && slices.ContainsFunc(from, func(h *holdings) bool { return !IsGantry(h.config) }) {
+		p.Notes = append(p.Notes, phrase.Of("The Java brokers keep their share of these topics. A spread without --topic goes on, and `gantry cluster drain %s` ends the trial.", ShellWord(p.Target.Name)))
+	}
 	if err := a.planUsers(ctx, &p, members, target, from); err != nil {
 		return p, err
 	}

@@ -69,23 +69,42 @@ func (r *systemReader) readUnchecked(ctx context.Context, visit func(*message.Ex
 	})
 }
 
-func (a *Admin) delayedOnJava(ctx context.Context, b Broker, q waitwire.Query) (waitwire.Delays, error) {
-	all, timersErr := a.timersOnJava(ctx, b, q)
-	next, err := Ask[remoting.DelayOffsets](ctx, a, b.Addr, remoting.ReqGetAllDelayOffset, nil)
+// delayedQueues returns, for each delay level from 1 on, the messages that are not due yet.
+func (r *systemReader) delayedQueues(ctx context.Context, levels message.DelayLevels) (queues []Queue, _ error) {
+	next, err := Ask[remoting.DelayOffsets](ctx, r.a, r.b.Addr, remoting.ReqGetAllDelayOffset, nil)
 	if err != nil {
-		return all, err
+		return nil, err
+	}
+	for id := range int32(levels.Max()) {
+		q, err := r.queue(ctx, id, next.OffsetTable[id+1])
+		if err != nil {
+			return queues, err
+		}
+		queues = append(queues, q)
+	}
+	return queues, nil
+}
+
+func (a *Admin) delayedOnJava(ctx context.Context, b Broker, q waitwire.Query) (all waitwire.Delays, _ error) {
+	timers, timersErr := a.timersOnJava(ctx, b)
+	for topic, count := range timers {
+		if count > 0 && q.CoversDelayed(topic) && !metadata.IsReviveTopic(topic) {
+			all.Total, all.Gaps = all.Total+count, gap(b, waitwire.GapTimers)
+			all.Counts = append(all.Counts, waitwire.DelayCount{BrokerName: b.Name, Topic: topic, Count: count})
+		}
 	}
 	config, err := a.Config(ctx, b.Addr, remoting.ReqGetBrokerConfig)
 	if err = cmp.Or(timersErr, err); err != nil {
 		return all, err
 	}
 	levels, err := message.ParseDelayLevels(config["messageDelayLevel"])
+	if err != nil {
+		return all, err
+	}
 	r := systemReader{a: a, b: b, topic: message.ScheduleTopic}
-	for level := 1; level <= levels.Max() && err == nil; level++ {
-		var queue Queue
-		if queue, err = r.queue(ctx, int32(level-1), next.OffsetTable[int32(level)]); err != nil {
-			break
-		}
+	queues, err := r.delayedQueues(ctx, levels)
+	for i := 0; i < len(queues) && err == nil; i++ {
+		queue, level := queues[i], i+1
 		var part waitwire.Delays
 		if n := queue.MaxOffset - queue.MinOffset; n > 0 && q.Topic == "" && q.Group == "" {
 			part.Total, part.Counts = n, []waitwire.DelayCount{{BrokerName: b.Name, Level: level, Count: n}}
@@ -104,25 +123,23 @@ func (a *Admin) delayedOnJava(ctx context.Context, b Broker, q waitwire.Query) (
 	return all, err
 }
 
-// timersOnJava counts the timers of a broker. One of 4.x, or without the timer wheel, has none.
-func (a *Admin) timersOnJava(ctx context.Context, b Broker, q waitwire.Query) (all waitwire.Delays, err error) {
+// timersOnJava counts the timers of a broker by topic. One of 4.x, or without the timer wheel, has none.
+func (a *Admin) timersOnJava(ctx context.Context, b Broker) (map[string]int64, error) {
 	resp, err := a.Call(ctx, b.Addr, remoting.ReqGetTimerMetrics, nil, nil)
 	if HasCode(err, remoting.CodeRequestCodeNotSupported) || HasCode(err, remoting.CodeSystemError) {
-		return all, nil
+		return nil, nil
 	} else if err != nil {
-		return all, err
+		return nil, err
 	}
 	var metrics struct {
 		TimingCount map[string]struct{ Count int64 }
 	}
 	err = json.Unmarshal(resp.Body, &metrics)
+	counts := make(map[string]int64)
 	for topic, t := range metrics.TimingCount {
-		if t.Count > 0 && q.CoversDelayed(topic) && !metadata.IsReviveTopic(topic) {
-			all.Total, all.Gaps = all.Total+t.Count, gap(b, waitwire.GapTimers)
-			all.Counts = append(all.Counts, waitwire.DelayCount{BrokerName: b.Name, Topic: topic, Count: t.Count})
-		}
+		counts[topic] = t.Count
 	}
-	return all, badAnswer(b.Addr, remoting.ReqGetTimerMetrics, err)
+	return counts, badAnswer(b.Addr, remoting.ReqGetTimerMetrics, err)
 }
 
 // transactionsOnJava takes the half messages that no op message names for open. The op messages are

@@ -147,13 +147,18 @@ func stageDrain(r *pageReader) {
 // A Gantry broker stands in for the running cluster. The directories are Java's.
 func stageJavaBrokers(r *pageReader) {
 	r.do("gantry namesrv --data names --listen 0.0.0.0:9876", "gantry broker --data running --listen 10.0.0.2:10921 --namesrv 10.0.0.1:9876")
+	r.do("gantry topic create Orders")
+	rewrite(r.t, "gantry-a.conf", "brokerName=gantry-a\nnamesrvAddr=10.0.0.1:9876\n")
 	r.unpackStore("store", "4.9.4-broker-dir")
 	rewrite(r.t, "broker.conf", plainConf)
 	// This command makes the path absolute, and the stores are in the root of a file system in memory.
 	r.placeholders = []string{"can-move store", "can-move /store"}
-	r.before["gantry store verify"] = func() { r.servers[1].stop() }
-	r.before["gantry store convert"] = func() {
+	r.before["gantry store verify"] = func() {
+		r.servers[1].stop()
 		r.servers[2].stop()
+	}
+	r.before["gantry store convert"] = func() {
+		r.servers[3].stop()
 		if err := r.fs.Rename("store", "taken-over"); err != nil {
 			r.t.Fatal(err)
 		}

@@ -95,7 +95,7 @@ func TestRunningJavaBrokerTakesOverADrainingOne(t *testing.T) {
 	run("send T --body x", 0, "")
 	soon("group describe G", "") // a Java broker may fail this in its first second, with a NoSuchElementException
 	run("topic update T --send-rate 7", 3, "")
-	run("cluster drain "+defaultBroker, 3, "is RocketMQ or an earlier Gantry, which cannot drain")
+	run("cluster drain "+defaultBroker, 3, "is not draining")
 }
 
 // startLoadOfAllClients is startLoad with the Go client and with asynchronous sends of Java's.

@@ -3,6 +3,7 @@
 package admintest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,11 +29,12 @@ type Cluster struct {
 	Client  *client.Client
 	Network vnet.Network // of the one machine that has all servers and clients
 
-	t     testing.TB
-	pair  Pair
-	mu    sync.Mutex
-	conns map[string][]net.Conn // of all clients, by address
-	cut   map[string]bool
+	t      testing.TB
+	pair   Pair
+	mu     sync.Mutex
+	conns  map[string][]net.Conn // of all clients, by address
+	cut    map[string]bool
+	fronts map[string]string // by the address of a broker, that of its Java
 }
 
 // Start starts a cluster whose brokers have these settings, each "name=value".
@@ -44,7 +46,7 @@ func Start(t testing.TB, settings ...string) *Cluster {
 // StartOn is Start on a machine that the test has already.
 func StartOn(t testing.TB, network vnet.Network, settings ...string) *Cluster {
 	t.Helper()
-	c := &Cluster{Network: network, t: t, conns: make(map[string][]net.Conn), cut: make(map[string]bool)}
+	c := &Cluster{Network: network, t: t, conns: make(map[string][]net.Conn), cut: make(map[string]bool), fronts: make(map[string]string)}
 	c.pair = StartPairOn(t, network, settings...)
 	c.A, c.B = c.pair.Broker, c.StartBroker("broker-b", settings...)
 	c.Client = c.Connect()
@@ -79,7 +81,7 @@ func (c *Cluster) dial(ctx context.Context, network, addr string) (net.Conn, err
 	if c.cut[addr] {
 		return nil, errors.New("cut off by the test")
 	}
-	conn, err := c.Network.Dial(ctx, network, addr)
+	conn, err := c.Network.Dial(ctx, network, cmp.Or(c.fronts[addr], addr))
 	if err == nil {
 		c.conns[addr] = append(c.conns[addr], conn)
 	}

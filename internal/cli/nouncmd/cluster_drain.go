@@ -21,7 +21,9 @@ for 95 s at most. Consumers go on. What is left is in three lists:
   ONLY HERE    is lost without this broker; --force gives it up, and does nothing else
 It exits with 0 when the broker can be switched off, and with 1 when the time is over or the
 rest needs you. It does not begin if sends would fail or change their queues.
-The broker goes on draining, also after a restart or a fail-over, until "gantry cluster undrain".`
+The broker goes on draining, also after a restart or a fail-over, until "gantry cluster undrain".
+A Java broker refuses no send, and drains only while the command waits. At the end it gets
+brokerPermission=4, and writes all its settings to its broker.conf.`
 
 const undrainSummary = `End a drain, so that producers use the broker again
 The keys of ordered topics change their queues once more.`
@@ -65,7 +67,10 @@ func clusterDrain(f flags) action {
 		}
 		s.printDrain(d)
 		last, err := s.AwaitDrain(ctx, d, w)
-		if ctx.Err() != nil {
+		if ctx.Err() != nil && d.Java {
+			s.Note("%s", admin.JavaDrainLapses)
+			return ctx.Err()
+		} else if ctx.Err() != nil {
 			s.Note(`broker %s goes on draining; "gantry cluster undrain %s" ends that`, name, admin.ShellWord(name))
 			return ctx.Err()
 		}
@@ -76,7 +81,7 @@ func clusterDrain(f flags) action {
 		s.printWaysOn(last, *force)
 		if err == nil {
 			s.Text("\n%s\n", last.Verdict().String())
-			s.Text("Stop all its replicas, then run:\n  %s\n", s.Reaching(admin.CommandLine("cluster retire", name)))
+			s.Text("Stop all its replicas%s\n", cmp.Or(when(last.OnRoster, ", then run:\n  "+s.Reaching(admin.CommandLine("cluster retire", name))), "."))
 		}
 		return err
 	}
@@ -109,7 +114,11 @@ func (s *session) previewDrain(ctx context.Context, name string, force bool) err
 	err = d.PreviewErr()
 	if err == nil && !d.Draining {
 		s.Text("\n")
-		s.Wrapped("A drain would turn the producers of %s to the other brokers, refuse its sends once none has come for %v, and wait until no message is left to deliver there.", name, drainwire.Grace)
+		if d.Java {
+			s.Wrapped("A drain would turn the producers of %s to the other brokers, wait until nothing has been left to deliver there for %v, and make it read-only.", name, drainwire.Grace)
+		} else {
+			s.Wrapped("A drain would turn the producers of %s to the other brokers, refuse its sends once none has come for %v, and wait until no message is left to deliver there.", name, drainwire.Grace)
+		}
 	}
 	return err
 }

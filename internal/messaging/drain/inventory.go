@@ -371,15 +371,11 @@ func (v *inventory) addRetries(r Report, name string, queues []storedQueue, read
 	}
 }
 
-// ownerOfRetries returns the group of a retry topic. Of several that fit, it is the one with the longest name.
 func (v *inventory) ownerOfRetries(name string) (group string, ok bool) {
-	rest, isRetry := strings.CutPrefix(name, message.RetryPrefix)
-	for end := len(rest); isRetry && end > 0; end = strings.LastIndexAny(rest[:end], "_+") {
-		if _, ok := v.env.Groups.Get(rest[:end]); ok {
-			return rest[:end], true
-		}
-	}
-	return "", false
+	return popwire.OwnerOfRetries(name, func(group string) bool {
+		_, exists := v.env.Groups.Get(group)
+		return exists
+	})
 }
 
 // unread counts the messages from a group's offsets on. Without an offset, or a group, all count.

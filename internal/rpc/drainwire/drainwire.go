@@ -91,6 +91,8 @@ const (
 	// SealedPart is a static topic whose queues have moved, and whose leaders still ask this broker about
 	// their older parts. Only the leaders know that.
 	SealedPart Kind = "sealed-part"
+	// Uncounted is what a Java broker may have and does not show; Item.Why names it. No broker reports it.
+	Uncounted Kind = "uncounted"
 )
 
 // These kinds keep a drain from beginning, unless the operator accepts them. The broker itself knows only KeyedTopic.

@@ -125,6 +125,17 @@ func IsRetryTopicOf(group, name string) bool {
 	return retry != NotRetried || name == message.RetryPrefix+group
 }
 
+// OwnerOfRetries returns the group of a retry topic. Of several groups that exist and fit, it is the one with the longest name.
+func OwnerOfRetries(name string, exists func(group string) bool) (group string, ok bool) {
+	rest, isRetry := strings.CutPrefix(name, message.RetryPrefix)
+	for end := len(rest); isRetry && end > 0; end = strings.LastIndexAny(rest[:end], "_+") {
+		if exists(rest[:end]) {
+			return rest[:end], true
+		}
+	}
+	return "", false
+}
+
 // RetryTopics returns the two names that the retry topic of a group and a topic may have.
 func RetryTopics(group, topic string) [2]string {
 	return [...]string{Handle{Retry: RetriedV1}.StoredIn(group, topic), Handle{Retry: RetriedV2}.StoredIn(group, topic)}

@@ -1,0 +1,387 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/lifetime"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/drainwire"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// This file counts from outside what waits at a master, with requests that RocketMQ has. The result
+// stands in for the inventory that a Gantry broker makes itself. It may count too much, but where it
+// cannot count, it says so.
+
+// A count is what one look from outside has found at a master.
+type count struct {
+	a *Admin
+	*holdings
+	items  []drainwire.Item
+	stored map[string]int64 // how many messages each topic has ever had
+}
+
+// CountFromOutside returns what waits at a master, and the messages that only it has.
+func (a *Admin) CountFromOutside(ctx context.Context, master Broker, elsewhere drainwire.Readers) ([]drainwire.Item, error) {
+	c, err := a.countAt(ctx, master, elsewhere)
+	if err != nil {
+		return nil, err
+	}
+	return c.items, nil
+}
+
+// countAt counts the places of a message one after the other. Each move between them writes to the
+// commit log, so a count has missed none if the log has not grown meanwhile. Otherwise it is Unsettled.
+func (a *Admin) countAt(ctx context.Context, master Broker, elsewhere drainwire.Readers) (c *count, err error) {
+	c = &count{a: a, holdings: &holdings{Broker: master}, stored: make(map[string]int64)}
+	if c.config, err = a.Config(ctx, master.Addr, remoting.ReqGetBrokerConfig); err != nil {
+		return nil, err
+	}
+	if c.runtime, err = a.Runtime(ctx, master.Addr); err != nil {
+		return nil, err
+	}
+	needed := []string{entryLogEnd, entryUndispatched}
+	if c.isOn("timerWheelEnable") {
+		needed = append(needed, entryInWheel, entryBeforeWheel)
+	}
+	for _, entry := range needed {
+		if _, err := strconv.ParseInt(c.runtime[entry], 10, 64); err != nil {
+			return nil, badAnswer(master.Addr, remoting.ReqGetBrokerRuntimeInfo, fmt.Errorf("%s is no number", entry))
+		}
+	}
+	for _, add := range []func(context.Context, *holdings) error{a.addTopics, a.addGroups, a.addOffsets, a.addMembers} {
+		if err := add(ctx, c.holdings); err != nil {
+			return nil, err
+		}
+	}
+	for _, add := range []func(context.Context) error{c.addTimers, c.addDelayLevels, c.addTransactions, c.addCheckpoints, c.addGRPCClients} {
+		if err := add(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := c.addQueues(ctx, elsewhere); err != nil {
+		return nil, err
+	}
+	for _, setting := range hidingSettings {
+		if c.isOn(setting) {
+			c.addUncounted("", setting+"=true")
+		}
+	}
+	after, err := a.Runtime(ctx, master.Addr)
+	if after[entryLogEnd] != c.runtime[entryLogEnd] || c.runtime.Number(entryUndispatched) > 0 {
+		c.items = append(c.items, drainwire.Item{Kind: drainwire.Unsettled})
+	}
+	base.SortStableFunc(c.items, drainwire.Item.Compare)
+	return c, err
+}
+
+// Entries of a broker's Runtime.
+const (
+	entryLogEnd       = "commitLogMaxOffset"
+	entryUndispatched = "dispatchBehindBytes"
+	entryInWheel      = "timerCongestNum"
+	entryBeforeWheel  = "timerOffsetBehind"
+)
+
+// hidingSettings keep messages where no request lists them: in RocksDB, or in light message queues.
+var hidingSettings = []string{"popConsumerKVServiceEnable", "timerRocksDBEnable", "transRocksDBEnable", "enableLmq"}
+
+func (c *count) isOn(setting string) bool { return strings.EqualFold(c.config[setting], "true") }
+
+// add adds to an item, if there is something to add.
+func (c *count) add(item drainwire.Item, n int64) {
+	if n > 0 {
+		item.Count = n
+		c.items = append(c.items, item)
+	}
+}
+
+func (c *count) addUncounted(topic, why string) {
+	c.items = append(c.items, drainwire.Item{Kind: drainwire.Uncounted, Topic: topic, Why: why})
+}
+
+// addTimers takes the number of timers from the wheel, and only their topics from the metrics. Java
+// saves its metrics apart from the wheel, so after a crash or a fail-over they stay too high or too low.
+func (c *count) addTimers(ctx context.Context) error {
+	inWheel := int64(c.runtime.Number(entryInWheel))
+	if inWheel < 0 { // each recall counts as -1, also a repeated one
+		c.addUncounted("", entryInWheel+"="+c.runtime[entryInWheel])
+	}
+	left := max(inWheel, 0) + max(int64(c.runtime.Number(entryBeforeWheel)), 0)
+	if left == 0 {
+		return nil
+	}
+	byTopic, err := c.a.timersOnJava(ctx, c.Broker)
+	for _, topic := range base.SortedKeys(byTopic) {
+		item := drainwire.Item{Kind: drainwire.Timers, Topic: topic}
+		if metadata.IsReviveTopic(topic) { // POP checkpoints and acks are timers until the invisible time ends
+			item = drainwire.Item{Kind: drainwire.InFlight}
+		}
+		c.add(item, byTopic[topic])
+		left -= max(byTopic[topic], 0)
+	}
+	c.add(drainwire.Item{Kind: drainwire.Timers}, left)
+	return err
+}
+
+func (c *count) addDelayLevels(ctx context.Context) error {
+	levels, err := message.ParseDelayLevels(c.config["messageDelayLevel"])
+	if err != nil {
+		return badAnswer(c.Addr, remoting.ReqGetBrokerConfig, err)
+	}
+	r := systemReader{a: c.a, b: c.Broker, topic: message.ScheduleTopic}
+	queues, err := r.delayedQueues(ctx, levels)
+	for i, q := range queues {
+		if q.MinOffset == q.MaxOffset {
+			continue
+		}
+		item, n := drainwire.Item{Kind: drainwire.Timers, Level: i + 1}, q.MaxOffset-q.MinOffset
+		q.MinOffset = q.MaxOffset - 1
+		_ = r.read(ctx, q, func(last *message.Ext) bool { // the time only explains the item
+			item.WaitMs = max(last.StoreTimestamp+levels.Delay(item.Level)-time.Now().UnixMilli(), 0)
+			return false
+		})
+		c.add(item, n)
+	}
+	return err
+}
+
+// addTransactions counts the half messages that the broker's checks have not passed. A check passes one
+// that has ended, and stores an open one again. Where the ends can be read, only the open ones count.
+func (c *count) addTransactions(ctx context.Context) error {
+	r := systemReader{a: c.a, b: c.Broker, topic: message.HalfTopic}
+	q, err := r.queue(ctx, 0, c.offsets[message.HalfTopic][metadata.TransactionGroup][0])
+	left := q.MaxOffset - q.MinOffset
+	if err != nil || left == 0 {
+		return err
+	}
+	// The list may fail, as for a user who may not read the half messages. Then all of them count.
+	open, err := c.a.transactionsOnJava(ctx, c.Broker, waitwire.Query{Max: waitwire.MaxMax})
+	if err == nil && len(open.Gaps) == 0 {
+		left = open.Total
+	}
+	for _, g := range open.Groups {
+		c.add(drainwire.Item{Kind: drainwire.Transactions, Topic: g.Oldest.Topic, Group: g.Oldest.Group, Abandoned: err == nil && !g.Oldest.ProducerConnected}, g.Count)
+		left -= g.Count
+	}
+	c.add(drainwire.Item{Kind: drainwire.Transactions}, left)
+	return nil
+}
+
+// addCheckpoints counts the POP checkpoints that are due and not settled. The revive group's offset is
+// that of the last checkpoint which is settled. It never passes the acks after that, so it need not reach the end.
+func (c *count) addCheckpoints(ctx context.Context) error {
+	const tagCheckpoint = "ck"
+	var open int64
+	for _, topic := range slices.DeleteFunc(base.SortedKeys(c.topics), func(name string) bool { return !metadata.IsReviveTopic(name) }) {
+		r := systemReader{a: c.a, b: c.Broker, topic: topic}
+		queues, err := c.queuesOf(ctx, topic)
+		if err != nil {
+			return err
+		}
+		for _, q := range queues {
+			if last, ok := c.offsets[topic][metadata.ReviveGroup][q.QueueID]; ok {
+				q.MinOffset = max(q.MinOffset, last+1)
+			}
+			err := r.read(ctx, q, func(m *message.Ext) bool {
+				if m.Tags() == tagCheckpoint {
+					open++
+				}
+				return true
+			})
+			if err != nil {
+				return err
+			}
+		}
+		if r.cut && open == 0 {
+			c.addUncounted(topic, "too many messages to search")
+		}
+	}
+	if i := slices.IndexFunc(c.items, func(i drainwire.Item) bool { return i.Kind == drainwire.InFlight }); i >= 0 {
+		c.items[i].Count += open
+	} else {
+		c.add(drainwire.Item{Kind: drainwire.InFlight}, open)
+	}
+	return nil
+}
+
+// addGRPCClients finds the clients of a proxy in the broker's process. Nothing else shows that proxy,
+// and a separate one does not tell the brokers of its clients.
+func (c *count) addGRPCClients(ctx context.Context) error {
+	ids := make(map[string]bool)
+	for _, g := range c.online {
+		for _, member := range g.Connections {
+			ids[member.ClientID] = true
+		}
+	}
+	table, err := Ask[remoting.ProducerTable](ctx, c.a, c.Addr, remoting.ReqGetAllProducerInfo, nil)
+	if err != nil && !HasCode(err, remoting.CodeRequestCodeNotSupported) { // a release without it has no proxy
+		return err
+	}
+	for _, members := range table.Data {
+		for _, member := range members {
+			ids[member.ClientID] = true
+		}
+	}
+	maps.DeleteFunc(ids, func(id string, _ bool) bool { return !IsGRPCClientID(id) })
+	c.add(drainwire.Item{Kind: drainwire.GRPCClients}, int64(len(ids)))
+	return nil
+}
+
+// proxiesTopic is the topic by which Apache's proxies tell each other of their clients. Each broadcasts
+// from its end, so no message in it is owed to anybody.
+const proxiesTopic = "DefaultHeartBeatSyncerTopic"
+
+// addQueues adds the messages in the queues. A topic of the broker's own counts only if clients send to
+// it and an application's group reads it, as may be the case with traces.
+func (c *count) addQueues(ctx context.Context, elsewhere drainwire.Readers) error {
+	readers := c.readers(elsewhere)
+	names := slices.DeleteFunc(base.SortedKeys(c.topics), func(name string) bool {
+		isOwn := c.isSystem(name) && (len(readers[name]) == 0 || metadata.IsForbiddenForSend(name))
+		return isOwn && name != metadata.TransCheckMaxTimeTopic || name == proxiesTopic
+	})
+	all, err := Gather(names, func(name string) ([][]Queue, error) { return One(c.queuesOf(ctx, name)) })
+	if err != nil {
+		return err
+	}
+	for i, name := range names {
+		for _, q := range all[i] {
+			c.stored[name] += q.MaxOffset
+		}
+		c.addTopic(name, all[i], readers[name])
+	}
+	return nil
+}
+
+// queuesOf returns the queues of a topic that can be read or written, or in which a group has an
+// offset. RocketMQ 4 lists only those that can be written.
+func (c *count) queuesOf(ctx context.Context, topic string) ([]Queue, error) {
+	if c.static[topic] { // its figures are those of all brokers, unlike its offsets
+		return nil, nil
+	}
+	queues, err := c.a.QueuesAt(ctx, c.Addr, topic)
+	if err != nil {
+		return nil, IgnoreNotFound(err) // it has just been deleted
+	}
+	unlisted := make(map[int32]bool)
+	for id := range c.topics[topic].ReadQueueNums {
+		unlisted[id] = true
+	}
+	for _, offsets := range c.offsets[topic] {
+		for id := range offsets {
+			unlisted[id] = true
+		}
+	}
+	for _, q := range queues {
+		delete(unlisted, q.QueueID)
+	}
+	for _, id := range base.SortedKeys(unlisted) {
+		q, err := c.a.QueueAt(ctx, QueueRef{topic, c.Name, id, c.Addr})
+		if err != nil {
+			return nil, err
+		}
+		queues = append(queues, q)
+	}
+	return queues, nil
+}
+
+// readers returns by topic the applications' groups that read it, here or at another broker.
+func (c *count) readers(elsewhere drainwire.Readers) map[string][]string {
+	all := make(map[string][]string)
+	for name, g := range c.groups {
+		only, _ := metadata.KeepsUnread(&g)
+		for _, topic := range only {
+			all[topic] = append(all[topic], name)
+		}
+	}
+	for topic := range c.topics {
+		all[topic] = slices.Concat(all[topic], elsewhere[topic], base.SortedKeys(c.offsets[topic]), base.SortedKeys(c.subscribers[topic]))
+		// A group has no offset in its retry topic before the first retry. That of a group that pops names its topic too.
+		if group, ok := popwire.OwnerOfRetries(topic, c.hasGroup); ok {
+			all[topic] = append(all[topic], group)
+			if origin, retried := popwire.Origin(group, topic); retried != popwire.NotRetried {
+				all[origin] = append(all[origin], group)
+			}
+		}
+	}
+	for topic, groups := range all {
+		all[topic] = distinct(slices.DeleteFunc(groups, func(g string) bool { return !metadata.IsApplicationGroup(g) }), strings.Compare)
+	}
+	return all
+}
+
+func (h *holdings) hasGroup(name string) bool { return h.groups[name].GroupName != "" }
+
+// addTopic ignores filters, because a consumer's offset passes the messages that it does not want.
+func (c *count) addTopic(name string, queues []Queue, readers []string) {
+	unread := func(group string) (n int64) {
+		for _, q := range queues {
+			n += max(q.MaxOffset-max(q.MinOffset, c.offsets[name][group][q.QueueID]), 0)
+		}
+		return n
+	}
+	config, all := c.topics[name], unread("")
+	switch group, isDLQ := strings.CutPrefix(name, message.DLQPrefix); {
+	case c.static[name]:
+		c.addUncounted(name, "static topic")
+		return
+	case isDLQ || name == metadata.TransCheckMaxTimeTopic:
+		item := drainwire.Item{Kind: drainwire.DeadLetters, Topic: name}
+		if isDLQ {
+			item.Group = group
+		}
+		for _, reader := range readers { // an application that reads the dead letters has taken care of them
+			all = min(all, unread(reader))
+		}
+		c.add(item, all)
+		return
+	case lifetime.IsCompacted(&config):
+		c.add(drainwire.Item{Kind: drainwire.Archive, Topic: name}, all)
+	}
+	if len(readers) == 0 {
+		c.add(drainwire.Item{Kind: drainwire.NoReader, Topic: name}, all)
+	}
+	for _, group := range readers {
+		broadcasts, subscribes := c.subscribers[name][group]
+		item := drainwire.Item{Kind: drainwire.Lag, Topic: name, Group: group, Abandoned: !subscribes}
+		_, hasOffsets := c.offsets[name][group]
+		item.Missing = !subscribes && hasOffsets && !c.hasGroup(group)
+		if broadcasts {
+			item.Kind = drainwire.Broadcast
+		} else if strings.HasPrefix(name, message.RetryPrefix) { // a group that pops does not subscribe to its retries
+			item.Kind, item.Abandoned = drainwire.Retries, len(c.online[group].Connections) == 0
+		}
+		c.addCause(&item, queues)
+		c.add(item, unread(group))
+	}
+}
+
+// addCause says what else keeps a group from its messages.
+func (c *count) addCause(item *drainwire.Item, queues []Queue) {
+	t := c.topics[item.Topic]
+	for _, q := range queues {
+		if q.QueueID >= t.ReadQueueNums && q.MaxOffset > max(q.MinOffset, c.offsets[item.Topic][item.Group][q.QueueID]) {
+			item.Cause, item.Queues = drainwire.BeyondReadQueues, max(item.Queues, q.QueueID+1)
+		}
+	}
+	switch {
+	case permissionOf(c.config)&remoting.PermRead == 0:
+		item.Cause = drainwire.BrokerUnreadable
+	case c.hasGroup(item.Group) && !c.groups[item.Group].ConsumeEnable:
+		item.Cause = drainwire.GroupDisabled
+	case t.Perm&(remoting.PermRead|remoting.PermWrite) == remoting.PermWrite:
+		item.Cause = drainwire.TopicWriteOnly
+	case t.Perm&remoting.PermRead == 0:
+		item.Cause = drainwire.TopicClosed
+	}
+}

@@ -1,0 +1,280 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/drainwire"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// This file drains a Java broker, which knows nothing of a drain. The command does all of it:
+//
+//  1. It withdraws the broker from the producers' routes, again and again. The broker still stores
+//     what they send, so no send fails.
+//  2. It counts from outside until the broker has been calm for drainwire.Grace: nothing waits, the
+//     commit log does not grow, and no producer can have got a route to it.
+//  3. It closes the broker, which saves that, and counts once more.
+//
+// A closed broker refuses a consumer's send-back. rocketmq-client-go up to 2.1.2 takes that for a
+// success, and the retry is lost. So the broker is never left closed while a message waits there.
+
+const (
+	javaDrainInterval = 5 * time.Second
+	// timersStandstill is for how long no timer must have fired before the rest count as far. Java does not tell their times.
+	timersStandstill = 5 * time.Minute
+)
+
+// JavaDrainLapses says what becomes of the drain of a Java broker that is not finished.
+const JavaDrainLapses = "Producers may return to a Java broker while no command waits; repeat it with a longer --wait"
+
+// A javaDrain is what one command knows of the Java broker that it drains or looks at.
+type javaDrain struct {
+	a    *Admin
+	name string
+
+	began     time.Time            // zero: the command only looks
+	calmSince time.Time            // zero: the last count was not calm
+	routedAt  time.Time            // when a producer last could get a route to the broker
+	grewAt    time.Time            // when its commit log last grew
+	readAt    map[string]time.Time // by group, when its offsets last moved
+	sentAt    map[string]time.Time // by topic, when a producer last ignored its route
+
+	last       *count
+	disturbed  bool  // something has happened since the count before the last
+	routesErr  error // of the last look at the name servers
+	members    javaMembers
+	mustReopen bool
+}
+
+// javaDrainOf returns nil for a master that is Gantry.
+func (a *Admin) javaDrainOf(ctx context.Context, master Broker) (*javaDrain, error) {
+	config, err := a.Config(ctx, master.Addr, remoting.ReqGetBrokerConfig)
+	if err != nil || IsGantry(config) {
+		return nil, err
+	}
+	return &javaDrain{a: a.everywhere(), name: master.Name, readAt: make(map[string]time.Time), sentAt: make(map[string]time.Time)}, nil
+}
+
+// isWithdrawnJava reports whether a broker is Java's and in no producer's route. One that does not tell is taken not to be.
+func (a *Admin) isWithdrawnJava(ctx context.Context, b Broker) bool {
+	if j, _ := a.javaDrainOf(ctx, b); j == nil {
+		return false
+	}
+	routed, err := a.isRouted(ctx, b.Name)
+	return !routed && err == nil
+}
+
+// begin goes on from the first look. It changes nothing unless the command can also finish the drain.
+func (j *javaDrain) begin(ctx context.Context, d Drain, force bool) (Drain, error) {
+	err := errors.Join(j.routesErr, j.checkNameServers(j.last.config), j.a.checkMayConfigure(ctx, j.members.running))
+	if err == nil && !force && !d.Draining && len(d.Unknown) > 0 {
+		err = errors.New("see what is unknown above")
+	}
+	if err != nil {
+		return d, fmt.Errorf("%w, and nothing was changed: %v", ErrRefused, err)
+	}
+	now := time.Now()
+	j.began, j.routedAt, j.grewAt = now, now, now
+	return j.advance(ctx, force), nil
+}
+
+// advance takes the drain one step further. It is Done only if all members are closed.
+func (j *javaDrain) advance(ctx context.Context, force bool) Drain {
+	j.withdraw(ctx)
+	d := j.look(ctx, force)
+	if d.Done && j.members.anyOpen {
+		err := j.a.setWritable(ctx, j.members.running, false)
+		if d = j.look(ctx, force); err != nil || j.members.anyOpen {
+			d.addUnknown(errors.Join(fmt.Errorf("not every replica of %s has taken %s", j.name, settingPermission), err))
+		}
+		j.mustReopen = !d.Done
+	}
+	hasMessages := slices.ContainsFunc(d.Items, func(i DrainItem) bool { return i.Waits && i.Count > 0 })
+	if !d.Done && (j.mustReopen || hasMessages && j.members.anyClosed) {
+		d.addUnknown(j.reopen(context.WithoutCancel(ctx))) // also if the command is interrupted
+	}
+	return d
+}
+
+// look is LookAtDrain for a drain that has begun. A failure, as in a fail-over, is an unknown.
+func (j *javaDrain) look(ctx context.Context, force bool) Drain {
+	d, err := j.a.lookAtDrain(ctx, j.name, force, j)
+	if err != nil {
+		j.calmSince = time.Time{}
+		d = Drain{Broker: j.name, Draining: true, Java: true, Items: []DrainItem{}, java: j}
+		d.addUnknown(err)
+	}
+	return d
+}
+
+// addUnknown does nothing if err is nil.
+func (d *Drain) addUnknown(err error) {
+	if err != nil {
+		d.Done, d.Unknown = false, append(d.Unknown, strings.Split(err.Error(), "\n")...)
+	}
+}
+
+// withdraw is repeated, because a name server forgets it when it restarts, or when the broker's topics or master change.
+func (j *javaDrain) withdraw(ctx context.Context) {
+	routed, err := j.a.isRouted(ctx, j.name)
+	j.routesErr = joinDistinct(err, j.a.setRouted(ctx, j.name, false))
+	if routed || j.routesErr != nil {
+		j.disturbed, j.routedAt = true, time.Now()
+	}
+}
+
+// reopen makes the master register as writable, so the broker is withdrawn again at once.
+func (j *javaDrain) reopen(ctx context.Context) error {
+	err := j.a.setWritable(ctx, j.members.running, true)
+	j.withdraw(ctx)
+	if j.mustReopen = err != nil; err != nil {
+		return fmt.Errorf(`%s may be read-only and refuse retries; if this stays, run "gantry cluster undrain %s": %w`, j.name, ShellWord(j.name), err)
+	}
+	return nil
+}
+
+// inventory stands in for that of a Gantry broker.
+func (j *javaDrain) inventory(ctx context.Context, master Broker, l Listing, elsewhere drainwire.Readers) (drainwire.Inventory, error) {
+	c, err := j.a.countAt(ctx, master, elsewhere)
+	if err != nil {
+		return drainwire.Inventory{}, fmt.Errorf("broker %s: %w", j.name, err)
+	}
+	j.members.look(ctx, j.a, master, c.config, l)
+	all := drainwire.Inventory{Mode: drainwire.On, Items: slices.Clone(c.items)}
+	if !j.began.IsZero() {
+		j.compare(j.last, c)
+		j.last, all.Since = c, j.began.UnixMilli()
+		for i, item := range all.Items {
+			all.Items[i].Abandoned = item.Abandoned && !j.mayBeRead(item)
+		}
+		return all, nil
+	}
+	routed, err := j.a.isRouted(ctx, j.name)
+	j.last, j.routesErr = c, err
+	if routed || err != nil {
+		all.Mode = drainwire.Off
+	}
+	return all, nil
+}
+
+// compare notes what has happened between two counts.
+func (j *javaDrain) compare(was, is *count) {
+	const entryStart = "bootTimestamp"
+	now := time.Now()
+	// A master registers a topic that has changed as writable, unless it is closed. A look at the
+	// name servers would miss that, because the other topics stay withdrawn.
+	if is.Addr != was.Addr || is.runtime[entryStart] != was.runtime[entryStart] || is.version != was.version && isOpen(is.config) {
+		j.disturbed, j.routedAt = true, now
+	}
+	if is.runtime[entryLogEnd] != was.runtime[entryLogEnd] {
+		j.disturbed, j.grewAt = true, now
+	}
+	for topic, groups := range is.offsets {
+		for group, offsets := range groups {
+			if !maps.Equal(offsets, was.offsets[topic][group]) {
+				j.readAt[group] = now
+			}
+		}
+	}
+	for topic, n := range is.stored {
+		if n > was.stored[topic] && now.Sub(j.routedAt) > drainwire.MaxGrace && is.isUsers(topic) && !was.mayDeliverTo(topic) {
+			j.sentAt[topic] = now
+		}
+	}
+}
+
+// mayDeliverTo reports whether the broker itself may add a message to a topic.
+func (c *count) mayDeliverTo(topic string) bool {
+	return slices.ContainsFunc(c.items, func(i drainwire.Item) bool {
+		return (i.Kind == drainwire.Timers || i.Kind == drainwire.Transactions) && (i.Topic == "" || i.Topic == topic)
+	})
+}
+
+// mayBeRead reports whether a group without members may have consumers all the same. Those behind
+// Apache's separate proxy are no members at the broker, and only their offsets show them.
+func (j *javaDrain) mayBeRead(i drainwire.Item) bool {
+	return (i.Kind == drainwire.Lag || i.Kind == drainwire.Retries) && !i.Missing && time.Since(j.readAt[i.Group]) < drainwire.Grace
+}
+
+// amend adds to a look what only the command knows. One count alone is never Done.
+func (j *javaDrain) amend(d *Drain, master Broker, force bool) {
+	d.Java, d.java = true, j
+	d.addUnknown(errors.Join(j.routesErr, j.checkNameServers(j.last.config), j.members.err))
+	for i := range d.Items {
+		j.explain(&d.Items[i], master)
+	}
+	for _, topic := range base.SortedKeys(j.sentAt) {
+		if time.Since(j.sentAt[topic]) < drainwire.Grace {
+			d.Items = append(d.Items, DrainItem{Item: drainwire.Item{Kind: drainwire.Sends, Topic: topic}, What: phrase.Of("sends"), Waits: true, Stuck: true, Blocks: true,
+				Remedy: phrase.Of("Producers of %s ignore their route. Give the clients of a proxy in this broker another endpoint, and take the broker out of the topic's order configuration.", topic)})
+		}
+	}
+	waits := slices.ContainsFunc(d.Items, func(i DrainItem) bool { return i.Waits })
+	left := drainwire.Grace
+	switch {
+	case waits || j.disturbed || len(d.Unknown) > 0 || j.began.IsZero():
+		j.calmSince, j.disturbed = time.Time{}, false
+	case j.calmSince.IsZero():
+		j.calmSince = time.Now()
+	default:
+		left -= time.Since(j.calmSince)
+	}
+	if d.Draining && !waits && left > 0 {
+		d.Items = append(d.Items, judgeDrainItem(drainwire.Item{Kind: drainwire.Sends, WaitMs: left.Milliseconds()}, master, drainwire.On, force))
+	}
+	d.Done = d.Draining && len(d.Unknown) == 0 && !slices.ContainsFunc(d.Items, func(i DrainItem) bool { return i.Blocks })
+}
+
+// explain replaces the remedies that need a Gantry broker.
+func (j *javaDrain) explain(i *DrainItem, master Broker) {
+	switch {
+	case i.Kind == drainwire.NoReader:
+		i.stick(phrase.Of("No group is known to read %s. Start its consumers, or delete it on this broker.", i.Topic),
+			CommandLine("topic delete", i.Topic, "--broker", master.Name, "--force"))
+	case i.Kind == drainwire.Timers && i.Level == 0 && !j.began.IsZero() && time.Since(j.grewAt) > timersStandstill:
+		i.stick(phrase.Of("A Java broker does not tell when its timers are due. Leave it running until then, or stop it and take its directory over; no producer uses it any more."))
+	case i.Kind == drainwire.Transactions && i.Abandoned:
+		i.stick(phrase.Of("No producer of group %s is connected to end its transactions in %s. Start one, or wait until the broker gives them up after its last check.", i.Group, i.Topic))
+	case i.Kind == drainwire.GRPCClients:
+		i.advise(phrase.Of("A proxy in this broker has gRPC clients, and sends all their messages here. Give them another endpoint first."))
+	case i.EndsByItself() && i.Topic == "" && i.Level == 0: // it has no name because Java tells none
+		i.advise(phrase.Of("It ends by itself."))
+	}
+}
+
+// end gives the broker its producers back.
+func (j *javaDrain) end(ctx context.Context, master Broker, l Listing) error {
+	config, err := j.a.Config(ctx, master.Addr, remoting.ReqGetBrokerConfig)
+	if err != nil {
+		return err
+	}
+	j.members.look(ctx, j.a, master, config, l)
+	if err := j.a.setWritable(ctx, j.members.running, true); err != nil {
+		return err // producers must not return to a broker that refuses their consumers' retries
+	}
+	// That makes all its topics writable, also the read-only ones, until the master registers them again.
+	routesErr := j.a.setRouted(ctx, j.name, true)
+	err = j.a.setPermission(ctx, master.Addr, permissionOf(config)|remoting.PermWrite)
+	if err = errors.Join(err, routesErr, j.checkNameServers(config), j.members.err); err != nil {
+		return fmt.Errorf("the drain of %s may not have ended everywhere, so repeat the command: %v", j.name, err)
+	}
+	return nil
+}
+
+// checkNameServers fails if the broker has name servers that the command lacks. It compares only their
+// number, since the broker may know them by other addresses.
+func (j *javaDrain) checkNameServers(config map[string]string) error {
+	if its := distinct(SplitAddrs(config[settings.NameServers]), strings.Compare); len(its) > len(j.a.NameServers()) {
+		return fmt.Errorf("broker %s registers with the name servers %s; give all of them with --namesrv", j.name, strings.Join(its, ";"))
+	}
+	return nil
+}
