@@ -29,7 +29,8 @@ func (a *app) canMove() *cobra.Command {
 		Long: `Tells what a Java broker uses, what of that Gantry does not serve, and the steps
 of the move. It reads a store directory with its broker.conf, also while the
 broker runs; without DIR, the file's storePathRootDir. With --namesrv it asks
-all running brokers instead. Nothing is changed.
+all running brokers instead, and also prints the steps of a move without a stop.
+Nothing is changed.
 
 Exits with 0 when Gantry can take over as things are, with 1 when something has
 to be changed first or is not served, and with 3 when a broker cannot be asked.`,
@@ -153,12 +154,16 @@ func (a *app) printMoveJSON(reports []moving.Report, verdict moving.Verdict) err
 		for _, f := range r.Findings {
 			_ = a.printJSON(moveFindingJSON{f, r.Subject})
 		}
-		for i, step := range r.Steps {
-			_ = a.printJSON(moveStepJSON{"step", i + 1, step, r.Subject})
+		printWay := func(stepType string, steps []moving.Step, backType, back string) {
+			for i, step := range steps {
+				_ = a.printJSON(moveStepJSON{stepType, i + 1, step, r.Subject})
+			}
+			if back != "" {
+				_ = a.printJSON(moveStepJSON{backType, 0, moving.Step{Text: back}, r.Subject})
+			}
 		}
-		if r.WayBack != "" {
-			_ = a.printJSON(moveStepJSON{"wayBack", 0, moving.Step{Text: r.WayBack}, r.Subject})
-		}
+		printWay("liveStep", r.Live.Steps, "liveWayBack", r.Live.WayBack)
+		printWay("step", r.Steps, "wayBack", r.WayBack)
 	}
 	return a.printJSON(moveSummaryJSON{"summary", verdict})
 }
@@ -193,7 +198,13 @@ func (a *app) printMoveText(reports []moving.Report, verdict moving.Verdict) err
 		for _, s := range moveSections {
 			section(s.title, findingLines(r.Findings, s.kind)...)
 		}
-		section("Steps", stepLines(r.Steps)...)
+		takeover := "Steps"
+		if len(r.Live.Steps) > 0 {
+			section("Steps of a move without a stop", stepLines(r.Live.Steps)...)
+			section("The way back", r.Live.WayBack)
+			takeover = "Or the steps of a takeover"
+		}
+		section(takeover, stepLines(r.Steps)...)
 		section("The way back", r.WayBack)
 		fmt.Fprintln(&b)
 	}

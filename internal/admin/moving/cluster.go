@@ -58,6 +58,7 @@ func askGroup(ctx context.Context, a *admin.Admin, members []admin.Broker, compa
 		s.dir = cmp.Or(s.settings[settings.RootDir], "DIR")
 		s.seeComparison(compared())
 		s.plan()
+		s.planLive(a.NameServers())
 	}
 	return s.Report, failures
 }

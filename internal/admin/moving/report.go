@@ -64,8 +64,9 @@ type Step struct {
 type Report struct {
 	Subject  string // the directory, or the brokers' name
 	Findings []Finding
-	Steps    []Step
+	Steps    []Step // of a takeover
 	WayBack  string
+	Live     LiveMove // empty for a directory
 }
 
 // Judge returns the worst verdict that a finding of the reports calls for.

@@ -141,7 +141,9 @@ func (s *survey) planStart(config, dir string) {
 }
 
 // step adds a step, with the arguments of its gantry command if it has one.
-func (s *survey) step(text string, args ...string) {
+func (s *survey) step(text string, args ...string) { s.Steps = append(s.Steps, stepOf(text, args...)) }
+
+func stepOf(text string, args ...string) Step {
 	step := Step{Text: text}
 	if len(args) > 0 {
 		step.Command = "gantry"
@@ -149,7 +151,7 @@ func (s *survey) step(text string, args ...string) {
 	for _, arg := range args {
 		step.Command += " " + admin.ShellWord(arg)
 	}
-	s.Steps = append(s.Steps, step)
+	return step
 }
 
 func withConfig(file string, args ...string) []string {
