@@ -3,6 +3,7 @@ package registrar
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
@@ -35,41 +36,75 @@ func (r *Registrar) claimName(ctx context.Context, s *nameServer, role replica.R
 		return errNothingToServe
 	}
 	if role.Slave || role.Epoch > 0 || time.Since(s.claim.granted) < claimInterval {
+		s.duplicate.Store(nil)
 		return nil
 	}
 	resp, err := r.invoke(ctx, s.addr, nameservers.ClusterRequest())
 	if err != nil {
+		r.recheckRival(s)
 		return err
 	}
 	var info remoting.ClusterInfo
-	if resp.Err() == nil && remoting.DecodeBody(resp.Body, &info) == nil {
-		addr := nameservers.Master(&info, r.env.BrokerName)
-		if addr != "" {
-			s.claim.listed = time.Now()
-		} else if time.Since(s.claim.listed) < rivalAbsence {
-			addr = s.claim.duplicate
+	var addr string
+	if resp.Err() == nil && remoting.DecodeBody(resp.Body, &info) == nil { // one that is busy or shuts down lists nobody
+		addr = nameservers.Master(&info, r.env.BrokerName)
+	}
+	if addr != "" {
+		s.claim.listed = time.Now()
+	} else if time.Since(s.claim.listed) < rivalAbsence {
+		addr = s.claim.duplicate
+	}
+	if err := r.env.CheckMaster(ctx, addr); err != nil {
+		if s.claim.duplicate != addr {
+			r.env.Log.Error("this broker stays out of the routes while another master has its name", "nameServer", s.addr, "err", err)
 		}
-		if err := r.env.CheckMaster(ctx, addr); err != nil {
-			if s.claim.duplicate != addr {
-				r.env.Log.Error("this broker stays out of the routes while another master has its name", "nameServer", s.addr, "err", err)
-			}
-			s.claim.duplicate = addr
-			s.duplicate.Store(&err)
-			if r.env.ReportDuplicate != nil {
-				r.env.ReportDuplicate(ctx, addr)
-			}
-			return err
+		s.claim.duplicate = addr
+		s.duplicate.Store(&err)
+		if r.env.ReportDuplicate != nil {
+			r.env.ReportDuplicate(ctx, addr)
 		}
+		return err
 	}
 	s.claim = claimState{granted: time.Now()}
 	s.duplicate.Store(nil)
 	return nil
 }
 
-// Duplicate returns an error while the broker stays out of the routes of a name server because another
-// master has its name.
+// recheckRival forgets the other master of a name server that does not respond, once that master has
+// gone. Otherwise a dead name server would keep the only master from being ready.
+func (r *Registrar) recheckRival(s *nameServer) {
+	if s.duplicate.Load() == nil {
+		return
+	}
+	// The context of the round may have ended while it waited for the name server.
+	if time.Since(s.claim.listed) >= rivalAbsence || r.env.CheckMaster(r.ctx, s.claim.duplicate) == nil {
+		s.duplicate.Store(nil)
+	}
+}
+
+// lists reports whether the last round has registered the broker.
+func (s *nameServer) lists() bool { return s.known.Load() != 0 && !s.failing.Load() }
+
+// noteEstablished is called after each round, and sets r.established.
+func (r *Registrar) noteEstablished() {
+	servers := r.servers()
+	for _, s := range servers {
+		if awaitsFirstRound := !s.lists() && !s.failing.Load(); awaitsFirstRound || s.duplicate.Load() != nil {
+			return
+		}
+	}
+	if slices.ContainsFunc(servers, (*nameServer).lists) {
+		r.established.Store(true)
+	}
+}
+
+// Duplicate returns an error while the broker stays out of the routes because another master has its name.
+//
+// A second master can take the name at a name server that has just restarted. Each of the two then stays
+// out somewhere, and if both were duplicates, a load balancer would send clients to neither. So the one
+// that was there first is none while any name server lists it.
 func (r *Registrar) Duplicate() error {
-	if !r.started.Load() {
+	if !r.started.Load() || r.established.Load() && slices.ContainsFunc(r.servers(), (*nameServer).lists) {
 		return nil
 	}
 	for _, s := range r.servers() {

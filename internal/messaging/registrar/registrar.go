@@ -86,6 +86,8 @@ type Registrar struct {
 	// brokerChanges counts the changes of the broker's permission, role and address, which are part
 	// of what is registered but no change of a topic.
 	brokerChanges atomic.Uint64
+	// established says that the broker has been registered at a time when no name server had another master of its name.
+	established atomic.Bool
 
 	listing base.Mutex // held while the list is replaced, which may wait for DNS; before mu
 	mu      sync.Mutex // guards the rounds of all servers; not held while one runs
@@ -315,6 +317,7 @@ func (r *Registrar) run(s *nameServer, rd *round) {
 		} else if rd.err == nil && was {
 			r.env.Log.Info("registered with name server again", "addr", s.addr)
 		}
+		r.noteEstablished()
 		r.mu.Lock()
 		close(rd.done)
 		if rd.err == nil {
