@@ -51,7 +51,9 @@ func (c *Conn) noteRefusal(cause error) {
 	}
 	remote := c.RemoteAddr()
 	c.ep.refusals.others.Note(c.ep.log, slog.LevelInfo, remote.Addr().String()+cause.Error(), "connection refused", "remote", remote, "local", c.local, "err", cause)
-	if _, isNetworks := errors.AsType[*net.OpError](cause); !isNetworks && !errors.Is(cause, ErrHandshakeTimeout) { // a health check says nothing
+	// A peer that says nothing is not refused. It may be a health check, or a Java client that keeps a
+	// connection to each name server and asks only one.
+	if _, isNetworks := errors.AsType[*net.OpError](cause); !isNetworks && !errors.Is(cause, ErrHandshakeTimeout) && !errors.Is(cause, ErrIdle) {
 		c.tellRefusal(nil, cause)
 	}
 }

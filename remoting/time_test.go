@@ -53,8 +53,10 @@ func (s *testServer) ends(t *testing.T, p net.Conn, want error, since time.Time,
 
 func TestIdleClose(t *testing.T) {
 	t.Run("nothing was ever sent", func(t *testing.T) {
-		bubble(t, ServerOptions{}, func(t *testing.T, s *testServer, p net.Conn) {
+		onRefusal := func(_ *Conn, _ *Command, err error) { t.Errorf("a silent peer counts as refused: %v", err) }
+		bubble(t, ServerOptions{OnRefusal: onRefusal}, func(t *testing.T, s *testServer, p net.Conn) {
 			s.ends(t, p, nil, time.Now(), defaultIdleTimeout)
+			synctest.Wait()
 		})
 	})
 	t.Run("after requests", func(t *testing.T) {
