@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -22,6 +23,8 @@ const (
 	// A broker lists a recalled timer until it has read the recall from its log.
 	recallPatience = 5 * time.Second
 	recallInterval = 100 * time.Millisecond
+	// propMovedFrom names the brokers at which a move has recalled the id of a timer.
+	propMovedFrom = "MOVED_FROM"
 )
 
 // A timerMove takes the timers of one topic away from a broker.
@@ -35,8 +38,8 @@ type timerMove struct {
 }
 
 // MoveTimers sends the timers of a topic at one broker to the topic's other brokers, with their ids and
-// times. It leaves those that are due within nearTimer. Each timer is recalled only after its copy is
-// stored, so a failure loses none, and has at most one delivered twice.
+// times; see markMoved for an exception. It leaves those that are due within nearTimer. Each timer is
+// recalled only after its copy is stored, so a failure loses none, and has at most one delivered twice.
 func (a *Admin) MoveTimers(ctx context.Context, topic, from string) (waitwire.Ended, error) {
 	m := &timerMove{a: a.everywhere(), topic: topic, handles: make(map[string]bool)}
 	if err := m.plan(ctx, from); err != nil {
@@ -146,8 +149,22 @@ func (m *timerMove) sendCopy(ctx context.Context, t waitwire.Delayed) error {
 		c.Properties = c.Properties.Set(message.PropInnerMultiDispatch, queues)
 	}
 	to := m.targets[m.ended.Count%int64(len(m.targets))]
+	c.Properties = m.markMoved(c.Properties, to.BrokerName)
 	return m.a.Do(ctx, to.Addr, remoting.ReqSendMessage, &remoting.SendMessageRequest{
 		ProducerGroup: producerGroup, Topic: m.topic, QueueID: to.QueueID, DefaultTopic: metadata.TemplateTopic, DefaultTopicQueueNums: 1,
 		SysFlag: int32(c.SysFlag &^ message.TxRollback), Flag: c.Flag, BornTimestamp: stored.BornTimestamp, Properties: string(c.Properties),
 	}, c.Body)
+}
+
+// markMoved returns the properties of a timer's copy for the broker to.
+//
+// A recall ends every timer of its id and time, also one that arrives after it. A timer that
+// returns to a broker would be ended there by the recall of its earlier move, so it gets a new id.
+func (m *timerMove) markMoved(p message.Properties, to string) message.Properties {
+	text, _ := p.Get(propMovedFrom)
+	recalledAt := append(strings.Fields(text), m.from.Name)
+	if slices.Contains(recalledAt, to) {
+		p, recalledAt = p.Set(message.PropUniqKey, m.a.c.NewMessageID()), []string{m.from.Name}
+	}
+	return p.Set(propMovedFrom, strings.Join(recalledAt, " "))
 }

@@ -351,3 +351,6 @@ func (d denials) cover(r *Route, broker string) bool {
 	addr, _ := r.Master(broker) // a try reports a missing master
 	return addr == denier
 }
+
+// NewMessageID returns an id like those that a producer gives its messages.
+func (c *Client) NewMessageID() string { return c.uniq.Next(time.Now().UnixMilli()) }

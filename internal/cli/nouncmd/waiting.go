@@ -16,7 +16,8 @@ Their invisible time ends now, which also frees an ordered queue. The redelivery
 attempt. A consumer that still works on such a message gets it twice.`
 
 const moveTimersSummary = `Move the timers of a topic from one broker to the others
-They keep their ids and times. Their recall handles name the first broker, and no longer work.
+They keep their times, and their ids unless they return to a broker from which they were moved.
+Their recall handles name the first broker, and no longer work.
 Timers that are due within a minute stay, and so do messages with a delay level.`
 
 const giveUpSummary = `Give up the open transactions of a producer group that will not return
