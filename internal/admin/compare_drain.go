@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -50,12 +49,7 @@ func (a *Admin) departureOf(ctx context.Context, name string, brokers []Broker) 
 	if c.IsGantry() {
 		d.lacks = append(d.lacks, unkept(c.subject.slaves, []wish{wishToDrain})...)
 	}
-	return d, joinDistinct(membersErr, err, Each(c.subject.slaves, func(r replica) error {
-		if r.err != nil { // a name server may run beside it
-			return fmt.Errorf("slave %s of broker %s: %w", r.Addr, name, r.err)
-		}
-		return nil
-	}))
+	return d, joinDistinct(membersErr, err)
 }
 
 // neededTopics returns the topics that the open brokers would not serve without the subject.
@@ -94,12 +88,12 @@ func hasOlderPartAt(m *statictopic.Mapping, broker string) bool {
 	return false
 }
 
-// with returns the items of a broker's inventory and those about its topics. The inventory sees only the
-// broker's own groups, so of an ordered topic it contributes only the count.
+// with returns the items of a broker's inventory and those about its topics. Either may find a topic
+// ordered: the inventory sees only the broker's own groups, and an earlier release shows its locks nowhere else.
 func (d departure) with(inventory []drainwire.Item) (all []drainwire.Item) {
 	counts := make(map[string]int64)
 	for _, item := range inventory {
-		if item.Kind == drainwire.KeyedTopic {
+		if _, isKnown := d.orders[item.Topic]; isKnown && item.Kind == drainwire.KeyedTopic {
 			counts[item.Topic] = item.Count
 		} else {
 			all = append(all, item)

@@ -42,7 +42,11 @@ func (c *Comparison) servers() (all []Lack) {
 		all = append(all, serverLack(phrase.Of("HTTP port"), h, []listener{{addr: port}}, true))
 	}
 	for _, r := range h.replicas() {
-		if _, tells := r.runtime[ownfield.OwnRelay]; !tells && IsGantry(r.config) {
+		if r.err != nil {
+			all = append(all, Lack{Kind: LackServer, Names: []string{r.Addr}, Title: phrase.Of("other servers"),
+				What:   phrase.Of("The slave %s does not tell whether a name server, controller or relay stops with it: %v.", r.Addr, r.err),
+				Remedy: phrase.Of("Repeat the drain when it responds, or see to that yourself and use --force.")})
+		} else if _, tells := r.runtime[ownfield.OwnRelay]; !tells && IsGantry(r.config) {
 			all = append(all, Lack{Kind: LackServer, Names: []string{r.Addr}, Title: phrase.Of("other servers"), Harmless: true,
 				What: phrase.Of("The release at %s does not tell whether a name server, controller or relay stops with it.", r.Addr)})
 		}

@@ -1,9 +1,11 @@
 package admin_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -14,7 +16,9 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/testkit/servertest"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -130,6 +134,8 @@ func TestQueueLocksMakeATopicOrdered(t *testing.T) {
 		c.Must(c.Do(t.Context(), c.A.Addr(), remoting.ReqLockBatchMQ, nil, remoting.EncodeBody(&locks)))
 		wantSpread(t, c.Admin, toB, "create G, leave-out T")
 		wantParts(t, obstaclesOf(t, c.Admin, "broker-a"), "read it in order: G.")
+		earlier := adminWith(t, client.Options{Network: admintest.Hiding(c.Network, c.A.Addr(), ownfield.LockingGroups), NameServers: c.NameServers()})
+		wantParts(t, obstaclesOf(t, earlier, "broker-a"), "The keys of T would change their queues")
 		time.Sleep(2 * time.Minute)
 		wantSpread(t, c.Admin, toB, "exists G, create T")
 	})
@@ -183,4 +189,39 @@ func TestBrokersOfBothProgramsWithTheSameFileDoNotDiffer(t *testing.T) {
 			wantText(t, missing("java"), map[string]string{"4.9.4": "[timerWheelEnable]", "5.4.0": "[]"}[version])
 		})
 	}
+}
+
+// A firewall keeps a client from one address.
+type firewall struct {
+	vnet.Network
+	closed string
+}
+
+func (f firewall) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	if addr == f.closed {
+		return nil, errors.New("no route to host")
+	}
+	return f.Network.Dial(ctx, network, addr)
+}
+
+func TestSlaveOutOfReachKeepsADrainOnlyFromEndingWithoutForce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		pair := admintest.StartPair(t)
+		pair.StartBroker(t, "broker-b")
+		slave := pair.StartBroker(t, "broker-a", "brokerId=1", "brokerRole=SLAVE")
+		time.Sleep(10 * time.Second)
+		a := adminWith(t, client.Options{Network: firewall{pair.Network, slave.Addr()}, NameServers: []string{pair.NameServer}})
+		if d, err := a.BeginDrain(t.Context(), "broker-a", false); err != nil {
+			t.Fatal(err, d)
+		}
+		time.Sleep(time.Minute)
+		for _, force := range []bool{false, true} {
+			d, err := a.LookAtDrain(t.Context(), "broker-a", force)
+			if err != nil || d.Done != force {
+				t.Errorf("with force %v: %+v, %v", force, d, err)
+			}
+			wantParts(t, fmt.Sprint(d.Items), "The slave "+slave.Addr())
+		}
+	})
 }
