@@ -217,7 +217,7 @@ func (i *DrainItem) adviseOnLag(master Broker) {
 		i.stick(phrase.Of("The members of group %s do not read its retries in %s. Resend them; those that no member can get become dead letters.", i.Group, i.Topic),
 			CommandLine("group resend-retries", i.Group, "--topic", i.Topic))
 	case i.Abandoned:
-		i.stick(phrase.Of("No member of group %s reads %s now. Start its consumer. Only if nobody needs these messages any more, skip them or delete the group.", i.Group, i.Topic),
+		i.stick(phrase.Of("No member of group %s reads %s now. Start its consumer. Only if nobody needs these messages any more, skip them. Deleting the group also ends its backlog in all other topics, its retries and its dead letters, on all brokers.", i.Group, i.Topic),
 			i.skipCommand(master), everywhere("group delete", i.Group, "--force"))
 	case i.Cause == drainwire.GroupRate:
 		i.stick(phrase.Of("At its rate, group %s needs %v for these messages of %s. Wait for that, or lift its rate at this broker.", i.Group, i.wait(), i.Topic), here("group update", i.Group, "--rate", "unlimited"))
@@ -226,7 +226,7 @@ func (i *DrainItem) adviseOnLag(master Broker) {
 			CommandLine("doctor", "-g", i.Group), i.skipCommand(master))
 	}
 	if i.NoSeek && slices.Contains(i.Commands, i.endCommand(master)) {
-		i.Remedy = phrase.Of("%s A seek cannot skip them, so the command ends them for all groups at this broker.", i.Remedy)
+		i.Remedy = phrase.Of("%s A seek cannot skip them. The command ends all messages of %s at this broker, also those that other groups have yet to read.", i.Remedy, i.Topic)
 	}
 }
 

@@ -303,7 +303,7 @@ func (v *inventory) addLightQueue(name string, queues []storedQueue, readers []s
 		v.add(item, v.unread(group, name, queues))
 	}
 	if len(readers) == 0 {
-		v.add(drainwire.Item{Kind: drainwire.NoReader, Topic: shown}, v.unread("", name, queues))
+		v.add(drainwire.Item{Kind: drainwire.NoReader, Topic: shown, NoSeek: true}, v.unread("", name, queues))
 	}
 }
 
