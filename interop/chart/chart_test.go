@@ -166,6 +166,7 @@ func TestTheJobsThatSpreadToNewGroups(t *testing.T) {
 		`hook: post-upgrade,post-rollback\n.*\n\s+helm.sh/hook-weight: "-1"`:                                                              2,
 		job + `- spread\s+- broker-c\s+- --if-new\s+- --wait=5m\s+- "--exclude=Pay"\s+- "--exclude=\*Log"\s+env:.*GANTRY_SECRET_KEY_FILE`: 1,
 	})
+	wantCounts(t, "{mode: replicated, broker: {groups: 2, spreadToNewGroups: true, spreadForce: true}}", map[string]int{`- --wait=5m\s+- --force\s+env:`: 1})
 	for _, values := range []string{"{mode: replicated, broker: {groups: 3}}", "broker: {spreadToNewGroups: true}"} {
 		wantCounts(t, values, map[string]int{"gantry-spread": 0})
 	}

@@ -32,6 +32,9 @@ spec:
             - {{ $set.group }}
             - --if-new
             - --wait=5m
+            {{- if .Values.broker.spreadForce }}
+            - --force
+            {{- end }}
             {{- range .Values.broker.spreadExclude }}
             - {{ printf "--exclude=%s" . | quote }}
             {{- end }}
