@@ -10,7 +10,7 @@ import (
 // The help of the flags that both spellings of a restore have.
 const (
 	RestoreIDHelp    = "the archive's generation of the deleted topic, if there are several; the default is the newest"
-	RestoreForceHelp = "also take back a deletion by an earlier release, which may have been made with --erase"
+	RestoreForceHelp = "also take back a purge or deletion that is not recorded, which may have been made with --erase"
 	EraseHelp        = "make it final: gantry topic restore cannot take it back, and archived messages are deleted at once"
 )
 

@@ -59,7 +59,8 @@ func withRig(t *testing.T, test func(*rig)) {
 		}))
 		defer s.Close()
 		r.Keeper = New(Env{
-			Store: s, Now: now, Log: log,
+			Expiring: func(...string) {},
+			Store:    s, Now: now, Log: log,
 			Topics:            must(metadata.OpenTopics(fs, "/s/config", metadata.Defaults{ClusterName: "c", BrokerName: "b"}, log)),
 			Groups:            must(metadata.OpenGroups(fs, "/s/config", log)),
 			Offsets:           must(metadata.OpenOffsets(fs, "/s/config", log)),

@@ -39,6 +39,7 @@ func newKeeper(b *Broker) *lifetime.Keeper {
 			return popped.From, popped.Count > 0
 		},
 		HasArchive:   func(topic string) bool { return b.queues.Covers(topic) },
+		Expiring:     func(topics ...string) { b.undo.NotePurging(topics...) },
 		Expired:      b.reportUnread,
 		IsCopied:     func(topic *remoting.TopicConfig) bool { return b.queues.Copies(topic) },
 		UsesArchive:  func() bool { return b.queues.InUse() },

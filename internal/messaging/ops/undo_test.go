@@ -307,7 +307,9 @@ func TestRestoreWithoutARecord(t *testing.T) {
 		kind       error // without Force
 		text       string
 	}{
-		"purge":             {noArchive, func(r *archiveRig) { r.purgeT(archived.Purge{}) }, nil, ""},
+		"purge":             {noArchive, func(r *archiveRig) { r.purgeT(archived.Purge{}) }, ErrInvalid, "--force"},
+		"erasure":           {noArchive, func(r *archiveRig) { r.purgeT(archived.Purge{Erase: true}) }, ErrInvalid, "--force"},
+		"archived purge":    {forAYear, func(r *archiveRig) { r.purgeT(archived.Purge{}) }, nil, ""},
 		"deletion":          {noArchive, func(r *archiveRig) { r.deleteT() }, ErrInvalid, "--force"},
 		"archived deletion": {forAYear, func(r *archiveRig) { r.deleteT() }, nil, ""},
 		"archived erasure":  {forAYear, func(r *archiveRig) { r.purgeT(archived.Purge{Erase: true}) }, ErrNoTopic, "erased"},
@@ -327,6 +329,23 @@ func TestRestoreWithoutARecord(t *testing.T) {
 					r.wantDrained(0, numbers(0, 7))
 				}
 			})
+		})
+	}
+}
+
+func TestLaterSlipDoesNotBringBackAnErasureWhoseRecordIsLost(t *testing.T) {
+	for _, slip := range []func(*archiveRig){func(r *archiveRig) { r.purgeT(archived.Purge{}) }, func(r *archiveRig) { r.deleteT() }} {
+		withArchive(t, noArchive, func(r *archiveRig) {
+			r.produce(0, 5)
+			r.purgeT(archived.Purge{Erase: true})
+			r.want(r.Undo().Take([]byte("{}")), nil)
+			r.produce(5, 7)
+			slip(r)
+			r.restoreT("5-7")
+			r.wantNoRestore(ErrInvalid, "--force")
+			r.want(errOf(r.RestoreTopic(r.t.Context(), undo.Request{Topic: "T", Force: true})), nil)
+			slip(r)
+			r.restoreT("0-7") // the operator has to insist only once
 		})
 	}
 }

@@ -88,8 +88,24 @@ func (k *Keeper) NoteUpdate(before, after *remoting.TopicConfig) {
 	k.saveOrWarn()
 }
 
+// NotePurging is called before the log of topics is purged, and gives each of them a record. The purge
+// of a topic without one may have been made with --erase, so a restore would not take it back.
+func (k *Keeper) NotePurging(topics ...string) {
+	isChanged := false
+	for _, topic := range topics {
+		if r := k.recordOf(topic); r.Time == 0 {
+			k.change(topic, r, func(*record) {})
+			isChanged = true
+		}
+	}
+	if isChanged {
+		k.saveOrWarn()
+	}
+}
+
 // BeginPurge is called before a topic's archive is purged. The func that it returns is called after the log is.
 func (k *Keeper) BeginPurge(p archived.Purge) (end func() error) {
+	k.NotePurging(p.Topic)
 	first := k.recordOf(p.Topic)
 	_, was := k.env.Store.Replication().Ended(p.Topic)
 	k.change(p.Topic, first, func(*record) {})

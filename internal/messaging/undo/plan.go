@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -186,8 +187,8 @@ func (p *plan) lookAtLog(ctx context.Context) error {
 	if r.ErasedBefore > 0 {
 		t.Stays = append(t.Stays, store.Purge{Before: r.ErasedBefore})
 	}
-	if r.UnrecordedRemoval > t.From && !p.Force {
-		if t.From = r.UnrecordedRemoval; t.From > start {
+	if doubtful := p.mayBeErasedTo(); doubtful > t.From {
+		if t.From = doubtful; t.From > start {
 			p.why = whyUnrecorded
 		}
 	}
@@ -207,11 +208,24 @@ func (p *plan) lookAtLog(ctx context.Context) error {
 	return nil
 }
 
+// mayBeErasedTo returns the position before which messages have ended without a record, and nothing
+// tells whether they were erased. Force removes that doubt.
+func (p *plan) mayBeErasedTo() message.PhysicalOffset {
+	archiveTells := p.generation != "" || p.deletion == nil && p.now != nil && p.now.Attributes[metadata.AttrArchiveID] != ""
+	switch {
+	case p.Force:
+		return 0
+	case archiveTells:
+		return p.record.UnrecordedRemoval
+	}
+	return max(p.record.UnrecordedRemoval, p.record.UnrecordedPurge)
+}
+
 const (
 	whyTaken      = "newer messages have its offsets"
 	whyBatch      = "it had batch queues, to which only an archive gives messages back"
 	whyLeftLog    = "neither the log nor the archive has them"
-	whyUnrecorded = "their deletion is not recorded, as by an earlier release, and may have been made with --erase; --force restores them all the same"
+	whyUnrecorded = "their purge or deletion is not recorded, as by an earlier release, and may have been made with --erase; --force restores them all the same"
 )
 
 // undoInArchive returns nothing for a topic without an archive.
@@ -237,7 +251,7 @@ func (p *plan) nothing() error {
 	}
 	removed, purged := p.env.Store.Replication().Ended(p.Topic)
 	start, _ := p.env.Store.Range()
-	isUnrecorded := p.record.UnrecordedRemoval > max(start, p.record.ErasedTo) && !p.Force
+	isUnrecorded := p.mayBeErasedTo() > max(start, p.record.ErasedTo)
 	var why string
 	switch {
 	case isUnrecorded:

@@ -23,7 +23,7 @@ type Request struct {
 	Topic string
 	// ID chooses among the deleted topics of that name which the archive has. "" is the newest.
 	ID string
-	// DryRun only says what would come back. Force also takes back a deletion that has no record.
+	// DryRun only says what would come back. Force also takes back a purge or a deletion that has no record.
 	DryRun, Force bool
 }
 
@@ -151,7 +151,7 @@ func (p *plan) begin() error {
 	removed, purged := p.env.Store.Replication().Ended(p.Topic)
 	p.change(p.Topic, p.record, func(r *record) {
 		r.RestoredTo, r.IsUnfinished = max(r.RestoredTo, removed, purged), true
-		r.UnrecordedRemoval = min(r.UnrecordedRemoval, p.log.Position)
+		r.UnrecordedRemoval, r.UnrecordedPurge = min(r.UnrecordedRemoval, p.log.Position), min(r.UnrecordedPurge, p.log.Position)
 	})
 	if err := p.save(); err != nil || p.deletion == nil {
 		return err

@@ -26,7 +26,7 @@ var (
 	Removals = add(Row{Name: "removedTopics.json", By: Administrators, Method: Rotated, Slave: Copied, Compared: Local, Backup: Taken, Reconverted: true, Damage: Returned})
 	Purges   = add(Row{Name: "purgedTopics.json", By: Administrators, Method: Rotated, Slave: Copied, Compared: Local, Backup: Taken, Damage: Returned})
 	Undo     = add(Row{Name: "undo.json", By: Administrators, Method: Doubled, Slave: Copied, Compared: Local, Backup: Taken, Reconverted: true,
-		Damage: Warns, Text: "the settings of deleted topics, and what was erased, are unknown; restoring a deleted topic needs --force",
+		Damage: Warns, Text: "the settings of deleted topics, and what was erased, are unknown; restoring a purged or deleted topic needs --force",
 		BakText: "the record of deleted topics and erased messages is damaged, its backup is used"})
 	DelayOffsets = add(Row{Name: "delayOffset.json", By: Store, Method: Rotated, Slave: Copied, Compared: Local, Backup: Taken, Damage: Returned})
 	QueueEnds    = add(Row{Name: "queueEnds.json", By: Store, Method: Rotated, Slave: AtJoining, Compared: Local, Backup: Left, Damage: Returned})
