@@ -1,6 +1,7 @@
 package undo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,7 +41,7 @@ func (p *plan) configFor(now *remoting.TopicConfig) remoting.TopicConfig {
 	var c remoting.TopicConfig
 	switch {
 	case p.deletion == nil:
-		c = *now
+		c = *cmp.Or(now, p.now) // a POP retry topic may have been deleted with its group since the plan
 	case p.generation != "" && (now == nil || !metadata.NamesArchive(now, p.generation)):
 		c = withArchive(p.merged(&p.deletion.Config, now), p.deletion.Config.Attributes[metadata.AttrArchiveID])
 	case now == nil:
