@@ -33,7 +33,7 @@ can get become dead letters. "gantry doctor" prints this command when it is need
 		"billing --topic %RETRY%billing\nbilling --topic %RETRY%billing_Orders --to-topic --dry-run", groupResendRetries},
 	{"release GROUP", releaseSummary, "billing\nbilling --topic Orders --hidden-for 0 --dry-run", groupRelease},
 	{"subscriptions GROUP", subscriptionsSummary, "billing", groupSubscriptions},
-	{"forget-subscription GROUP", forgetSummary, "billing --topic Orders --tag 'new || paid' --force", groupForgetSubscription},
+	{"forget-subscription GROUP", forgetSummary, "billing --topic Orders --tag paid --force", groupForgetSubscription},
 }}
 
 var groups = kind[remoting.GroupConfig]{admin.GroupKind}
