@@ -79,7 +79,8 @@ func TestLogThatMayBeShortIsNotedForItsConsumers(t *testing.T) {
 		o.Setting, o.Accept = settingsOf(map[string]string{settingPeers: c.peers}), []string{obstacleMinority}
 		_, err := Convert(t.Context(), o)
 		must(t, err)
-		if end, ok := checkpoint.ReadRecoveredEnd(mem, o.Out, nil); ok != c.want || ok && end.At != openResult(t, mem).Recovery().EndOffset {
+		end, ok := checkpoint.ReadRecoveredEnd(mem, o.Out, nil)
+		if mayBeShort := ok && !end.IsClean; mayBeShort != c.want || ok && end.At != openResult(t, mem).Recovery().EndOffset {
 			t.Errorf("%s: got %+v, %v", name, end, ok)
 		}
 	}
