@@ -51,7 +51,9 @@ func (n *nemesis) drain(master *host) {
 		return nil
 	})
 	flying, settle := n.takeFlights(held)
-	n.must(draining, n.checkInventory(n.awaitInventory(), flying))
+	inventory := n.awaitInventory()
+	n.must(draining, n.checkInventory(inventory, flying))
+	n.must(draining, n.checkCountFromOutside(inventory))
 	settle()
 	n.setDrain(drainwire.Off)
 	n.wasDrained = true
