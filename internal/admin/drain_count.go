@@ -47,7 +47,7 @@ func (a *Admin) countAt(ctx context.Context, master Broker, elsewhere drainwire.
 	if c.config, err = a.Config(ctx, master.Addr, remoting.ReqGetBrokerConfig); err != nil {
 		return nil, err
 	}
-	if c.runtime, err = a.Runtime(ctx, master.Addr); err != nil {
+	if c.runtime, err = c.askRuntime(ctx); err != nil {
 		return nil, err
 	}
 	needed := []string{entryLogEnd, entryUndispatched}
@@ -77,12 +77,19 @@ func (a *Admin) countAt(ctx context.Context, master Broker, elsewhere drainwire.
 			c.addUncounted("", setting+"=true")
 		}
 	}
-	after, err := a.Runtime(ctx, master.Addr)
+	after, err := c.askRuntime(ctx)
 	if after[entryLogEnd] != c.runtime[entryLogEnd] || c.runtime.Number(entryUndispatched) > 0 {
 		c.items = append(c.items, drainwire.Item{Kind: drainwire.Unsettled})
 	}
 	base.SortStableFunc(c.items, drainwire.Item.Compare)
 	return c, err
+}
+
+// askRuntime waits longer than for other requests, because Java 5 reads its whole timer wheel for the response.
+func (c *count) askRuntime(ctx context.Context) (Runtime, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	return c.a.Runtime(ctx, c.Addr)
 }
 
 // Entries of a broker's Runtime.
