@@ -81,7 +81,11 @@ func clusterDrain(f flags) action {
 		s.printWaysOn(last, *force)
 		if err == nil {
 			s.Text("\n%s\n", last.Verdict().String())
-			s.Text("Stop all its replicas%s\n", cmp.Or(when(last.OnRoster, ", then run:\n  "+s.Reaching(admin.CommandLine("cluster retire", name))), "."))
+			if last.OnRoster {
+				s.Text("Stop all its replicas, then run:\n  %s\n", s.Reaching(admin.CommandLine("cluster retire", name)))
+			} else {
+				s.Text("Stop all its replicas.\n")
+			}
 		}
 		return err
 	}

@@ -40,7 +40,7 @@ func (r *rig) drainsWhile(after time.Duration, meanwhile func()) time.Duration {
 		time.Sleep(after)
 		meanwhile()
 	})
-	r.prints("cluster drain broker-b --wait 1h", "can be switched off")
+	r.prints("cluster drain broker-b --wait 1h", `can be switched off\.\n.*run:\n gantry cluster retire broker-b`)
 	defer wg.Wait()
 	return time.Since(began) - after
 }
