@@ -110,6 +110,10 @@ func (a *Admin) LookAtDrain(ctx context.Context, name string, force bool) (Drain
 	return a.lookAtDrain(ctx, name, force, nil)
 }
 
+// proxiesTopic is the topic by which Apache's proxies tell each other of their clients. Each broadcasts
+// from its end, so no message in it is owed to anybody.
+const proxiesTopic = "DefaultHeartBeatSyncerTopic"
+
 // lookAtDrain goes on with j, unless that is nil.
 func (a *Admin) lookAtDrain(ctx context.Context, name string, force bool, j *javaDrain) (Drain, error) {
 	a = a.everywhere()
@@ -141,6 +145,7 @@ func (a *Admin) lookAtDrain(ctx context.Context, name string, force bool, j *jav
 	}
 	d.Draining, d.Since = own.Mode == drainwire.On || own.Mode == drainwire.Forced, own.Since
 	d.Done = d.Draining && len(d.Unknown) == 0
+	own.Items = slices.DeleteFunc(own.Items, func(i drainwire.Item) bool { return i.Topic == proxiesTopic })
 	for _, item := range leaving.with(own.Items) {
 		judged := judgeDrainItem(item, master, own.Mode, force)
 		if judged.Blocks && item.Kind == drainwire.KeyedTopic {

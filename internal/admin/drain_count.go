@@ -245,17 +245,13 @@ func (c *count) addGRPCClients(ctx context.Context) error {
 	return nil
 }
 
-// proxiesTopic is the topic by which Apache's proxies tell each other of their clients. Each broadcasts
-// from its end, so no message in it is owed to anybody.
-const proxiesTopic = "DefaultHeartBeatSyncerTopic"
-
 // addQueues adds the messages in the queues. A topic of the broker's own counts only if clients send to
 // it and an application's group reads it, as may be the case with traces.
 func (c *count) addQueues(ctx context.Context, elsewhere drainwire.Readers) error {
 	readers := c.readers(elsewhere)
 	names := slices.DeleteFunc(base.SortedKeys(c.topics), func(name string) bool {
 		isOwn := c.isSystem(name) && (len(readers[name]) == 0 || metadata.IsForbiddenForSend(name))
-		return isOwn && name != metadata.TransCheckMaxTimeTopic || name == proxiesTopic
+		return isOwn && name != metadata.TransCheckMaxTimeTopic
 	})
 	all, err := Gather(names, func(name string) ([][]Queue, error) { return One(c.queuesOf(ctx, name)) })
 	if err != nil {

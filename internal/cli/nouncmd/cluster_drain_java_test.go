@@ -295,6 +295,16 @@ func TestJavaDrainIsRefusedBeforeItsFirstChange(t *testing.T) {
 	}
 }
 
+func TestNoDrainWaitsForTheTopicOfApachesProxies(t *testing.T) {
+	drain := func(r *rig) {
+		r.AddTopic("DefaultHeartBeatSyncerTopic", 1, 1)
+		r.Must(r.sendToB("DefaultHeartBeatSyncerTopic"))
+		r.prints("cluster drain broker-b", "can be switched off")
+	}
+	t.Run("Gantry", func(t *testing.T) { withRig(t, drain) })
+	t.Run("Java", func(t *testing.T) { withJava(t, func(r *rig, _ *admintest.Java) { drain(r) }) })
+}
+
 func TestOneTopicMovesAsATrial(t *testing.T) {
 	withJava(t, func(r *rig, _ *admintest.Java) {
 		r.AddTopic("Other", 1, 1)
