@@ -51,6 +51,16 @@ var lateCauses = []doctor.Cause{doctor.Unreachable, doctor.NoMaster, doctor.Name
 
 const inNamespace = "GANTRY_TEST_IN_NAMESPACE"
 
+// runInNamespaces runs the tests again with these arguments. They have no network, and none of their processes outlives them.
+func runInNamespaces(t *testing.T, env []string, args ...string) {
+	cmd := exec.CommandContext(t.Context(), "unshare", append([]string{"--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
+		"sh", "-c", `ip link set lo up && exec "$@"`, "sh", os.Args[0]}, args...)...)
+	cmd.Env, cmd.Stdout, cmd.Stderr = slices.Concat(os.Environ(), env, []string{inNamespace + "=1", "GANTRY_TEST_BINARY=" + gantryBinary(t)}), os.Stdout, os.Stderr
+	if err := cmd.Run(); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestDoctor plants the sharedCauses with Apache's Java clients, beside healthy applications, and prints
 // which are found with the default flags. It runs in namespaces of its own, because one broker
 // listens on all addresses and has a small disk.
@@ -68,13 +78,7 @@ func TestDoctor(t *testing.T) {
 		for _, version := range clientVersions {
 			clientClassPath(t, version)
 		}
-		run := "^TestDoctor$/" + os.Getenv("GANTRY_INTEROP_SERVER")
-		cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
-			"sh", "-c", `ip link set lo up && exec "$@"`, "sh", os.Args[0], "-test.v", "-test.run", run)
-		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), inNamespace+"=1", "GANTRY_TEST_BINARY="+gantryBinary(t)), os.Stdout, os.Stderr
-		if err := cmd.Run(); err != nil {
-			t.Error(err)
-		}
+		runInNamespaces(t, nil, "-test.v", "-test.run", "^TestDoctor$/"+os.Getenv("GANTRY_INTEROP_SERVER"))
 		return
 	}
 	found := make(map[kind]map[doctor.Cause]bool)

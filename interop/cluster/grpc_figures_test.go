@@ -116,36 +116,46 @@ func workOf(t testing.TB, pid int) time.Duration {
 
 // startJavaProxy starts the genuine proxy and broker, and our name server. Their JVMs are small unless they are measured.
 func startJavaProxy(t testing.TB, mode string, measured bool) (p *pair, endpoint string) {
-	lib, err := artifacts.Jars(t.Context(), "proxy", "proxy", java540.version())
-	if err != nil {
-		t.Fatal(err)
-	}
 	names := newNamesrv(t, gantry)
 	b := newBroker(t, java540, brokerConfig{namesrv: names.namesrvs})
-	endpoint = fmt.Sprint("127.0.0.1:", freePort(t))
-	config := filepath.Join(t.TempDir(), "proxy.json")
-	text := fmt.Sprintf(`{"rocketMQClusterName":%q,"namesrvAddr":%q,"localServeAddr":"127.0.0.1","grpcServerPort":%s,"remotingListenPort":%d}`,
-		defaultCluster, names.namesrvs[0], port(endpoint), freePort(t))
-	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	if measured {
 		b.asInProduction(t)
 		b.argv = slices.Insert(b.argv, 1, "-XX:-UseDynamicNumberOfCompilerThreads") // for workOf
 	}
-	proxy, brokerConf := *b, b.argv[len(b.argv)-1]
-	proxy.name, proxy.log = "Java proxy", logFile(t, "proxy", endpoint)
-	proxy.argv = slices.Concat(b.argv[:slices.Index(b.argv, "-cp")+1], []string{
-		filepath.Join(lib, "*"), "org.apache.rocketmq.proxy.ProxyStartup", "-pm", mode, "-n", names.namesrvs[0], "-bc", brokerConf, "-pc", config,
-	})
-	proxy.isReady = func(line string) bool { return strings.Contains(line, "startup successfully") }
+	proxy, endpoint := newJavaProxy(t, mode, b)
 	p = &pair{java540, names.namesrvs[0], b.broker, []*server{names}}
 	if mode == "cluster" {
 		p.servers = append(p.servers, b)
 	}
-	p.servers = append(p.servers, proxy.made(t))
+	p.servers = append(p.servers, proxy)
 	p.start(t)
 	return p, endpoint
+}
+
+func javaProxyJars(t testing.TB) string {
+	lib, err := artifacts.Jars(t.Context(), "proxy", "proxy", java540.version())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Join(lib, "*")
+}
+
+// newJavaProxy makes the genuine proxy with the JVM of a genuine broker. In the mode "local" it has that broker inside.
+func newJavaProxy(t testing.TB, mode string, b *server) (_ *server, endpoint string) {
+	endpoint = fmt.Sprint("127.0.0.1:", freePort(t))
+	config := filepath.Join(t.TempDir(), "proxy.json")
+	text := fmt.Sprintf(`{"rocketMQClusterName":%q,"namesrvAddr":%q,"localServeAddr":"127.0.0.1","grpcServerPort":%s,"remotingListenPort":%d}`,
+		defaultCluster, b.namesrvs[0], port(endpoint), freePort(t))
+	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	proxy, brokerConf := *b, b.argv[len(b.argv)-1]
+	proxy.name, proxy.log, proxy.p = "Java proxy", logFile(t, "proxy", endpoint), nil
+	proxy.argv = slices.Concat(b.argv[:slices.Index(b.argv, "-cp")+1], []string{
+		javaProxyJars(t), "org.apache.rocketmq.proxy.ProxyStartup", "-pm", mode, "-n", b.namesrvs[0], "-bc", brokerConf, "-pc", config,
+	})
+	proxy.isReady = func(line string) bool { return strings.Contains(line, "startup successfully") }
+	return proxy.made(t), endpoint
 }
 
 // BenchmarkGRPCIdle measures what a thousand waiting receives cost in one polling time,

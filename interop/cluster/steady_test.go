@@ -93,13 +93,19 @@ var coldClient sync.Mutex
 // exceeds its own time-outs while it starts, and the program ends; it has sent nothing then.
 func (l *steadyLoad) startProgram(name, classPath string, args ...string) {
 	l.t.Helper()
+	l.startClass(name, classPath, "interop.Steady", nil, args...)
+}
+
+// startClass is startProgram for any class that prints the same events.
+func (l *steadyLoad) startClass(name, classPath, class string, env []string, args ...string) {
+	l.t.Helper()
 	home := filepath.Join(l.t.ArtifactDir(), name) // the clients write their logs below it
-	argv := artifacts.SmallJVM(home, append([]string{"-Djava.io.tmpdir=" + l.t.TempDir(), "-cp", classPath, "interop.Steady"}, args...)...)
+	argv := artifacts.SmallJVM(home, append([]string{"-Djava.io.tmpdir=" + l.t.TempDir(), "-cp", classPath, class}, args...)...)
 	coldClient.Lock()
 	defer coldClient.Unlock()
 	var err error
 	for range 3 {
-		p, stdin, startErr := start(name+" client", home+".log", argv, nil, l.record)
+		p, stdin, startErr := start(name+" client", home+".log", argv, env, l.record)
 		l.check(startErr)
 		l.t.Cleanup(p.kill)
 		if _, err = p.waitReady(l.t.Context()); err == nil {

@@ -22,7 +22,7 @@ import org.apache.rocketmq.common.message.*;
  */
 public final class Steady {
     static final int KEYS = 8;
-    static final long PACE_MILLIS = 100;
+    static long paceMillis = 100;
 
     static String namesrv;
     static List<String> brokerNames;
@@ -65,6 +65,10 @@ public final class Steady {
             produce("async", plain, (m, n) -> sendAsync(plain, m));
         }
 
+        obeyInput();
+    }
+
+    static void obeyInput() throws IOException {
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
         in.readLine();
         stopping = true;
@@ -104,7 +108,7 @@ public final class Steady {
                 } catch (Exception e) {
                     say(stream, "send-error", e + ": " + e.getCause());
                 }
-                LockSupport.parkNanos(PACE_MILLIS * 1_000_000);
+                LockSupport.parkNanos(paceMillis * 1_000_000);
             }
             say(stream, "stopped", "");
         }).start();

@@ -29,7 +29,9 @@ public final class Steady {
             Runtime.getRuntime().halt(1);
         });
         ClientConfiguration config = ClientConfiguration.newBuilder().setEndpoints(args[0]).build();
-        for (String stream : List.of("grpc-push", "grpc-fifo")) {
+        // With INTEROP_UNORDERED there is no FIFO stream.
+        boolean ordered = System.getenv("INTEROP_UNORDERED") == null;
+        for (String stream : ordered ? List.of("grpc-push", "grpc-fifo") : List.of("grpc-push")) {
             Main.P.newPushConsumerBuilder().setClientConfiguration(config).setConsumerGroup(stream)
                 .setSubscriptionExpressions(Map.of(stream, FilterExpression.SUB_ALL)).setMessageListener(m -> {
                     say(stream, "got", Main.body(m));
@@ -41,7 +43,7 @@ public final class Steady {
         // Each receive waits at one broker name, so several run at once.
         for (int i = 0; i < 4; i++) new Thread(() -> receive("grpc-simple", simple)).start();
 
-        String[] streams = {"grpc-simple", "grpc-push", "grpc-fifo"};
+        String[] streams = ordered ? new String[] {"grpc-simple", "grpc-push", "grpc-fifo"} : new String[] {"grpc-simple", "grpc-push"};
         Producer producer = Main.P.newProducerBuilder().setClientConfiguration(config).setTopics(streams).build();
         for (String stream : streams) new Thread(() -> produce(stream, producer)).start();
 
