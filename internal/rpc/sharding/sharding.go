@@ -1,24 +1,12 @@
-// Package sharding chooses the queue for a message group or a lite topic as RocketMQ's proxy does,
-// so that their messages stay in order when one server replaces the other.
+// Package sharding chooses the queue of a message. A message group or a lite topic gets the queue that
+// RocketMQ's proxy gives it, so that its messages stay in order when one server replaces the other.
 package sharding
 
-import (
-	"github.com/gantrymq/gantry/message"
-	"github.com/gantrymq/gantry/remoting"
-)
+import "github.com/gantrymq/gantry/remoting"
 
-// Queue returns the queue of a key. writable is sorted by broker name and has at least one queue.
+// Queue returns the queue of a message group or a lite topic; see [Choice.Queue].
 func Queue(key string, writable []remoting.QueueData) (broker string, queueID int32) {
-	var queues int32
-	for _, q := range writable {
-		queues += q.WriteQueueNums
-	}
-	queueID = jumpHash(uint64(message.JavaHash(key)), queues)
-	for queueID >= writable[0].WriteQueueNums {
-		queueID -= writable[0].WriteQueueNums
-		writable = writable[1:]
-	}
-	return writable[0].BrokerName, queueID
+	return Choice{key: key}.Queue(writable)
 }
 
 // jumpHash is the jump consistent hash with the results of Guava's consistentHash.

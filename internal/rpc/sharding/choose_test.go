@@ -1,0 +1,37 @@
+package sharding
+
+import (
+	"testing"
+
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func TestChoose(t *testing.T) {
+	// The hashes of these keys are 1 and 2, for which Guava gives 55 and 62, and the least int32.
+	const one, two, least = "\x01", "\x02", "polygenelubricants"
+	writable := []remoting.QueueData{{BrokerName: "a", WriteQueueNums: 100}}
+	for name, tc := range map[string]struct {
+		topic Topic
+		m     Message
+		queue int32
+		group string
+		fixed bool
+	}{
+		"compaction":            {Topic{Compacted: true}, Message{Keys: two, Group: one}, 2, one, true},
+		"compaction, two keys":  {Topic{Compacted: true}, Message{Keys: two + " " + one}, 15, "", true},
+		"negative hash":         {Topic{Compacted: true}, Message{Keys: least}, 48, "", true},
+		"message group":         {Topic{}, Message{Group: one, Keys: two}, 55, one, true},
+		"lite topic":            {Topic{}, Message{LiteTopic: one, Keys: two}, 55, "", true},
+		"key of a FIFO topic":   {Topic{FIFO: true}, Message{Keys: two + " " + one}, 62, two, true},
+		"FIFO without a key":    {Topic{FIFO: true}, Message{}, 0, "", true},
+		"key of a normal topic": {Topic{}, Message{Keys: two}, 62, "", false},
+	} {
+		c := Choose(tc.topic, tc.m)
+		if _, queue := c.Queue(writable); queue != tc.queue || c.Group != tc.group || c.Fixed != tc.fixed || c.IsAny() {
+			t.Errorf("%s: queue %d by %+v", name, queue, c)
+		}
+	}
+	if c := Choose(Topic{Compacted: true}, Message{}); !c.IsAny() {
+		t.Errorf("a message without a key has %+v", c)
+	}
+}
