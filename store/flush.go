@@ -136,7 +136,8 @@ func (s *Store) checkpointWith(ctx context.Context, clean bool, syncQueues func(
 	}
 	at, queueCount, queueHash := s.dispatcher.Snapshot() // step: take-position
 	v, old := s.checkpoint.Load()
-	if old != nil && !clean && !old.Clean && old.DispatchedTo == at.To && old.FlushedTo >= s.log.End() &&
+	isFlushed := old != nil && min(old.FlushedTo, s.log.Flushed()) >= s.log.End() // recovery lowers Flushed
+	if isFlushed && !clean && !old.Clean && old.DispatchedTo == at.To &&
 		old.QueueCount == queueCount && old.QueueHash == queueHash {
 		return nil // nothing has happened since
 	}

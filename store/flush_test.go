@@ -305,3 +305,19 @@ func TestConcurrentPutsAndReads(t *testing.T) {
 		mustClose(t, s)
 	}
 }
+
+// The archive copies only flushed records, and would wait for the flusher's next round.
+func TestLogIsFlushedAfterACrashThatLeavesNothingToReplay(t *testing.T) {
+	mem := memfs.NewCrashable(1)
+	opts := smallOptions(mem, newClock()).with(func(o *Options) { o.FlushInterval, o.FlushThoroughInterval = time.Hour, time.Hour })
+	s := mustOpen(t, opts)
+	mustPut(t, s, testMessage("x"))
+	waitDispatched(t, s)
+	must(t, s.Sync(t.Context()))
+	opts.FS = kill(s, mem)
+	s = mustOpen(t, opts)
+	if _, end := s.Range(); s.Replication().Flushed() != end {
+		t.Errorf("the log is flushed up to %d of %d", s.Replication().Flushed(), end)
+	}
+	mustClose(t, s)
+}
