@@ -6,6 +6,8 @@ import (
 	"time"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
@@ -101,6 +103,46 @@ func TestOlderDirectoryMakesNoConsumerSkipThatCommitsApart(t *testing.T) {
 			t.Fatalf("got code %d and the offset %d, want to be moved to 1", resp.Code, next)
 		}
 	})
+}
+
+// changedAt gives the checkpoint file a change time, which a copy of a directory does not keep.
+type changedAt struct {
+	vfs.FS
+	time int64
+}
+
+func (f changedAt) Stat(name string) (vfs.Entry, error) {
+	e, err := f.FS.Stat(name)
+	if e.Name == checkpoint.FileName {
+		e.Changed = f.time
+	}
+	return e, err
+}
+
+// A pull consumer cannot be told from a script, and this one comes after two hours and another restart.
+func TestCopiedDirectoryMakesNoLatePullConsumerSkip(t *testing.T) {
+	for name, c := range map[string]struct{ changed, wantNext int64 }{"the same files": {1, 5}, "a copy": {2, 2}} {
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			disk := memfs.NewCrashable(1)
+			start := func(changed int64) *groupMember {
+				o := g.options(disk, atOnePort)
+				o.FS = changedAt{disk, changed}
+				return g.startWith(o)
+			}
+			m := start(1)
+			m.storeUpToFork()
+			stopBroker(t, m.b)
+			m = start(c.changed)
+			m.sendAll("c", "d", "e")
+			stopBroker(t, m.b)
+			m = start(c.changed)
+			time.Sleep(2 * time.Hour)
+			resp := m.newPeer("").Call(remoting.ReqPullMessage, PullHeader("T", 0, 4), nil)
+			if next := Decode(t, resp, new(remoting.PullMessageResponse)).NextBeginOffset; next != c.wantNext {
+				t.Errorf("the consumer goes on at %d, want %d", next, c.wantNext)
+			}
+		})
+	}
 }
 
 func TestRestartSetsNobodyBack(t *testing.T) {

@@ -233,6 +233,8 @@ func (s *Store) close() error {
 	}
 	if err == nil {
 		s.saveQueueCache(context.Background())
+		_, end := s.Range()
+		_ = checkpoint.NoteStop(s.fs, s.dir, end) // without the note, a copy is checked as a restart is
 	}
 	if cerr := s.closeFiles(); err == nil {
 		err = cerr

@@ -111,7 +111,7 @@ func (s *Store) recover(ctx context.Context) error {
 			s.warn("the loss cannot be noted for the other replicas: %v", err)
 		}
 	}
-	if (s.recovery.Lost > 0 || !s.recovery.CleanStop) && !s.opts.ReadOnly {
+	if !s.opts.ReadOnly && (s.recovery.Lost > 0 || !s.recovery.CleanStop || checkpoint.IsCopy(s.fs, s.dir)) {
 		if err := checkpoint.NoteRecoveredEnd(s.fs, s.dir, tail.End); err != nil { // likewise
 			s.keepsAbort = true
 			s.warn("the end of the log cannot be noted for the consumers: %v", err)

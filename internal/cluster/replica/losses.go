@@ -43,12 +43,12 @@ type Forks struct {
 	// Began is when the last one began, if this broker has been the master ever since and has not
 	// restarted. Otherwise it is the zero time.
 	Began time.Time
-	// Restart is nil unless the master has started within restartTime, and has seen no sign of a loss.
+	// Restart is nil unless the master has started without a sign of a loss. See expireForks for its end.
 	Restart *Restart
 }
 
-// A Restart is where a master has begun after a clean stop. It is hardly ever a fork. But an older copy
-// of the directory, or that of a Java slave, looks the same, and only running consumers can show it.
+// A Restart is where a master has begun after a clean stop. It is hardly ever a fork. But an older snapshot
+// of the volume, or a Java slave's directory, looks the same, and only running consumers can show it.
 // It is not saved: a consumer that is ahead shows itself at once, and a later master could not tell it
 // from one that this master has served.
 type Restart struct {

@@ -9,7 +9,7 @@
 // this broker has given it out: in the response to a pull, by an administrator's seek, or to a client
 // that has looked it up. A [Guard] remembers those offsets, and sets the others back.
 //
-// After a clean restart the directory may be an older copy. That is rare, and a script must be able to
+// After a clean restart the volume may be an older snapshot. That is rare, and a script must be able to
 // choose its offsets. So there the rule holds only for the requests of a running consumer.
 //
 // All methods may be called concurrently.

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"math"
+	"path/filepath"
 
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
@@ -21,8 +22,11 @@ type RecoveredEnd struct {
 	At message.PhysicalOffset `json:"at"`
 	// Offsets is the checksum of the consumer offsets that the crash has left.
 	Offsets uint32 `json:"offsets"`
-	// IsClean says that there was no crash. The directory may be an older copy all the same.
+	// IsClean says that there was no crash. The directory may be on an older snapshot of its volume all the same.
 	IsClean bool `json:"clean,omitempty"`
+	// Checkpoint is the change time of the checkpoint file after a clean stop, or 0. No program can give
+	// that time to a copy of the file.
+	Checkpoint int64 `json:"checkpoint,omitempty"`
 }
 
 // NoteRecoveredEnd saves the end after a crash if the store in dir has consumers. A noted end before it stays.
@@ -32,7 +36,31 @@ func NoteRecoveredEnd(fsys vfs.FS, dir string, at message.PhysicalOffset) error 
 
 // NoteCleanEnd is NoteRecoveredEnd after a clean stop.
 func NoteCleanEnd(fsys vfs.FS, dir string, at message.PhysicalOffset) error {
-	return noteEnd(fsys, dir, RecoveredEnd{At: at, IsClean: true})
+	return noteEnd(fsys, dir, RecoveredEnd{At: at, IsClean: true, Checkpoint: changeTime(fsys, dir)})
+}
+
+// NoteStop prepares IsCopy, on a system that tells change times. Call it after the last write of the checkpoint.
+func NoteStop(fsys vfs.FS, dir string, at message.PhysicalOffset) error {
+	if changeTime(fsys, dir) == 0 {
+		return nil
+	}
+	return NoteCleanEnd(fsys, dir, at)
+}
+
+// IsCopy reports whether the checkpoint is not the very file that the last clean stop has left. The original of a
+// copied directory may have run on, and consumers may have read further there, so a copy counts as a crash.
+func IsCopy(fsys vfs.FS, dir string) bool {
+	noted, ok := ReadRecoveredEnd(fsys, dir, nil)
+	return ok && noted.Checkpoint != 0 && noted.Checkpoint != changeTime(fsys, dir)
+}
+
+// changeTime returns that of the checkpoint file, or 0 if it is not known.
+func changeTime(fsys vfs.FS, dir string) int64 {
+	e, err := fsys.Stat(filepath.Join(dir, FileName))
+	if err != nil {
+		return 0
+	}
+	return e.Changed
 }
 
 func noteEnd(fsys vfs.FS, dir string, e RecoveredEnd) error {
@@ -49,6 +77,9 @@ func noteEnd(fsys vfs.FS, dir string, e RecoveredEnd) error {
 	// With other offsets, a broker that does not know the note has served consumers since.
 	if ok && noted.Offsets == sum {
 		e.At = min(e.At, noted.At)
+	}
+	if ok && e == noted {
+		return nil
 	}
 	data, err := json.Marshal(e)
 	if err != nil {
