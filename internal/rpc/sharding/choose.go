@@ -22,7 +22,6 @@ type Choice struct {
 	// Group is the message group to store with the message, or "".
 	Group string
 	// Fixed says that no other queue will do, because the message could overtake earlier ones there.
-	// Otherwise the sender takes another queue while the chosen one fails.
 	Fixed bool
 
 	key    string
@@ -34,7 +33,7 @@ type Choice struct {
 //  1. In a compaction topic the keys choose, as Java's SelectMessageQueueByHash does.
 //  2. A message group or a lite topic goes where a gRPC send puts it.
 //  3. In a FIFO topic the first key is the message group. Messages without a key share one queue.
-//  4. In other topics the first key chooses as a message group would, but the choice is not fixed.
+//  4. Other messages take the queues in turn, as those of RocketMQ's clients do.
 func Choose(t Topic, m Message) Choice {
 	firstKey, _, _ := strings.Cut(strings.TrimLeft(m.Keys, " "), " ")
 	switch {
@@ -45,11 +44,11 @@ func Choose(t Topic, m Message) Choice {
 	case t.FIFO:
 		return Choice{Group: firstKey, Fixed: true, key: firstKey}
 	}
-	return Choice{key: firstKey}
+	return Choice{}
 }
 
 // IsAny reports whether the sender takes the queues in turn.
-func (c Choice) IsAny() bool { return c == Choice{} }
+func (c Choice) IsAny() bool { return !c.Fixed }
 
 // Index returns the chosen one of at least one queue, which are sorted by broker name and id.
 func (c Choice) Index(queues int32) int32 {

@@ -15,21 +15,22 @@ func TestChoose(t *testing.T) {
 		m     Message
 		queue int32
 		group string
-		fixed bool
 	}{
-		"compaction":            {Topic{Compacted: true}, Message{Keys: two, Group: one}, 2, one, true},
-		"compaction, two keys":  {Topic{Compacted: true}, Message{Keys: two + " " + one}, 15, "", true},
-		"negative hash":         {Topic{Compacted: true}, Message{Keys: least}, 48, "", true},
-		"message group":         {Topic{}, Message{Group: one, Keys: two}, 55, one, true},
-		"lite topic":            {Topic{}, Message{LiteTopic: one, Keys: two}, 55, "", true},
-		"key of a FIFO topic":   {Topic{FIFO: true}, Message{Keys: two + " " + one}, 62, two, true},
-		"FIFO without a key":    {Topic{FIFO: true}, Message{}, 0, "", true},
-		"key of a normal topic": {Topic{}, Message{Keys: two}, 62, "", false},
+		"compaction":           {Topic{Compacted: true}, Message{Keys: two, Group: one}, 2, one},
+		"compaction, two keys": {Topic{Compacted: true}, Message{Keys: two + " " + one}, 15, ""},
+		"negative hash":        {Topic{Compacted: true}, Message{Keys: least}, 48, ""},
+		"message group":        {Topic{}, Message{Group: one, Keys: two}, 55, one},
+		"lite topic":           {Topic{}, Message{LiteTopic: one, Keys: two}, 55, ""},
+		"key of a FIFO topic":  {Topic{FIFO: true}, Message{Keys: two + " " + one}, 62, two},
+		"FIFO without a key":   {Topic{FIFO: true}, Message{}, 0, ""},
 	} {
 		c := Choose(tc.topic, tc.m)
-		if _, queue := c.Queue(writable); queue != tc.queue || c.Group != tc.group || c.Fixed != tc.fixed || c.IsAny() {
+		if _, queue := c.Queue(writable); queue != tc.queue || c.Group != tc.group || c.IsAny() {
 			t.Errorf("%s: queue %d by %+v", name, queue, c)
 		}
+	}
+	if c := Choose(Topic{}, Message{Keys: two}); !c.IsAny() {
+		t.Errorf("a key in a normal topic has %+v", c)
 	}
 	if c := Choose(Topic{Compacted: true}, Message{}); !c.IsAny() {
 		t.Errorf("a message without a key has %+v", c)
