@@ -50,14 +50,10 @@ func (e *exam) addDeniedConsumer(name string, all []refusal) {
 // before that has copied the user. A consumer that was refused may also have exited, and so be refused no more.
 func (e *exam) severityOfDenied(name string, all []refusal) Severity {
 	going := only(all, e.goesOn)
-	// A gRPC consumer has passed with the same credentials before it receives, and repeats a refused receive.
-	isEarly := func(r refusal) bool {
-		return r.atSlave || r.Login && r.Request == "ReceiveMessage" && r.Count < minRefused
-	}
 	switch g := e.group(name); {
 	case total(going) >= minRefused, slices.ContainsFunc(going, func(r refusal) bool { return r.Kind == refused.LeftOut }):
 		return Critical
-	case slices.ContainsFunc(all, func(r refusal) bool { return !isEarly(r) }) && (len(going) > 0 || g == nil || len(g.members) == 0):
+	case slices.ContainsFunc(all, func(r refusal) bool { return !r.atSlave && !r.AtProxy }) && (len(going) > 0 || g == nil || len(g.members) == 0):
 		return Warning
 	}
 	return Note

@@ -84,9 +84,13 @@ func (e *exam) addRefusals(f *Finding, all []refusal) {
 		if r.Topic == "" || r.Kind == refused.Barred || r.Kind == refused.Failed {
 			line = textf("%v has failed at %s. Failed requests: %d, the last one %s ago.", e.describeClient(r), strings.TrimSpace(r.Request+" "+r.Topic), r.Count, span(r.Age))
 		}
-		if r.Reason != "" && r.broker == "" {
+		switch {
+		case r.Reason == "":
+		case r.AtProxy:
+			line = textf("%v A proxy says: %s", line, r.Reason)
+		case r.broker == "":
 			line = textf("%v The name server says: %s", line, r.Reason)
-		} else if r.Reason != "" {
+		default:
 			line = textf("%v Broker %s says: %s", line, r.broker, r.Reason)
 		}
 		f.Evidence = append(f.Evidence, line)

@@ -205,8 +205,12 @@ type grpcMember struct {
 }
 
 func (r *rig) dialGRPC(id, group, tags string) *grpcMember {
+	return r.dialGRPCAt(r.a.Addr(), id, group, tags)
+}
+
+func (r *rig) dialGRPCAt(addr, id, group, tags string) *grpcMember {
 	dial := func(ctx context.Context, addr string) (net.Conn, error) { return r.network.Dial(ctx, "tcp", addr) }
-	conn := must(grpc.NewClient("passthrough:///"+r.a.Addr(), grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials())))(r)
+	conn := must(grpc.NewClient("passthrough:///"+addr, grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials())))(r)
 	r.Cleanup(func() { conn.Close() })
 	return &grpcMember{
 		r, headers.AppendToOutgoingContext(r.Context(), "x-mq-client-id", id), pb.NewMessagingServiceClient(conn),
@@ -311,6 +315,13 @@ func (r *rig) expect(report Report, cause Cause, parts ...string) {
 		}
 	}
 	r.Log(&text)
+}
+
+// expectNote is expect for the only note of a report without findings.
+func (r *rig) expectNote(report Report, cause Cause, parts ...string) {
+	r.Helper()
+	r.expectHealthy(report)
+	r.expect(Report{Findings: report.Notes}, cause, parts...)
 }
 
 func (r *rig) expectHealthy(report Report) {

@@ -72,6 +72,8 @@ type Refusal struct {
 	Login     bool   `json:"login,omitempty"` // for Denied: the credentials are refused, and not a right
 	Reason    string `json:"reason,omitempty"`
 	Namespace string `json:"namespace,omitempty"` // for Namespaced
+	// AtProxy says that a proxy has refused the client, and has reported that to this server.
+	AtProxy bool `json:"atProxy,omitempty"`
 	// The name and the advertised address of the broker, for Duplicate and Joined.
 	Broker string `json:"brokerName,omitempty"`
 	Addr   string `json:"brokerAddr,omitempty"`
@@ -95,11 +97,12 @@ type key struct {
 	namespace            string
 	broker, addr         string
 	consumer, connection bool
+	atProxy              bool
 	remote               netip.AddrPort
 }
 
 func (n *Refusal) key() key {
-	k := key{n.Kind, n.Topic, n.Group, n.Namespace, n.Broker, n.Addr, n.Consumer, n.Request == Connection, n.Remote}
+	k := key{n.Kind, n.Topic, n.Group, n.Namespace, n.Broker, n.Addr, n.Consumer, n.Request == Connection, n.AtProxy, n.Remote}
 	switch {
 	case n.Kind == Namespaced, n.Broker != "":
 		k.remote = netip.AddrPort{}
@@ -222,6 +225,7 @@ func (r *Record) Adopt(reported []Series) {
 	defer r.mu.Unlock()
 	for _, s := range reported {
 		s.last = time.Now().Add(-s.Age)
+		s.AtProxy = s.Kind != Duplicate // a duplicate master reports itself
 		r.putLocked(&s)
 	}
 }

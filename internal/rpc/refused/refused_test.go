@@ -51,6 +51,17 @@ func TestAReasonIsItsFirstLine(t *testing.T) {
 	}
 }
 
+func TestAReportKeepsTheServersOwnSeries(t *testing.T) {
+	var r Record
+	n := Refusal{Kind: Denied, Topic: "Orders", Remote: someone}
+	r.Note(n)
+	r.Adopt([]Series{{Refusal: n, Count: 5, Age: time.Minute}})
+	r.Adopt([]Series{{Refusal: n, Count: 6, Age: time.Minute}})
+	if got := r.Recent(); len(got) != 2 || got[0].AtProxy || got[0].Count != 1 || !got[1].AtProxy || got[1].Count != 6 {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	f.Add(`[{"kind":"denied","topic":"a\u001b[2J","remote":"[fe80::1%x]:1","ageNanos":-1},null]`)
 	f.Fuzz(func(t *testing.T, text string) {
