@@ -59,9 +59,13 @@ func (e *exam) severityOfDenied(name string, all []refusal) Severity {
 	return Note
 }
 
-// adviseOnLogin replaces the remedy if only credentials were refused, since no right helps then.
+// adviseOnLogin replaces the remedy if no right for the application's user helps: a proxy was refused, or only credentials were.
 func (e *exam) adviseOnLogin(f *Finding, all []refusal) {
-	if !slices.ContainsFunc(all, func(r refusal) bool { return !r.Login }) {
+	switch {
+	case slices.ContainsFunc(all, func(r refusal) bool { return r.OfProxy }):
+		f.Remedy = textf("A server forwards gRPC calls under its own credentials, not the application's. Give it the innerClientAuthenticationCredentials of an administrator of the brokers, and restart it. It then needs access control of its own, or it lets every client in.")
+		f.Commands = []string{e.line("user list")}
+	case !slices.ContainsFunc(all, func(r refusal) bool { return !r.Login }):
 		f.Remedy = textf("Its credentials are refused, so no right helps. Give the application the name and the current password of an enabled user. The finding ends five minutes after the last refusal.")
 		f.Commands = []string{e.line("user list")}
 	}

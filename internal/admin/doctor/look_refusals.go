@@ -106,6 +106,8 @@ func (e *exam) describeClient(r refusal) Text {
 		who = textf("Client %s at %s", r.Client, r.Remote.String())
 	}
 	switch {
+	case r.OfProxy:
+		return textf("The proxy or forwarding broker at %s", r.Remote.Addr().String())
 	case r.Group != "":
 		return textf("%v, of group %s,", who, r.Group)
 	case r.Client == "" && !r.Consumer && len(e.producerGroupsAt(r.Remote.Addr())) > 0:

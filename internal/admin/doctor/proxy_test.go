@@ -40,3 +40,18 @@ func TestAProxyMayLackANewUser(t *testing.T) {
 		r.expect(refuse(), ConsumerDenied, critical, "A proxy says", "Give the application")
 	})
 }
+
+func TestAProxyWithoutCredentialsIsNamed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t).live()
+		r.topic(r.guarded(), "U", 1, 1)
+		m := r.behindProxy(nil)
+		for range minRefused {
+			must(m.service.SendMessage(m.ctx, &pb.SendMessageRequest{Messages: []*pb.Message{{
+				Topic: &pb.Resource{Name: "U"}, Body: []byte("x"), SystemProperties: &pb.SystemProperties{MessageId: "01", MessageType: pb.MessageType_NORMAL},
+			}}}))(r)
+		}
+		r.expect(r.examineLive(), SendsRefused, critical, "The proxy or forwarding broker at", "innerClientAuthenticationCredentials", "not: Give the application")
+	})
+}

@@ -74,6 +74,8 @@ type Refusal struct {
 	Namespace string `json:"namespace,omitempty"` // for Namespaced
 	// AtProxy says that a proxy has refused the client, and has reported that to this server.
 	AtProxy bool `json:"atProxy,omitempty"`
+	// OfProxy is for Denied: the client is a server that forwards gRPC calls under its own credentials.
+	OfProxy bool `json:"ofProxy,omitempty"`
 	// The name and the advertised address of the broker, for Duplicate and Joined.
 	Broker string `json:"brokerName,omitempty"`
 	Addr   string `json:"brokerAddr,omitempty"`
@@ -97,12 +99,12 @@ type key struct {
 	namespace            string
 	broker, addr         string
 	consumer, connection bool
-	atProxy              bool
+	atProxy, ofProxy     bool
 	remote               netip.AddrPort
 }
 
 func (n *Refusal) key() key {
-	k := key{n.Kind, n.Topic, n.Group, n.Namespace, n.Broker, n.Addr, n.Consumer, n.Request == Connection, n.AtProxy, n.Remote}
+	k := key{n.Kind, n.Topic, n.Group, n.Namespace, n.Broker, n.Addr, n.Consumer, n.Request == Connection, n.AtProxy, n.OfProxy, n.Remote}
 	switch {
 	case n.Kind == Namespaced, n.Broker != "":
 		k.remote = netip.AddrPort{}

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -131,6 +132,7 @@ const maxRead = 16 << 10
 
 // noteDenied also looks into the bodies that name a consumer's group and topics.
 func (r *Record) noteDenied(n Refusal, req *remoting.Command) {
+	n.OfProxy = req.Ext.Value(ownfield.Direct) == "true" || req.Ext.Value(ownfield.Protocol) == remoting.ProtocolGRPC
 	var hb remoting.Heartbeat
 	var query remoting.QueryAssignment
 	switch {
