@@ -312,6 +312,17 @@ var plants = []plant{
 		r.startBroker("broker-b", nil, "advertisedPort="+closedPort)
 		return nil
 	}, []string{"Broker broker-b cannot be reached", `"unchecked"`}},
+	{Unreachable, "connections are closed", nil, func(r *rig) func() {
+		l := must(r.network.Listen("127.0.0.1:20911"))(r)
+		r.Cleanup(func() { l.Close() })
+		go func() {
+			for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+				conn.Close()
+			}
+		}()
+		r.startBroker("broker-b", nil, "advertisedPort=20911")
+		return nil
+	}, []string{"out of file descriptors", "not: brokerIP1"}},
 	{Unreachable, "a slave", nil, func(r *rig) func() {
 		r.startBroker("broker-a", nil, "brokerId=1", "brokerRole=SLAVE", "advertisedPort="+closedPort)
 		return nil

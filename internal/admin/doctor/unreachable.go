@@ -1,8 +1,11 @@
 package doctor
 
 import (
+	"errors"
+	"io"
 	"net"
 	"strings"
+	"syscall"
 
 	"github.com/gantrymq/gantry/internal/base/certs"
 )
@@ -25,6 +28,10 @@ func unreachable(e *exam) {
 		switch {
 		case s.silence != nil:
 			f.Evidence = []Text{textf("A request to that address has failed: %s", certs.Diagnose(s.silence).Error())}
+			if isClosedByPeer(s.silence) {
+				f.Remedy = textf("The port accepts connections and closes them. A broker does that when it is out of file descriptors, and logs \"too many open files\": find the client that leaks connections, or raise ulimit -n. Otherwise the port requires TLS or a PROXY preamble, or is a port mapping with no broker behind it.")
+				f.Commands = []string{e.line("cluster status")}
+			}
 		case s.isImpostor():
 			f.Evidence = []Text{textf("Another broker responds there: %s.", s.config["brokerName"])}
 		case e.Bypassed != nil && e.Bypassed(s.Addr) && !isLoopback(s.Addr):
@@ -35,6 +42,11 @@ func unreachable(e *exam) {
 		}
 		e.add(f)
 	}
+}
+
+// isClosedByPeer reports whether a connection was made and then closed, so the way to the port is open.
+func isClosedByPeer(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
 // onItsMachine returns the loopback address with the port of addr.
