@@ -5,6 +5,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 const (
@@ -52,7 +53,30 @@ func brokersDiffer(e *exam) {
 			Harm:     textf("It may refuse a client that the others serve, or serve it differently."),
 			Remedy:   textf("Give it what it lacks, unless that is meant."),
 		})
+		e.addLacks(s, e.lacksAfterSwitch(s, only(lacks, keeps)), Finding{
+			Severity: Note,
+			Summary:  textf("A slave of broker %s lacks settings of its master.", s.Name),
+			Harm:     textf("If it becomes the master, it may refuse messages that are accepted now, or keep them differently."),
+			Remedy:   textf("Give it what it lacks, unless that is meant."),
+		})
 	}
+}
+
+// lacksAfterSwitch returns the settings that would be lost if a slave took the place of its master, apart
+// from those that are reported already. It compares each slave as a new broker that is to get the master's topics.
+func (e *exam) lacksAfterSwitch(master *server, reported []admin.Lack) (all []admin.Lack) {
+	for _, slave := range only(e.described(), func(s *server) bool { return master.ID == 0 && s.Name == master.Name && s.ID != 0 }) {
+		heir := admin.Profile{Broker: slave.Broker, Config: slave.config, Topics: map[string]remoting.TopicConfig{}}
+		heir.Name = slave.Addr
+		pair := []admin.Profile{{Broker: master.Broker, Config: master.config, Topics: master.topics}, heir}
+		lacks, err := e.admin.ComparisonsOf(pair)[heir.Name].Missing(e.ctx)
+		e.failed(err, master.Name, BrokersDiffer)
+		all = append(all, lacks...)
+	}
+	return only(all, func(l admin.Lack) bool {
+		// The role and the place of the back-up are each replica's own.
+		return !l.Shortfall.OwnValue && !slices.ContainsFunc(reported, func(r admin.Lack) bool { return r.Shortfall == l.Shortfall })
+	})
 }
 
 func replicaCannotKeep(e *exam) {

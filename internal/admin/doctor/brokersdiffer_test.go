@@ -57,3 +57,14 @@ func TestGroupThatDiffersIsOnlyANote(t *testing.T) {
 		}
 	})
 }
+
+func TestSlaveThatLacksSettingsIsANote(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, "maxMessageSize=8388608", "fileReservedTime=720").live()
+		slave, _ := r.slave()
+		r.expectNote(r.examineLive(), BrokersDiffer, "A slave of broker broker-a", "maxMessageSize is 8388608", "-b "+slave.Addr()+" -k fileReservedTime -v 720")
+		r.set(slave, "fileReservedTime=720")
+		r.expectNote(r.examineLive(), BrokersDiffer, "not: fileReservedTime")
+	})
+}
