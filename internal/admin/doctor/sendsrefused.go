@@ -3,6 +3,7 @@ package doctor
 import (
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 )
 
@@ -21,6 +22,32 @@ func sendsRefused(e *exam) {
 			e.addRefusedSends(kind, topic, byTopic[topic])
 		}
 	}
+	for _, topic := range e.topicNames() {
+		e.noteUnusedType(topic)
+	}
+}
+
+// noteUnusedType tells of a topic for one special type of messages that has gRPC producers and has never got
+// a message. Such a producer checks the type against the route and fails without a call, so no server can record it.
+func (e *exam) noteUnusedType(topic string) {
+	kind, queues := messageType(e.holdersOf(topic)[0].topics[topic]), e.queuesOf(topic)
+	isEmpty := len(queues) > 0 && !slices.ContainsFunc(queues, func(q admin.Queue) bool { return q.MaxOffset > 0 })
+	if !isEmpty || slices.Contains([]string{"NORMAL", "MIXED", "UNSPECIFIED"}, kind) {
+		return
+	}
+	// A gRPC producer is registered under the names of its topics.
+	producers := only(e.producers(), func(p admin.Producer) bool { return p.Group == topic && admin.IsGRPC(p.Connection) })
+	if len(producers) == 0 {
+		return
+	}
+	e.add(Finding{
+		Severity: Note, Topic: topic,
+		Summary:  textf("Topic %s has gRPC producers, such as %s, but no message yet.", topic, producers[0].ClientID),
+		Evidence: []Text{textf("It takes only messages of the type %s. A gRPC client refuses other types itself, so only its own log shows that.", kind)},
+		Harm:     textf("Messages of another type are not sent."),
+		Remedy:   textf("If the producer fails, give its messages the topic's type, or send them to another topic."),
+		Commands: []string{e.line("topic describe", topic)},
+	})
 }
 
 // isFault tells a refusal that needs a remedy from one that passes. While a master is switched or a
