@@ -394,7 +394,7 @@ var plants = []plant{
 		r.startBroker("broker-b", nil, "brokerId=1", "brokerRole=SLAVE")
 		r.awaitBrokers(2)
 		return nil
-	}, []string{"Broker broker-b has no master", "restart it with brokerRole=SYNC_MASTER"}},
+	}, []string{"Broker broker-b has no master", "broker-a has a similar name", "the master's brokerName", "not: promote"}},
 	{NameServersDiffer, "", nil, func(r *rig) func() {
 		both := []string{r.names, r.startNameServer()}
 		r.startBroker("broker-b", func(o *broker.Options) { o.Config.NameServers = both })

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base/spelling"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 )
 
@@ -40,7 +41,27 @@ func noMaster(e *exam) {
 			f.Commands = []string{e.command("getSyncStateSet", "-a", controller, "-b", s.Name)}
 		} else if s.config["brokerRole"] == "SLAVE" && !s.enabled("enableDLegerCommitLog") {
 			f.Remedy = textf("Start the master. Or promote a slave, which loses what it has not copied: restart it with brokerRole=SYNC_MASTER and inSyncReplicas=1. Then start the former master with brokerRole=SLAVE and brokerId=1, and set inSyncReplicas=2 when both run.")
+			e.adviseOnStraySlave(&f, s)
 		}
 		e.add(f)
+	}
+}
+
+// adviseOnStraySlave replaces the remedy for a slave that seems never to have had a master. Promoting it
+// would add an empty broker, and leave the master that it was meant for without a replica.
+func (e *exam) adviseOnStraySlave(f *Finding, s *server) {
+	mayHaveMessages := func(r *server) bool { return r.Name == s.Name && (r.runtime[1] == nil || r.logEnd(1) > 0) }
+	if slices.ContainsFunc(e.servers, mayHaveMessages) || len(e.absenceOf(s.Name).Gone) > 0 {
+		return
+	}
+	f.Evidence = append(f.Evidence, textf("Its commit log is empty, and no name server remembers a master of that name."))
+	f.Remedy = textf("Start the master. If that runs already, restart the slave with the master's brokerName and namesrvAddr, and retire the wrong name.")
+	alone := only(e.leaders, func(m *server) bool {
+		return !slices.ContainsFunc(e.servers, func(r *server) bool { return r.Name == m.Name && r.ID != 0 })
+	})
+	if name := spelling.Closest(s.Name, serverNames(alone)); name != "" {
+		f.Evidence = append(f.Evidence, textf("The master %s has a similar name and no slave.", name))
+		topics := e.leader(name).topics
+		f.affects = func(topic string) bool { return topics[topic].TopicName != "" || s.topics[topic].TopicName != "" }
 	}
 }

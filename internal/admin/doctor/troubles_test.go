@@ -98,7 +98,7 @@ var troubles = []trouble{
 		r.stop(r.a)
 		r.produce("T", time.Second)
 		return nil
-	}, []string{"was stopped", "of group shop, asked for T"}},
+	}, []string{"was stopped", "of group shop, asked for T", "restart it with brokerRole=SYNC_MASTER"}},
 
 	// operator.md, row 3
 	{"a broker lacks the group", MissingGroup, nil, func(r *rig) func() {
