@@ -39,6 +39,9 @@ func replicaBehind(e *exam) {
 					f.Severity = Critical
 				}
 				f.Evidence = append(f.Evidence, textf("Slave %s lacks %s, and has copied nothing in %s.", s.Addr, lacks, span(s.at[1].Sub(s.at[0]))))
+				if fixed := s.config["haMasterAddress"]; fixed != "" && !s.enabled("enableControllerMode") {
+					f.Evidence = append(f.Evidence, textf("It has haMasterAddress=%s, which overrides the replication address that the master registers.", fixed))
+				}
 			}
 		}
 		if !e.judgeMembers(master, len(slaves), f) && len(f.Evidence) > 0 {

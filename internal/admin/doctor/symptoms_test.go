@@ -227,6 +227,11 @@ var symptoms = []trouble{
 			time.Sleep(15 * time.Second)
 		}
 	}, []string{critical, "Two brokers have the name broker-a", "stays out of the routes while the master at 127.0.0.1:"}},
+	{"a slave has a stale haMasterAddress", ReplicaBehind, nil, func(r *rig) func() {
+		r.startBroker("broker-a", nil, "brokerId=1", "brokerRole=SLAVE", "haMasterAddress=127.0.0.1:"+closedPort)
+		r.send(1, "a", 0)
+		return nil
+	}, []string{critical, "It has haMasterAddress=127.0.0.1:9,"}},
 	{"two slaves have the same id", DuplicateBroker, nil, func(r *rig) func() {
 		r.slave()
 		r.slave()
