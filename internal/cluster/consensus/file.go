@@ -147,6 +147,23 @@ func decodeImage(data []byte) (*image, error) {
 	return im, json.Unmarshal(body, im)
 }
 
+// GroupIn returns the name of the group whose member has used dir, or "" if none has.
+func GroupIn(fsys vfs.FS, dir string) (string, error) {
+	path := filepath.Join(dir, fileName)
+	data, err := vfs.ReadFile(fsys, path, maxFileSize)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	im, err := decodeImage(data)
+	if err != nil {
+		return "", base.Corruptf(path, 0, "%v; %s", err, rejoinAdvice)
+	}
+	return im.Owner.Group, nil
+}
+
 func (n *Node[V]) path() string { return filepath.Join(n.opts.Dir, fileName) }
 
 // load reads the file. Without one, a member that is alone creates it, and any other

@@ -157,3 +157,19 @@ func TestMemberOfAnEarlierReleaseIsAcceptedAndKeepsTheID(t *testing.T) {
 		}
 	})
 }
+
+// The member may have voted for b in term 7 before it lost its disk.
+func TestWipedMemberDoesNotVoteAgainInTheLastTerm(t *testing.T) {
+	n := &Node[int]{opts: options(nil, "c", three...)}
+	n.state.Store(new(State[int]))
+	a := &image{Term: 6, Vote: 1, Entries: []entry{{Index: 9, Term: 6}}}
+	b := &image{Term: 7, Vote: 2, Entries: []entry{{Index: 8, Term: 6}}}
+	if _, err := n.imageToJoinWith([]*image{a}); err == nil {
+		t.Error("it joins without the term of b")
+	}
+	im, err := n.imageToJoinWith([]*image{a, b})
+	must(t, err)
+	if im.Term != 7 || im.Vote != n.id("c") || im.last().Index != 9 {
+		t.Errorf("it joins with %+v", im)
+	}
+}

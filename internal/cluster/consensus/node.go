@@ -43,6 +43,9 @@ type Options struct {
 	// Bootstrap lets a majority without a history found the group, although the absent
 	// members may have one. It is enough that one member of that majority has it.
 	Bootstrap bool
+	// Machines says where the members run. Members that disagree on it refuse each other, so two
+	// machines cannot vote under one name. It is not stored, so that a member can move.
+	Machines string
 	// Call passes request to Receive of a member and returns the result.
 	Call func(ctx context.Context, member string, request []byte) ([]byte, error)
 	Log  *slog.Logger
@@ -57,6 +60,8 @@ type Node[V any] struct {
 	stored base.Atomic[*image]     // what the file holds; nil until the member has joined
 	leader atomic.Uint64           // raft id; 0: none
 	saving base.Atomic[*time.Time] // when the running save began, or nil
+
+	lastCall map[string]*base.Atomic[*error] // the result of the last call to each other member
 
 	tasks    chan func() // run by the loop
 	outboxes map[uint64]chan *pb.Message
@@ -86,7 +91,10 @@ func Open[V any](opts Options) (*Node[V], error) {
 	}
 	n := &Node[V]{
 		opts: opts, lock: lock, tasks: make(chan func()), failed: make(chan error, 1),
-		outboxes: make(map[uint64]chan *pb.Message), waiting: make(map[string]*waiter),
+		outboxes: make(map[uint64]chan *pb.Message), waiting: make(map[string]*waiter), lastCall: make(map[string]*base.Atomic[*error]),
+	}
+	for _, member := range n.others() {
+		n.lastCall[member] = new(base.Atomic[*error])
 	}
 	n.state.Store(new(State[V]))
 	if err := n.load(); err != nil {
@@ -126,6 +134,18 @@ func (n *Node[V]) Leader() string {
 		return n.opts.Members[id-1]
 	}
 	return ""
+}
+
+// Joined reports whether this member has founded the group with the others, or has copied their state.
+func (n *Node[V]) Joined() bool { return n.stored.Load() != nil }
+
+// Unreachable returns the error of the last call to a member, or nil. It is current only while this
+// member leads or knows no leader, because followers do not call each other.
+func (n *Node[V]) Unreachable(member string) error {
+	if last := n.lastCall[member]; last != nil && last.Load() != nil {
+		return *last.Load()
+	}
+	return nil
 }
 
 // Failed receives an error when the member has stopped by itself.

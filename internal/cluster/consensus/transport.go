@@ -27,6 +27,8 @@ type request struct {
 	Messages [][]byte `json:"messages"`
 	// Revision is that of the sender's state. Releases without founding ids send none.
 	Revision uint64 `json:"revision,omitempty"`
+	// Machines is the sender's Options.Machines.
+	Machines string `json:"machines,omitempty"`
 }
 
 // peerMessages are the kinds of messages that members send each other.
@@ -79,7 +81,7 @@ func (n *Node[V]) deliver(ctx context.Context, member string, outbox <-chan *pb.
 
 func (n *Node[V]) call(ctx context.Context, member string, batch []*pb.Message) ([]byte, error) {
 	revision := n.Local().Revision // read before the id, so that it is not past an id that the request lacks
-	req := request{From: n.identity(), To: member, Revision: revision}
+	req := request{From: n.identity(), To: member, Revision: revision, Machines: n.opts.Machines}
 	for _, m := range batch {
 		data, err := proto.Marshal(m)
 		if err != nil {
@@ -93,7 +95,9 @@ func (n *Node[V]) call(ctx context.Context, member string, batch []*pb.Message) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return n.opts.Call(ctx, member, data)
+	response, err := n.opts.Call(ctx, member, data)
+	n.lastCall[member].Store(&err)
+	return response, err
 }
 
 // Receive handles what another member passed to its Options.Call.
@@ -125,6 +129,9 @@ func (n *Node[V]) decodeRequest(data []byte) (request, []*pb.Message, error) {
 	var req request
 	if err := json.Unmarshal(data, &req); err != nil {
 		return request{}, nil, err
+	}
+	if req.Machines != n.opts.Machines {
+		return request{}, nil, fmt.Errorf("its list of machines is %q, not %.800q: give all the same list, in the same order", n.opts.Machines, req.Machines)
 	}
 	own := n.identity()
 	if !own.sameGroup(req.From) || req.To != own.Self || !slices.Contains(n.others(), req.From.Self) {
