@@ -67,6 +67,8 @@ type Options struct {
 	// NameServerBeside and ControllerBeside are where those servers of this process listen, host:port.
 	// The broker only tells them to a drain, which warns that they stop with it.
 	NameServerBeside, ControllerBeside string
+	// MayJoin, unless it is nil, keeps the broker from registering with its controllers while it returns false.
+	MayJoin func() bool
 	// MetricsAddr is where the program serves Collector, host:port. The broker
 	// only shows it among its settings.
 	MetricsAddr string

@@ -33,7 +33,7 @@ func (b *Broker) openAgent() (err error) {
 		return nil
 	}
 	b.agent, err = failover.New(failover.Options{
-		Settings: b.values.Load, Addr: b.addr, Replica: b.replica, FS: b.opts.FS, Dir: b.opts.Dir, Log: b.log,
+		Settings: b.values.Load, Addr: b.addr, Replica: b.replica, MayJoin: b.opts.MayJoin, FS: b.opts.FS, Dir: b.opts.Dir, Log: b.log,
 		Client: remoting.ClientOptions{Options: b.clientOptions(), Dial: b.dialer(b.opts.Network.Dial)},
 	})
 	return err

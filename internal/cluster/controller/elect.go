@@ -30,6 +30,8 @@ type election struct {
 	unclean bool // brokers outside the in-sync set may win
 	// newLeader is set for gatherTime after a group of controllers has elected this one.
 	newLeader bool
+	// expected is the number of brokers that the group begins with, or 0 if that is unknown.
+	expected int
 }
 
 // clearMaster leaves the group without a master, in a new epoch. The in-sync set stays,
@@ -108,6 +110,8 @@ func (e election) request(id int64, designated bool) error {
 	case e.Epoch == 0 && e.newestEpoch() > 0:
 		return remoting.Errorf(remoting.CodeElectMasterFailed,
 			"%s had a master under another controller, and this one does not know which broker has all messages: name it with electMaster", e.Name)
+	case e.Epoch == 0 && e.expected > 0:
+		return e.promoteFirstOfAll()
 	case e.Epoch == 0 && e.has(id):
 		return e.promoteFirst(id)
 	case id < 0:
@@ -130,6 +134,19 @@ func (e election) promoteFirst(asker int64) error {
 	default:
 		e.promote(asker)
 	}
+	return nil
+}
+
+// promoteFirstOfAll elects the first master of a group whose size is known, once all its brokers
+// have reported. The last may be slow because it recovers the log of a lone broker. If the empty
+// ones took messages meanwhile, the two logs could never be joined.
+func (e election) promoteFirstOfAll() error {
+	live := slices.DeleteFunc(e.liveHeartbeats(e.ids()), func(b heartbeat) bool { return b.Learner })
+	if len(live) < e.expected {
+		return remoting.Errorf(remoting.CodeElectMasterFailed,
+			"the first one is elected when %d brokers with brokerName=%s have reported, and there are %d", e.expected, e.Name, len(live))
+	}
+	e.promote(e.best(live))
 	return nil
 }
 

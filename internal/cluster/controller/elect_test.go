@@ -284,3 +284,21 @@ func TestLogThatBeginsLaterIsNotPreferredUnderLoad(t *testing.T) {
 		})
 	}
 }
+
+func TestFirstElectionWaitsForAllExpectedBrokers(t *testing.T) {
+	for name, c := range map[string]struct {
+		living map[int64]hb
+		want   int64
+	}{
+		"one is still recovering":  {map[int64]hb{1: {}, 2: {}}, 0},
+		"a learner does not count": {map[int64]hb{1: {}, 2: {}, 3: {Learner: true}}, 0},
+		"the last brings a log":    {map[int64]hb{1: {}, 2: {}, 3: {MaxOffset: 9, ElectionPriority: 3}}, 3},
+		"all are empty":            {map[int64]hb{1: {ElectionPriority: 2}, 2: {ElectionPriority: 1}, 3: {ElectionPriority: 3}}, 2},
+	} {
+		e := fourBrokers(c.living)
+		e.Master, e.Epoch, e.Set, e.expected = 0, 0, nil, 3
+		if err := e.request(1, false); e.Master != c.want || (err == nil) != (c.want != 0) {
+			t.Errorf("%s: the master is %d, %v", name, e.Master, err)
+		}
+	}
+}

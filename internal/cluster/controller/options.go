@@ -31,6 +31,9 @@ type Options struct {
 	SelfID string // controllerDLegerSelfId; a controller that is alone needs none
 	// Bootstrap is controllerBootstrap; see consensus.Options.
 	Bootstrap bool
+	// OwnBrokers is the name of a replica group that has one broker beside each controller, or "".
+	// With it, all controllers must have the same Peers.
+	OwnBrokers string
 
 	ElectUnclean  bool   // enableElectUncleanMaster
 	DisableNotify bool   // the opposite of notifyBrokerRoleChanged

@@ -114,6 +114,9 @@ func (s *Server) open(opts Options) (err error) {
 	for _, p := range s.peers {
 		member.Members = append(member.Members, p.id)
 	}
+	if opts.OwnBrokers != "" {
+		member.Machines = s.machines()
+	}
 	if s.node, err = consensus.Open[group](member); err != nil {
 		return errors.Join(err, s.server.Close(), s.client.Close())
 	}

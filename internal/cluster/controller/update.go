@@ -119,7 +119,12 @@ func (s *Server) notify(g *group) {
 
 func (s *Server) election(g *group) election {
 	newLeader := len(s.peers) > 1 && time.Since(*s.notLeading.Load()) < gatherTime
-	return election{g, s.beats, s.options.Load().ElectUnclean, newLeader}
+	opts := s.options.Load()
+	e := election{group: g, beats: s.beats, unclean: opts.ElectUnclean, newLeader: newLeader}
+	if g.Name == opts.OwnBrokers {
+		e.expected = len(s.peers)
+	}
+	return e
 }
 
 // watch replaces dead masters until ctx ends.

@@ -66,6 +66,8 @@ type Options struct {
 	Settings func() *settings.Values // the broker's current settings
 	Addr     string                  // of the broker
 	Replica  Replica
+	// MayJoin, unless it is nil, keeps the broker from registering while it returns false.
+	MayJoin func() bool
 
 	FS     vfs.FS
 	Dir    string // of the store
@@ -179,6 +181,9 @@ func (a *Agent) Run(ctx context.Context) {
 // round brings the broker up to date with the controller, and the controller with
 // the master's in-sync set.
 func (a *Agent) round(ctx context.Context) error {
+	if a.opts.MayJoin != nil && !a.opts.MayJoin() {
+		return errors.New("the controller of this process has not joined the others yet")
+	}
 	if err := a.findLeader(ctx); err != nil {
 		return err
 	}
