@@ -41,6 +41,7 @@ const (
 type serverFlags struct {
 	cmd        *cobra.Command
 	controller controllerFlags
+	cluster    clusterFlags
 
 	data, listen, namesrvListen, advertise, namesrv string
 	grpcListen, relayListen, relayAdvertise         string
@@ -98,12 +99,16 @@ reloads run-time settings, ACL files and certificates.
 Access control is off by default, so both listen on this machine only. To open them
 to others: --listen 0.0.0.0:10911 --namesrv-listen 0.0.0.0:9876 --advertise HOST.
 
+With --cluster on each of three machines, each runs a name server, a controller and
+a replica, and any one of them may fail. Each says what it waits for until it is ready.
+
 The broker registers without a PROXY preamble, so the name server beside it takes
 such connections too.`,
-		Example: "  gantry serve\n  gantry serve --data /var/lib/gantry --config broker.conf --http 127.0.0.1:5557",
+		Example: "  gantry serve\n  gantry serve --data /var/lib/gantry --config broker.conf --http 127.0.0.1:5557\n  gantry serve --cluster 10.0.0.1,10.0.0.2,10.0.0.3 --config closed.conf",
 	}}
 	f.brokerFlags()
 	f.cmd.Flags().StringVar(&f.namesrvListen, "namesrv-listen", defaultNamesrvListen, "the name server's `address`")
+	f.clusterFlags("be name server, controller and replica on one of these three machines, `HOST,HOST,HOST`")
 	f.innerControllerFlags("run a controller too, and the broker under it with two copies of each message")
 	return a.serverCommand(f, true, true)
 }
@@ -139,6 +144,7 @@ Brokers of one cluster need names of their own: --set brokerName=broker-b.`,
 	}}
 	f.brokerFlags()
 	f.cmd.Flags().StringVarP(&f.namesrv, "namesrv", "n", "", "name servers, `ADDR[;ADDR]`")
+	f.clusterFlags("be a replica of a further group under the three machines of \"serve --cluster\", `HOST,HOST,HOST`")
 	return a.serverCommand(f, false, true)
 }
 
@@ -161,13 +167,25 @@ func (a *app) runServers(ctx context.Context, f *serverFlags, names, withBroker 
 		err = a.explainVolume(a.explain(err, o), f)
 	} else {
 		p.Watch(ctx, hangups)
-		if err = a.forgiveClosedPipe(cmp.Or(a.printReady(p, o), a.printBooted(p.Servers(), o))); err == nil {
-			err = p.Wait(ctx)
-		}
+		err = a.announceAndWait(ctx, p, o)
 	}
 	drain, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	return failed(errors.Join(err, p.Shutdown(drain)))
+}
+
+// announceAndWait says when the servers are ready, and returns when ctx ends or one of them fails.
+func (a *app) announceAndWait(ctx context.Context, p *server.Process, o *serverOptions) error {
+	announce := func(cluster *server.ClusterState) error {
+		return a.forgiveClosedPipe(cmp.Or(a.printReady(p, o, cluster), a.printBooted(p.Servers(), o)))
+	}
+	if p.InCluster() {
+		return p.WaitInCluster(ctx, announce)
+	}
+	if err := announce(nil); err != nil {
+		return err
+	}
+	return p.Wait(ctx)
 }
 
 // explain adds advice to an error at startup.
@@ -200,23 +218,24 @@ func (a *app) explain(err error, o *serverOptions) error {
 
 // readyJSON is what a server prints when it is ready.
 type readyJSON struct {
-	NameServer string `json:"nameServer,omitempty"`
-	Broker     string `json:"broker,omitempty"`
-	Controller string `json:"controller,omitempty"`
-	GRPC       string `json:"grpc,omitempty"`
-	Relay      string `json:"relay,omitempty"`
-	HTTP       string `json:"http,omitempty"`
-	Console    string `json:"console,omitempty"`
-	Data       string `json:"data,omitempty"`
-	ProcessID  int    `json:"pid"`
-	NotReady   string `json:"notReady,omitempty"` // why no client is sent to the broker
+	NameServer string               `json:"nameServer,omitempty"`
+	Broker     string               `json:"broker,omitempty"`
+	Controller string               `json:"controller,omitempty"`
+	GRPC       string               `json:"grpc,omitempty"`
+	Relay      string               `json:"relay,omitempty"`
+	HTTP       string               `json:"http,omitempty"`
+	Console    string               `json:"console,omitempty"`
+	Data       string               `json:"data,omitempty"`
+	ProcessID  int                  `json:"pid"`
+	NotReady   string               `json:"notReady,omitempty"` // why no client is sent to the broker
+	Cluster    *server.ClusterState `json:"cluster,omitempty"`
 	protection
 }
 
 // printReady prints the addresses for clients and what protects them, in one line.
-func (a *app) printReady(p *server.Process, o *serverOptions) error {
+func (a *app) printReady(p *server.Process, o *serverOptions, cluster *server.ClusterState) error {
 	s := p.Servers()
-	r := readyJSON{ProcessID: os.Getpid(), protection: o.protection()}
+	r := readyJSON{ProcessID: os.Getpid(), Cluster: cluster, protection: o.protection()}
 	var parts, flags []string
 	var open []bool // for each server, whether other machines reach it
 	if n := s.NameServer; n != nil {
@@ -267,6 +286,9 @@ func (a *app) printReady(p *server.Process, o *serverOptions) error {
 	}
 	if r.NotReady != "" {
 		return a.report(r, "gantry is NOT ready, and gets no clients: %s. It waits with %s\n", r.NotReady, strings.Join(parts, ", "))
+	}
+	if cluster != nil {
+		return a.report(r, "gantry is ready: %s; here %s; %s\n", cluster, strings.Join(parts, ", "), r.protection.text())
 	}
 	hint := ""
 	if slices.Contains(open, false) {

@@ -60,6 +60,9 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 	if err := f.tlsSettings(src); err != nil {
 		return nil, usagef("%v", err)
 	}
+	if err := f.clusterDefaults(vnet.OrOS(a.network), src, names); err != nil {
+		return nil, err
+	}
 	conns, err := f.connections()
 	if err != nil {
 		return nil, err
@@ -105,7 +108,9 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 	if withBroker {
 		a.noteUnreachable(o.Broker.Config)
 	}
-	err = a.openAccess(o, src)
+	if err = a.openAccess(o, src); err == nil {
+		err = f.finishCluster(o)
+	}
 	a.noteSettings(src)
 	return o, err
 }

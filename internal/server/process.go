@@ -21,6 +21,7 @@ import (
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/admin/doctor"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/messaging/stats/exporter"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/store"
@@ -55,6 +56,8 @@ type Process struct {
 	doctor  atomic.Pointer[doctor.Watch] // nil until the servers run, and without a cluster
 	pusher  *exporter.Pusher             // nil: metrics are not pushed
 
+	awaited base.Atomic[*controller.Wait] // what a machine of a cluster waits for until it is first ready
+
 	stopWatching context.CancelFunc
 	watching     sync.WaitGroup
 }
@@ -64,6 +67,9 @@ func New(o Options) *Process {
 	p := &Process{opts: o.complete(), stopWatching: func() {}}
 	p.servers.Store(new(Servers))
 	p.metrics = p.newMetrics()
+	if p.InCluster() {
+		p.awaited.Store(&controller.Wait{For: "the other machines"})
+	}
 	return p
 }
 
@@ -211,6 +217,9 @@ func (p *Process) readyForConsumers() error { return p.readyBy((*broker.Broker).
 func (p *Process) readyBy(check func(*broker.Broker) error) error {
 	if now := phase(p.phase.Load()); now != ready {
 		return errors.New(now.String())
+	}
+	if w := p.awaited.Load(); w != nil {
+		return errors.New("waiting for " + w.For)
 	}
 	if b := p.Servers().Broker; b != nil {
 		return check(b)

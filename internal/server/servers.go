@@ -86,6 +86,9 @@ func (p *Process) startBroker(ctx context.Context, s *Servers) (err error) {
 	if s.Controller != nil {
 		o.ControllerBeside = s.Controller.Addr().String()
 	}
+	if p.InCluster() { // a machine that the controllers refuse must not add a replica either
+		o.MayJoin = s.Controller.Joined
+	}
 	if p.http != nil {
 		o.MetricsAddr = p.http.addr
 	}
@@ -121,8 +124,8 @@ func leadsTo(conn net.Conn, listener netip.AddrPort) bool {
 }
 
 // Shutdown stops the broker before the controller and the name server, because it
-// needs them until it has unregistered. It returns an error for each server that did not
-// stop cleanly.
+// needs them until it has handed over and unregistered. It returns an error for each server
+// that did not stop cleanly.
 func (s Servers) Shutdown(ctx context.Context) (errs []error) {
 	if s.Proxy != nil {
 		s.Proxy.Shutdown(ctx)

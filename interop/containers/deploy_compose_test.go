@@ -137,3 +137,26 @@ func TestDeployComposeRelay(t *testing.T) {
 	l.send(t)
 	l.receiveAll(t)
 }
+
+func TestDeployComposeThree(t *testing.T) {
+	skipWithoutDeploy(t)
+	s, services := startStack(t, "three.yaml"), []string{"mq-1", "mq-2", "mq-3"}
+	s.awaitHealthy(services...)
+	l := ledger{gantry: onHost("--namesrv", "127.0.0.1:9876;127.0.0.1:9886;127.0.0.1:9896")}
+	l.send(t)
+	for n, service := range services {
+		l.sendByGRPC(t, fmt.Sprint("127.0.0.1:808", n+1))
+		s.compose("kill", service)
+		l.send(t)
+		s.compose("start", service)
+		s.awaitHealthy(service)
+	}
+
+	// All get new containers and new addresses, for clients in the network.
+	s.env = append(s.env, "GANTRY_HOST=")
+	s.compose("up", "-d")
+	s.awaitHealthy(services...)
+	l.gantry = s.inside("mq-1", "mq-1:9876;mq-2:9876;mq-3:9876")
+	l.send(t)
+	l.receiveAll(t)
+}

@@ -52,9 +52,6 @@ func (m *machine) inside(argv ...string) []string {
 func (m *machine) run(stdin string, argv ...string) { run(m.t, stdin, m.inside(argv...)...) }
 
 func (m *machine) Start(s sim.Server) <-chan error {
-	log, err := os.OpenFile(m.log, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
-	must(m.t, err)
-	defer log.Close()
 	argv := m.inside(os.Getenv(binaryEnv), string(s.Kind), "--data", m.data(), "--listen", s.Addr)
 	for flag, value := range map[string]string{"--namesrv": s.NameServers, "--peers": s.Peers, "--id": s.ID} {
 		if value != "" {
@@ -64,10 +61,19 @@ func (m *machine) Start(s sim.Server) <-chan error {
 	for _, setting := range s.Settings {
 		argv = append(argv, "--set", setting)
 	}
+	m.syncsAll = slices.Contains(s.Settings, "flushDiskType=SYNC_FLUSH")
+	return m.launch(argv)
+}
+
+// launch starts the server of the machine, and returns the channel that gets its result.
+func (m *machine) launch(argv []string) <-chan error {
+	log, err := os.OpenFile(m.log, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	must(m.t, err)
+	defer log.Close()
 	cmd, ended, reaped := exec.Command(argv[0], argv[1:]...), make(chan error, 1), make(chan struct{})
 	cmd.Stdout, cmd.Stderr = log, log
 	must(m.t, cmd.Start())
-	m.process, m.reaped, m.syncsAll = cmd.Process, reaped, slices.Contains(s.Settings, "flushDiskType=SYNC_FLUSH")
+	m.process, m.reaped = cmd.Process, reaped
 	go func() {
 		ended <- cmd.Wait()
 		close(reaped)

@@ -1,0 +1,184 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/cluster/consensus"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vnet"
+)
+
+const (
+	// The machines of --cluster find each other at these ports.
+	namesrvPort, controllerPort = "9876", "9878"
+
+	// clusterRaftGroup names the controllers of --cluster. It is stored, and so marks their directories.
+	clusterRaftGroup = "GantryCluster"
+)
+
+// clusterFlags make a server one of three machines, or a broker under them.
+type clusterFlags struct {
+	list   string
+	noAuth bool
+
+	machines machines // list, parsed; nil without --cluster
+}
+
+func (f *serverFlags) clusterFlags(usage string) {
+	fl := f.cmd.Flags()
+	fl.StringVar(&f.cluster.list, "cluster", "", usage)
+	fl.BoolVar(&f.cluster.noAuth, "no-auth", false, "let --cluster run without users: whoever reaches a port may do everything")
+}
+
+// clusterDefaults turns --cluster into the flags and settings that it stands for. isMachine tells
+// "serve" from "broker".
+func (f *serverFlags) clusterDefaults(n vnet.Network, src *settings.Source, isMachine bool) (err error) {
+	c := &f.cluster
+	if !f.cmd.Flags().Changed("cluster") {
+		if c.noAuth {
+			return usagef("--no-auth has no effect without --cluster: add that, or remove it")
+		}
+		return nil
+	}
+	if c.machines, err = parseMachines(c.list); err != nil {
+		return usagef("--cluster %s: %v", c.list, err)
+	}
+	if err := f.checkBesideCluster(src); err != nil {
+		return usagef("%v", err)
+	}
+	src.Default(settings.NameServers, strings.Join(c.machines.at(namesrvPort), ";"))
+	src.Default("controllerAddr", strings.Join(c.machines.at(controllerPort), ";"))
+	src.Default("enableControllerMode", "true")
+	src.Default("minInSyncReplicas", "2")
+	if f.tlsRequired || f.clientCA != "" { // the other machines require it too
+		f.client.tls = true
+	}
+	switch {
+	case isMachine:
+		return f.machineDefaults(n, src)
+	case !src.Has("brokerName"):
+		return usagef("--cluster: name the replica group of this broker, as in --set brokerName=broker-b")
+	case !isLoopbackHost(c.machines[0]):
+		src.Default("bindAddress", everywhere)
+	}
+	return nil
+}
+
+// checkBesideCluster refuses the flags and settings that --cluster decides.
+func (f *serverFlags) checkBesideCluster(src *settings.Source) (err error) {
+	for _, name := range []string{"namesrv", "namesrv-listen", "controller", "controller-listen"} {
+		if f.cmd.Flags().Changed(name) {
+			err = errors.Join(err, fmt.Errorf("--cluster takes the place of --%s: remove that flag", name))
+		}
+	}
+	for _, name := range []string{
+		settings.NameServers, "controllerAddr", "enableControllerMode", settings.ControllerInNamesrv, settings.ControllerStorePath,
+		"controllerDLegerPeers", "controllerDLegerSelfId", "controllerDLegerGroup",
+	} {
+		if src.Has(name) {
+			err = errors.Join(err, fmt.Errorf("--cluster takes the place of %s: remove that setting", name))
+		}
+	}
+	if src.Has("controllerBootstrap") {
+		err = errors.Join(err, errors.New("with controllerBootstrap, two wiped machines of --cluster would found a new cluster: remove that setting"))
+	}
+	return err
+}
+
+// machineDefaults gives one of the three machines its controller and its addresses.
+func (f *serverFlags) machineDefaults(n vnet.Network, src *settings.Source) error {
+	m := f.cluster.machines
+	told, _ := src.Take("brokerIP1")
+	bind, _ := src.Take("bindAddress")
+	if f.cmd.Flags().Changed("listen") {
+		bind = cmp.Or(canonicalHost(f.listen), everywhere)
+	}
+	self, usual, err := m.findSelf(n, f.advertise, told, bind)
+	if errors.Is(err, errUnresolved) { // a supervisor does not restart after an error of usage
+		return fmt.Errorf("--cluster %s: %w", f.cluster.list, err)
+	}
+	if err != nil {
+		return usagef("--cluster %s: %v", f.cluster.list, err)
+	}
+	bind = cmp.Or(bind, usual)
+	if isLoopbackHost(bind) && !isLoopbackHost(m[self]) {
+		return usagef("the other machines of --cluster cannot reach %s: remove --listen or bindAddress", bind)
+	}
+	src.Default("bindAddress", bind)
+	src.Default("brokerIP1", m[self])
+	src.Default("brokerIP2", m[self]) // clients may be told another host
+	// Among equal logs the first machine wins. If it was a lone server that has no message yet, its
+	// topics and users become those of the cluster.
+	src.Default("brokerElectionPriority", strconv.Itoa(self+1))
+	src.Default("controllerDLegerGroup", clusterRaftGroup)
+
+	// A controller's id is its place in the list, so another address can take that place.
+	var peers []string
+	for i, addr := range m.at(controllerPort) {
+		peers = append(peers, fmt.Sprintf("n%d-%s", i, addr))
+	}
+	f.namesrvListen = net.JoinHostPort(bind, namesrvPort)
+	f.controller = controllerFlags{on: true, listen: net.JoinHostPort(bind, controllerPort), peers: strings.Join(peers, ";"), self: fmt.Sprint("n", self)}
+	return nil
+}
+
+// finishCluster completes and checks the options once all flags and settings are in them.
+func (f *serverFlags) finishCluster(o *serverOptions) error {
+	if f.cluster.machines == nil {
+		return checkNotOfCluster(o)
+	}
+	c := &o.Broker.Config
+	if o.Controller != nil {
+		o.Controller.OwnBrokers, o.KeepNameServers = c.BrokerName, true
+	}
+	switch hasUsers, _ := o.Access.Checks(); {
+	case hasUsers && f.cluster.noAuth:
+		return usagef("--no-auth contradicts the settings, which ask for authentication: remove one of the two")
+	case !hasUsers && !f.cluster.noAuth && o.isBeyondLoopback():
+		return usagef("--cluster opens ports to other machines, so it needs users. Give each machine --config with these lines:\n%s\nOn a network that you trust, --no-auth waives that", usersSettings)
+	}
+	if c.MinInSyncReplicas < 2 {
+		o.Logger.Warn("with minInSyncReplicas below 2, the death of one machine can lose confirmed messages")
+	}
+	return nil
+}
+
+const usersSettings = `  authenticationEnabled=true
+  authorizationEnabled=true
+  initAuthenticationUser={"username":"root","password":"${file:root.password}"}
+  innerClientAuthenticationCredentials={"accessKey":"servers","secretKey":"${file:servers.password}"}`
+
+// isBeyondLoopback reports whether other machines reach a port that takes messages.
+func (o *serverOptions) isBeyondLoopback() bool {
+	addrs := []string{cmp.Or(o.Broker.Config.BindAddress, everywhere), o.Broker.GRPCListen}
+	if o.Relay != nil {
+		addrs = append(addrs, o.Relay.Listen)
+	}
+	return slices.ContainsFunc(addrs, func(addr string) bool { return addr != "" && !isLoopbackHost(canonicalHost(addr)) })
+}
+
+// checkNotOfCluster refuses to run the directory of one of three machines as a lone broker. It would
+// be a second master, and what it confirmed would be cut off when it returned to its cluster.
+func checkNotOfCluster(o *serverOptions) error {
+	if o.Broker == nil || o.Broker.Config.EnableControllerMode {
+		return nil
+	}
+	dir := filepath.Join(o.Broker.Dir, "controller")
+	fsys := cmp.Or(o.Broker.FS, vfs.OS())
+	if _, err := fsys.Stat(dir); err != nil {
+		return nil // opening the store reports a directory that cannot be read
+	}
+	group, err := consensus.GroupIn(fsys, dir)
+	if group == clusterRaftGroup {
+		return usagef("%s belongs to a cluster of three machines: give --cluster as before, or move %s away to leave that cluster for good", o.Broker.Dir, dir)
+	}
+	return err
+}

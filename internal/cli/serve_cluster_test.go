@@ -1,0 +1,340 @@
+package cli
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+func TestClusterSaysWhatItWaitsFor(t *testing.T) {
+	for _, order := range tier.Sample(3, [][3]int{{1, 2, 0}, {2, 0, 1}, {0, 1, 2}}) {
+		inRack(t, func(t *testing.T, s *rack) {
+			first, second, last := s.three[order[0]], s.three[order[1]], s.three[order[2]]
+			first.join("--http", first.ip+":5557")
+			first.awaitLog("waiting for " + min(second.ip, last.ip) + " and " + max(second.ip, last.ip))
+			second.join()
+			first.wantWaiting("waiting for " + last.ip + ", because a new or wiped machine")
+			readyz := "http://" + first.ip + ":5557/readyz"
+			s.operator.b.wantPage(nil, readyz, http.StatusServiceUnavailable, "waiting for "+last.ip)
+			last.join()
+			at := first.awaitReady()
+			if at.Broker != first.ip+":10911" || at.Cluster.Master != "10.0.0.1:10911" {
+				t.Errorf("%+v, %v", at, at.Cluster)
+			}
+			s.operator.at = at
+			s.operator.must(exitOK, "send", "Orders", "--body", "at once")
+			s.operator.b.wantPage(nil, readyz, http.StatusOK, "")
+			s.awaitWhole()
+		})
+	}
+}
+
+func TestClusterRestartsWithTwoMachines(t *testing.T) {
+	tier.Slow(t, "restarts the machines of a cluster")
+	inRack(t, func(t *testing.T, s *rack) {
+		s.joinAll()
+		load := s.startLoad()
+		for _, m := range slices.Backward(s.three) {
+			m.stop()
+		}
+		s.three[0].join()
+		s.three[0].wantWaiting("waiting for 10.0.0.2 or 10.0.0.3, because the controllers need a majority")
+		s.three[1].join()
+		if at := s.three[1].awaitReady(); len(at.Cluster.InSync) != 2 {
+			t.Error(at.Cluster)
+		}
+		s.three[0].awaitLog("waiting for the last replica")
+		load.wantAll()
+	})
+}
+
+func TestClusterSurvivesEachMachine(t *testing.T) {
+	tier.Slow(t, "restarts the machines of a cluster")
+	for name, fault := range map[string]func(*rackMachine){
+		"kill":      func(m *rackMachine) { m.die(m.process.Kill) },
+		"power cut": func(m *rackMachine) { m.die(m.host.PowerOff) },
+		"wipe":      (*rackMachine).wipe,
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRack(t, func(t *testing.T, s *rack) {
+				s.joinAll()
+				load := s.startLoad()
+				for _, m := range s.three {
+					fault(m)
+					load.flow()
+					m.join()
+					s.awaitWhole()
+				}
+				load.wantAll()
+				s.operator.must(exitOK, "cluster", "status")
+			})
+		})
+	}
+}
+
+func TestClusterRollingRestart(t *testing.T) {
+	tier.Slow(t, "restarts the machines of a cluster")
+	inRack(t, func(t *testing.T, s *rack) {
+		s.joinAll()
+		load := s.startLoad()
+		for _, m := range s.three {
+			s.operator.must(exitOK, "admin", "stepDown", "-b", m.ip+":10911", "--wait", "20s", "--linger", "1s")
+			if got := m.stop(); got.code != exitOK {
+				t.Errorf("%+v", got)
+			}
+			m.join()
+			s.awaitWhole()
+		}
+		load.wantAll()
+		if len(load.failures) > 0 {
+			t.Error(load.failures)
+		}
+	})
+}
+
+// The machine that stops has both the master and the leading controller.
+func TestClusterHandsOverBeforeItsControllerResigns(t *testing.T) {
+	inRack(t, func(t *testing.T, s *rack) {
+		s.joinAll()
+		load, a := s.startLoad(), admin.New(s.client())
+		g, err := a.ReplicaSetAt(t.Context(), "10.0.0.1:10911")
+		if err != nil {
+			t.Fatal(err)
+		}
+		meta, err := a.ControllerMetadata(t.Context(), g.Controllers)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m := s.three[slices.Index(g.Controllers, meta.LeaderAddress)]
+		i := slices.IndexFunc(g.InSync, func(r remoting.ReplicaIdentity) bool { return r.BrokerAddress == m.ip+":10911" })
+		if _, err := a.Elect(t.Context(), g.Controllers, g.ReplicaGroup, g.InSync[i].BrokerID); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		before := len(m.stderr.String())
+		log := m.stop().stderr[before:]
+		rest := log
+		for _, step := range []string{"master elected", `"isMaster":false`, "leader changed"} {
+			var found bool
+			if _, rest, found = strings.Cut(rest, step); !found {
+				t.Fatalf("%s is missing or too early:\n%s", step, log)
+			}
+		}
+		load.wantAll()
+	})
+}
+
+func TestClusterIsNotFoundedAgainByWipedMachines(t *testing.T) {
+	tier.Slow(t, "restarts the machines of a cluster")
+	for name, c := range map[string]struct {
+		wiped        []int
+		survivorDown bool
+	}{
+		"one, and a survivor is down":   {[]int{0}, true},
+		"two, and the survivor is down": {[]int{0, 1}, true},
+		"two, and the survivor runs":    {[]int{0, 1}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRack(t, func(t *testing.T, s *rack) {
+				s.joinAll()
+				load, survivor := s.startLoad(), s.three[2]
+				for _, i := range c.wiped { // at one moment
+					s.three[i].process.Kill()
+				}
+				for _, i := range c.wiped {
+					s.three[i].wipe()
+				}
+				if c.survivorDown {
+					survivor.stop()
+				}
+				for _, i := range c.wiped {
+					s.three[i].join()
+				}
+				if c.survivorDown {
+					s.three[0].wantWaiting("waiting for 10.0.0.3, because a new or wiped machine")
+					survivor.join()
+				}
+				s.awaitWhole()
+				load.wantAll()
+			})
+		})
+	}
+}
+
+func TestClusterRefusesAnotherOrder(t *testing.T) {
+	inRack(t, func(t *testing.T, s *rack) {
+		s.three[0].join()
+		s.three[1].join()
+		s.three[2].join("--cluster", "10.0.0.3,10.0.0.2,10.0.0.1")
+		s.three[0].wantWaiting("give all the same list")
+		s.three[2].stop()
+		s.three[2].join()
+		s.awaitWhole()
+	})
+}
+
+func TestClusterTakesANewAddressOnlyWhenAllListIt(t *testing.T) {
+	tier.Slow(t, "restarts the machines of a cluster")
+	inRack(t, func(t *testing.T, s *rack) {
+		s.joinAll()
+		load := s.startLoad()
+		s.three[2].wipe()
+		s.three[2] = s.add("10.0.0.4")
+		s.flags = append(s.flags, "--cluster", "10.0.0.1,10.0.0.2,10.0.0.4")
+		s.three[2].join()
+		s.three[2].wantWaiting("give all the same list")
+		if state := s.operator.must(exitOK, "admin", "getSyncStateSet", "-a", "10.0.0.1:9878", "-b", "broker-a"); strings.Contains(state, "10.0.0.4") {
+			t.Errorf("its broker has joined:\n%s", state)
+		}
+		for _, m := range s.three[:2] {
+			m.stop()
+			m.join()
+		}
+		s.awaitWhole()
+		s.operator.at.NameServer = strings.Replace(threeNameServers, "10.0.0.3", "10.0.0.4", 1)
+		time.Sleep(10 * time.Second) // until then, new controllers take no broker for dead
+		s.operator.must(exitOK, "cluster", "retire", "10.0.0.3:10911")
+		load.wantAll()
+	})
+}
+
+func TestClusterTakesOverALoneServer(t *testing.T) {
+	for place, bodies := range map[int][]string{0: nil, 2: {"old"}} {
+		inRack(t, func(t *testing.T, s *rack) {
+			m := s.three[place]
+			m.launch("serve")
+			m.at = m.awaitReady()
+			m.must(exitOK, "topic", "create", "Orders")
+			for _, body := range bodies {
+				m.must(exitOK, "send", "Orders", "--body", body)
+			}
+			m.stop()
+			s.joinAll()
+			m.stop()
+			time.Sleep(time.Second)
+			s.wantStored(bodies...)
+
+			m.launch("serve")
+			if got := m.wait(); got.code != exitUsage || !strings.Contains(got.stderr, "give --cluster as before") {
+				t.Errorf("without --cluster: %+v", got)
+			}
+		})
+	}
+}
+
+func TestClusterWithUsersTLSAndAFurtherGroup(t *testing.T) {
+	tier.Slow(t, "restarts the machines of a cluster")
+	t.Chdir(t.TempDir())
+	cert, key := writeCertificate(t)
+	rewrite(t, "closed.conf", usersSettings)
+	rewrite(t, "root.password", "rootsecret")
+	rewrite(t, "servers.password", "serverssecret")
+	inRack(t, func(t *testing.T, s *rack) {
+		s.flags = []string{"--config", "closed.conf", "--tls-cert", cert, "--tls-key", key, "--tls-required"}
+		s.joinAll()
+		as := func(user string, code int, line string) string {
+			t.Helper()
+			t.Setenv("GANTRY_ACCESS_KEY", user)
+			t.Setenv("GANTRY_SECRET_KEY", user+"secret")
+			return s.operator.must(code, append(strings.Fields(line), "--tls-skip-verify")...)
+		}
+		as("root", exitOK, "topic create Orders")
+		as("worker", exitFailed, "send Orders --body refused")
+		as("root", exitOK, "user create worker --password workersecret")
+		as("root", exitOK, "user allow worker --topic Orders --actions pub")
+		s.operator.must(exitFailed, "send", "Orders", "--body", "without TLS")
+		s.three[0].wipe()
+		s.three[0].join()
+		s.awaitWhole()
+		as("worker", exitOK, "send Orders --body hello")
+
+		further := []*rackMachine{s.add("10.0.0.4"), s.add("10.0.0.5"), s.add("10.0.0.6")}
+		for _, m := range further {
+			m.launch(append([]string{"broker", "--cluster", threeHosts, "--set", "brokerName=broker-b"}, s.flags...)...)
+			m.awaitLog("role changed")
+		}
+		state := func() string { return as("root", exitOK, "admin getSyncStateSet -a 10.0.0.1:9878 -b broker-b") }
+		s.await("broker-b", func() bool { return strings.Count(state(), "\nInSyncReplica") == 3 })
+		as("root", exitOK, "cluster spread broker-b")
+		further[0].awaitLog(`"isMaster":true`)
+		further[0].die(further[0].process.Kill)
+		s.await("a new master of broker-b", func() bool {
+			return strings.Contains(further[1].stderr.String()+further[2].stderr.String(), `"isMaster":true`)
+		})
+	})
+}
+
+// As in the compose file: a name resolves only while its machine runs, and clients are told published ports.
+func TestClusterOfNamesWithPublishedPorts(t *testing.T) {
+	inRack(t, func(t *testing.T, s *rack) {
+		for i, m := range s.three {
+			n := string(rune('1' + i))
+			s.net.SetName("mq-"+n, m.ip)
+			m.join("--cluster", "mq-1,mq-2,mq-3", "--listen", "0.0.0.0:109"+n+"1", "--advertise", "127.0.0.1")
+			m.awaitLog("waiting for")
+		}
+		s.awaitWhole()
+	})
+}
+
+func TestClusterOnLoopbackNeedsNoUsers(t *testing.T) {
+	inRack(t, func(t *testing.T, s *rack) {
+		hosts := []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}
+		for i, m := range s.three {
+			m.host = s.three[0].host
+			m.launch("serve", "--cluster", strings.Join(hosts, ","), "--advertise", hosts[i])
+		}
+		s.awaitWhole()
+	})
+}
+
+func TestClusterRefusals(t *testing.T) {
+	const serve, local = "serve --cluster " + threeHosts, "serve --cluster 127.0.0.1,127.0.0.2,127.0.0.3"
+	inRack(t, func(t *testing.T, s *rack) {
+		for line, want := range map[string]string{
+			serve: "--no-auth waives",
+			serve + " --set controllerBootstrap=true":            "would found a new cluster",
+			serve + " --set namesrvAddr=10.0.0.1:9876":           "takes the place of namesrvAddr",
+			serve + " --controller":                              "takes the place of --controller",
+			serve + " --listen 127.0.0.1:10911":                  "cannot reach 127.0.0.1",
+			local:                                                "several are addresses",
+			local + " --advertise 127.0.0.1 --listen :10911":     "--no-auth waives",
+			local + " --advertise 127.0.0.1 --grpc-listen :8081": "--no-auth waives",
+			"serve --no-auth":                                    "without --cluster",
+			"serve --cluster=":                                   "there are 0",
+			"serve --cluster a,b":                                "there are 2",
+			"serve --cluster a,b,A":                              "listed twice",
+			"serve --cluster a:9876,b,c":                         "without a port",
+			"serve --cluster localhost,b,c":                      "loopback",
+			"serve --cluster 10.0.0.2,10.0.0.3,10.0.0.4":         "none is an address",
+			"broker --cluster " + threeHosts:                     "brokerName=broker-b",
+			"broker --set brokerName=b --cluster " + threeHosts:  "--no-auth waives",
+		} {
+			m := s.three[0]
+			m.launch(strings.Fields(line)...)
+			if got := m.wait(); got.code != exitUsage || !strings.Contains(got.stderr, want) {
+				t.Errorf("%s: %+v", line, got)
+			}
+		}
+	})
+}
+
+func FuzzParseMachines(f *testing.F) {
+	f.Add(threeHosts)
+	f.Add("[FD00::1]; mq-2, MQ-3.example\r\n")
+	f.Fuzz(func(t *testing.T, list string) {
+		m, err := parseMachines(list)
+		if err != nil {
+			return
+		}
+		if again, err := parseMachines(strings.Join(m, ",")); err != nil || !slices.Equal(m, again) {
+			t.Errorf("%q becomes %q, %v", m, again, err)
+		}
+	})
+}

@@ -1,0 +1,115 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"github.com/gantrymq/gantry/internal/vnet"
+)
+
+// machines are the three hosts of --cluster, in the order given.
+type machines []string
+
+func parseMachines(list string) (machines, error) {
+	var all machines
+	for item := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) }) {
+		host, port, err := splitAdvertised(item)
+		if err != nil || port != 0 {
+			return nil, fmt.Errorf("%q: want the name or IP address of a machine, without a port", item)
+		}
+		host = canonicalHost(host)
+		if slices.Contains(all, host) {
+			return nil, fmt.Errorf("%s is listed twice", host)
+		}
+		if len(all) > 0 && isLoopbackHost(host) != isLoopbackHost(all[0]) {
+			return nil, errors.New("other machines cannot reach a loopback address: give all three the same list")
+		}
+		all = append(all, host)
+	}
+	if len(all) != 3 {
+		return nil, fmt.Errorf("want three machines, this one included, as in 10.0.0.1,10.0.0.2,10.0.0.3; there are %d", len(all))
+	}
+	return all, nil
+}
+
+// canonicalHost returns the host of HOST or HOST:PORT in the spelling that machines compare.
+func canonicalHost(addr string) string {
+	if host, _, err := net.SplitHostPort(addr); err == nil {
+		addr = host
+	}
+	if ip, err := netip.ParseAddr(addr); err == nil {
+		return ip.String()
+	}
+	return strings.ToLower(addr)
+}
+
+func isLoopbackHost(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
+
+// at returns the address of a port on each machine.
+func (m machines) at(port string) (addrs []string) {
+	for _, host := range m {
+		addrs = append(addrs, net.JoinHostPort(host, port))
+	}
+	return addrs
+}
+
+// findSelf returns the index of this machine, and the host on which it listens by default. The first
+// of the hints that is in the list decides, and else the addresses of the machine do.
+func (m machines) findSelf(n vnet.Network, hints ...string) (self int, listen string, err error) {
+	interfaces, err := n.Interfaces()
+	if err != nil {
+		return 0, "", fmt.Errorf("find the addresses of this machine: %w", err)
+	}
+	isOwn := func(ip netip.Addr) bool {
+		return ip.IsLoopback() || slices.ContainsFunc(interfaces, func(i vnet.Interface) bool { return slices.Contains(i.Addrs, ip.Unmap()) })
+	}
+	if i := slices.IndexFunc(hints, func(hint string) bool { return slices.Contains(m, canonicalHost(hint)) }); i >= 0 {
+		self = slices.Index(m, canonicalHost(hints[i]))
+	} else if self, err = m.resolveSelf(n, isOwn); err != nil {
+		return 0, "", err
+	}
+	if ip, err := netip.ParseAddr(m[self]); err == nil && isOwn(ip) || isLoopbackHost(m[self]) {
+		return self, m[self], nil
+	}
+	// The address is translated on its way here, or it is a name. A machine's own name often
+	// stands for a loopback address there.
+	return self, everywhere, nil
+}
+
+// errUnresolved marks a failure that a later start may not meet, as when DNS is not up yet.
+var errUnresolved = errors.New("not every name has an address")
+
+// resolveSelf returns the index of the one host that has an address of this machine. The names of
+// the others need not resolve: that of a container does so only while it runs.
+func (m machines) resolveSelf(n vnet.Network, isOwn func(netip.Addr) bool) (int, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	own, failures := make([]bool, len(m)), make([]error, len(m))
+	var wg sync.WaitGroup
+	for i, host := range m {
+		wg.Go(func() {
+			ips, err := n.LookUp(ctx, host)
+			own[i], failures[i] = slices.ContainsFunc(ips, isOwn), err
+		})
+	}
+	wg.Wait()
+	const advice = "say which one it is with --advertise HOST"
+	switch self, failure := slices.Index(own, true), errors.Join(failures...); {
+	case self < 0 && failure != nil:
+		return 0, fmt.Errorf("this machine was not found, and %w: correct the list, or %s\n%w", errUnresolved, advice, failure)
+	case self < 0:
+		return 0, errors.New("none is an address of this machine: correct the list, or " + advice)
+	case slices.Contains(own[self+1:], true):
+		return 0, errors.New("several are addresses of this machine: " + advice)
+	default:
+		return self, nil
+	}
+}
