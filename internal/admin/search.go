@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"bytes"
 	"cmp"
+	"compress/zlib"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -72,14 +74,42 @@ type SearchProgress struct {
 // A SearchCursor has the next offset of each queue, by broker and queue id.
 type SearchCursor map[string]map[int32]int64
 
+// A cursor must fit into the address of a page, so one with more than plainCursorSize bytes is compressed.
+const (
+	plainCursorSize  = 1 << 10
+	maxCursorSize    = 4 << 20 // decompressed
+	compressedCursor = "z."    // its prefix
+)
+
 func (c SearchCursor) String() string {
 	text, _ := json.Marshal(c) // it has only names and numbers
-	return base64.RawURLEncoding.EncodeToString(text)
+	if len(text) <= plainCursorSize || len(text) > maxCursorSize {
+		return base64.RawURLEncoding.EncodeToString(text)
+	}
+	var zipped bytes.Buffer // takes every write
+	w := zlib.NewWriter(&zipped)
+	_, _ = w.Write(text)
+	_ = w.Close()
+	return compressedCursor + base64.RawURLEncoding.EncodeToString(zipped.Bytes())
+}
+
+func (c SearchCursor) clone() SearchCursor {
+	clone := make(SearchCursor)
+	for broker, offsets := range c {
+		for id, offset := range offsets {
+			putInner(clone, broker, id, offset)
+		}
+	}
+	return clone
 }
 
 // ParseSearchCursor is the inverse of SearchCursor.String. "" gives nil.
 func ParseSearchCursor(s string) (c SearchCursor, err error) {
-	text, err := base64.RawURLEncoding.DecodeString(s)
+	encoded, compressed := strings.CutPrefix(s, compressedCursor)
+	text, err := base64.RawURLEncoding.DecodeString(encoded)
+	if err == nil && compressed {
+		text, err = msgtext.Inflate(text, message.CompressionZlib, maxCursorSize)
+	}
 	if s != "" && (err != nil || json.Unmarshal(text, &c) != nil) {
 		return nil, phrase.Errorf("the cursor is not that of a search; copy it whole, or leave it out to begin again")
 	}
@@ -226,12 +256,7 @@ func (s *searcher) excerpt(text []byte) string {
 
 // sumUp says what is left. brokerMissing means that there are further queues.
 func (s *searcher) sumUp(queues []*searchQueue, brokerMissing bool) {
-	cursor := make(SearchCursor)
-	for broker, offsets := range s.Search.Cursor {
-		for id, offset := range offsets {
-			putInner(cursor, broker, id, offset)
-		}
-	}
+	cursor := s.Search.Cursor.clone()
 	var reached []int64
 	for _, q := range queues {
 		putInner(cursor, q.BrokerName, q.QueueID, q.MinOffset)

@@ -115,10 +115,26 @@ func TestSearchContinuesWithoutGapsOrRepeats(t *testing.T) {
 	})
 }
 
+func cursorOfQueues(n int32) admin.SearchCursor {
+	offsets := make(map[int32]int64)
+	for id := range n {
+		offsets[id] = 5e9 + int64(id*id*31%99_991)
+	}
+	return admin.SearchCursor{"broker-a": offsets}
+}
+
+func TestCursorOfManyQueuesFitsAnAddress(t *testing.T) {
+	text := cursorOfQueues(1024).String()
+	if c, err := admin.ParseSearchCursor(text); err != nil || len(c["broker-a"]) != 1024 || c.String() != text || len(text) > 10<<10 {
+		t.Errorf("%d bytes give %d queues, %v", len(text), len(c["broker-a"]), err)
+	}
+}
+
 func FuzzParseSearchCursor(f *testing.F) {
 	f.Add(admin.SearchCursor{"broker-a": {0: 7}}.String())
 	f.Add("bnVsbA")
 	f.Add("?")
+	f.Add(cursorOfQueues(99).String())
 	f.Fuzz(func(t *testing.T, text string) {
 		c, err := admin.ParseSearchCursor(text)
 		if again, _ := admin.ParseSearchCursor(c.String()); err == nil && again.String() != c.String() {
