@@ -106,8 +106,11 @@ func (b *tab) awaitElement(path string, element chromedp.CSS) *tab {
 const faults = `[
 	document.documentElement.scrollWidth > innerWidth && "is wider than the window",
 	getComputedStyle(document.body).margin != "0px" && "has no style",
-	document.querySelector("script, main img") && "has a user's markup",
-	[...document.querySelectorAll("td.body code")].some(c => c.getBoundingClientRect().height > 30) && "wraps a body",
+	document.querySelector("script:not([src='static/tail.js']), main img") && "has a user's markup",
+	[...document.querySelectorAll("td.body code")].some(c => c.getBoundingClientRect().height > 50) && "gives a body more than two lines",
+	[...document.querySelectorAll("td.word span")].some(c => c.getBoundingClientRect().height > 30) && "wraps a key",
+	[...document.querySelectorAll("text.time + line + text.time")].some(c =>
+		c.getBoundingClientRect().left < c.previousSibling.previousSibling.getBoundingClientRect().right) && "has overlapping times on an axis",
 	/V\d+_\d+_\d+|"type":/.test(document.body.innerText) && "shows a raw value",
 	document.querySelector(%t ? "[role=alert].bad" : "[role=alert]")?.innerText,
 ].filter(Boolean)`

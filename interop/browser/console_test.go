@@ -10,7 +10,7 @@ import (
 
 const (
 	primary  = "button.primary"
-	firstRow = "tbody tr:first-child td:first-child a"
+	firstRow = "tbody:first-of-type tr:first-child td:first-child a"
 )
 
 // TestConsole follows an operator from an empty broker to one with 3000 topics.
@@ -50,7 +50,7 @@ func lookAround(b *tab) {
 	b.await("clients", "shipping").see("clients", "push consumer")
 	b.follow(`[href=topics]`).see("topics-3", "Audit", "Orders", "Payments")
 	b.follow(`[href$=Orders]`).see("topic", "Messages 121", "billing", "shipping")
-	b.follow(`.title [href^=messages]`).see("messages", "Ada Lovelace")
+	b.follow(`.parts [href^=messages]`).see("messages", "Ada Lovelace")
 	b.await("groups", "billing offline").see("groups", "billing offline", "shipping 1 online")
 	b.await("", "Stored per second").see("overview", "Topics 3", "Dead letters 1")
 }

@@ -24,7 +24,7 @@ func TestWhatWaits(t *testing.T) {
 
 	b.await("delayed", "5 in all").open("").follow(`[href=delayed]`).see("delayed", "level 18", "timer")
 	b.follow(`[href="?topic=Orders"]`).see("delayed-of-topic", "reminder")
-	b.follow(`.title [href^=transactions]`).see("transactions", "order-service", "none to ask", "order-17")
+	b.follow(`.title [href^=transactions]`).see("transactions", "order-service", "not connected", "order-17")
 	b.follow(`td [href^=message]`).see("open-transaction", "Transaction open")
 	b.open("in-flight?topic=Orders").see("in-flight", "billing", markup)
 	b.follow(`th [href*="sort=-attempt"]`).follow(`td [href^=message]`).see("states", "billing delivered", "audit filtered out")

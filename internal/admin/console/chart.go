@@ -22,6 +22,7 @@ type chart struct {
 
 	Path, From, To string  `json:"-"`
 	Top            float64 `json:"-"`
+	Values, Times  []tick  `json:"-"`
 }
 
 // A chartPoint is a strip of the box that tells its value under the pointer.
@@ -45,7 +46,7 @@ var chartWindows = []chartWindow{{phrase.Of("%d min", 15), 15}, {phrase.Of("%d h
 
 // charts draws figures for the time that the parameter "minutes" chooses.
 func (v *visit) charts(figures ...figure) data {
-	minutes := cmp.Or(v.number("minutes", int64(historyLength/time.Minute)), 60)
+	minutes := v.chartMinutes()
 	samples, err := v.c.history.since(time.Now().Add(-time.Duration(minutes) * time.Minute))
 	var charts []chart
 	for _, f := range figures {
@@ -53,6 +54,14 @@ func (v *visit) charts(figures ...figure) data {
 			charts = append(charts, c)
 		}
 	}
+	return v.chartData(charts, minutes, err)
+}
+
+func (v *visit) chartMinutes() int64 {
+	return cmp.Or(v.number("minutes", int64(historyLength/time.Minute)), 60)
+}
+
+func (v *visit) chartData(charts []chart, minutes int64, err error) data {
 	return data{"v": v, "Charts": charts, "windows": chartWindows, "Minutes": minutes, "Problem": errorText(err)}
 }
 
@@ -65,7 +74,8 @@ func draw(f figure, samples []sample) chart {
 	from, to := samples[0].at, samples[len(samples)-1].at
 	c.From, c.To = from.Format(time.TimeOnly), to.Format(time.TimeOnly)
 	c.Peak, _ = peak(f, samples)
-	c.Top = roundUp(c.Peak)
+	c.Values, c.Top = valueAxis(c.Peak)
+	c.Times = timeAxis(from, to)
 	parts := slices.Collect(slices.Chunk(samples, (len(samples)+chartPoints-1)/chartPoints))
 	const begin, proceed = "M%.1f %.1fh0", "L%.1f %.1f" // h0 makes a single point visible
 	step, reach := begin, 50/float64(len(parts)-1)
@@ -92,15 +102,4 @@ func peak(f figure, samples []sample) (highest float64, known bool) {
 		}
 	}
 	return highest, known
-}
-
-// roundUp returns the first of 1, 2, 5, 10, 20 and so on that is at least f.
-func roundUp(f float64) float64 {
-	for unit := 1.0; ; unit *= 10 {
-		for _, n := range []float64{1, 2, 5} {
-			if n*unit >= f {
-				return n * unit
-			}
-		}
-	}
 }

@@ -34,10 +34,19 @@ var groupKind = &kind[remoting.GroupConfig]{admin.GroupKind, "groups", phrase.Of
 }}
 
 // cards returns the settings of a name on the brokers that have it.
-func (k *kind[T]) cards(v *visit, brokers []admin.Broker, name string) (cards []settingsCard) {
+func (k *kind[T]) cards(v *visit, brokers []admin.Broker, name string) []settingsCard {
+	return k.cardsOf(k.existing(v, brokers, name))
+}
+
+// existing returns the configuration of each broker that has the name.
+func (k *kind[T]) existing(v *visit, brokers []admin.Broker, name string) []admin.Copy[T] {
 	all, err := k.CopiesAt(v.ctx(), v.admin, brokers, name)
 	v.note(err)
-	for _, c := range admin.Existing(all) {
+	return admin.Existing(all)
+}
+
+func (k *kind[T]) cardsOf(copies []admin.Copy[T]) (cards []settingsCard) {
+	for _, c := range copies {
 		cards = withCard(cards, c.Broker.Name, k.values(nil, &c.Config))
 	}
 	return cards

@@ -1,5 +1,5 @@
 // Package console serves the web pages that show a cluster and change it. The pages
-// are rendered here and have no script.
+// are rendered here. Only the live tail has a script, and it also works without.
 //
 // Each request gets a client of its own that signs as the visitor, so the console can
 // do what the visitor could do with mqadmin, on Java's brokers too. Only the history
@@ -74,7 +74,8 @@ type Console struct {
 	asked   askedChanges
 	history history
 
-	memberPatience time.Duration // tests replace it
+	memberPatience time.Duration      // tests replace it
+	searchLimits   admin.SearchLimits // likewise
 
 	forTables, forMessages base.Borrower
 
@@ -90,7 +91,7 @@ func New(opts Options) (*Console, error) {
 	}
 	opts.Logger = base.LoggerOrDiscard(opts.Logger)
 	ctx, stop := context.WithCancel(context.Background())
-	c := &Console{opts: opts, secret: rand.Text(), stop: stop, memberPatience: memberPatience}
+	c := &Console{opts: opts, secret: rand.Text(), stop: stop, memberPatience: memberPatience, searchLimits: admin.DefaultSearchLimits}
 	c.handler = http.NewCrossOriginProtection().Handler(c.routes())
 	c.sampling.Go(func() {
 		defer own.Close()
@@ -107,7 +108,7 @@ func (c *Console) Close() {
 
 // weights has the pages that read messages.
 var weights = map[string]weight{
-	"GET /messages": previews, "GET /tail": previews, "GET /dead-letters": previews,
+	"GET /topic": previews, "GET /messages": previews, "GET /tail": previews, "GET /dead-letters": previews,
 	"GET /search": bodies, "GET /delayed": bodies, "GET /transactions": bodies, // the last two read messages of Java's brokers
 	"GET /message": bodies, "GET /body": bodies, "GET /export": bodies, "POST /resend": bodies, "POST /redeliver": bodies, "POST /confirm": bodies,
 }
@@ -172,10 +173,12 @@ func (c *Console) routes() http.Handler {
 	return mux
 }
 
+const contentPolicy = "default-src 'none'; style-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+
 // ServeHTTP implements http.Handler.
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
-	h.Set("Content-Security-Policy", "default-src 'none'; style-src 'self'; img-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'")
+	h.Set("Content-Security-Policy", contentPolicy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Referrer-Policy", "same-origin")

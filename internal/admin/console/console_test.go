@@ -186,7 +186,7 @@ func (r *rig) crawl() (pages []page) {
 	for links := []string{"./"}; len(links) > 0; links = links[1:] {
 		if !seen[links[0]] {
 			p := r.get(links[0]).want(200, "!incomplete")
-			seen[links[0]], pages, links = true, append(pages, p), append(links, p.all(`href="([^"?][^"]*)"`)...)
+			seen[links[0]], pages, links = true, append(pages, p), append(links, p.all(`href="([^"?#][^"]*)"`)...)
 		}
 	}
 	return pages
@@ -232,6 +232,11 @@ var actions = strings.Fields("send reset skip restart-queues resend redeliver co
 
 const markup = `"'></textarea></pre></title><script>alert(1)</script>`
 
+// hasForeignScript reports whether the page has any script but that of the live tail.
+func (p page) hasForeignScript() bool {
+	return len(p.all(`(<script)`)) > len(p.all(`(<script) type="module" src="static/tail.js" nonce="\w+"></script>`))
+}
+
 func TestUsersTextStaysText(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()
@@ -245,7 +250,7 @@ func TestUsersTextStaysText(t *testing.T) {
 				t.Errorf("%s: header %v", p.path, h)
 			case strings.HasPrefix(h.Get("Content-Disposition"), "attachment") && !strings.Contains(fmt.Sprint(h), "html"):
 				saved++
-			case strings.Contains(source, "<script"):
+			case p.hasForeignScript():
 				t.Errorf("%s: %s", p.path, source)
 			case strings.Contains(source, "&lt;script"):
 				escaped++
@@ -273,6 +278,12 @@ var badAddresses = []struct {
 	{"messages?topic=Orders&at=5&skip=999999", 400, "skip:"},
 	{"messages?topic=Orders&broker=b&queue=9&offset=3", 404, "Queue 9"},
 	{"message?id=7F000001000000010000000000000000", 404, "no registered broker"},
+	{"topic?name=Orders&tag=a||", 400, "tag:"},
+	{"topic?name=Orders&cursor=x", 400, "cursor"},
+	{"topic?name=Orders&text=%ff", 400, "UTF-8"},
+	{"tail?topic=Orders&property==x", 400, "property:"},
+	{"tail?topic=Orders" + strings.Repeat("&property=a", 33), 400, "up to 32"},
+	{"messages?topic=Orders&key=k&tag=a", 400, "Leave out the key"},
 	{"body?topic=Orders&id=x", 404, "no message"},
 	{"export?group=billing&format=xls", 400, "neither"},
 	{"export?group=billing&format=csv", 404, "does not exist"},
@@ -292,7 +303,7 @@ func FuzzParameters(f *testing.F) {
 	r := newRig(f, Options{})
 	r.cutOff(r.pair.NameServer) // no input waits for a server, since this rig is outside a bubble
 	form := r.get("send")
-	f.Add(strings.ReplaceAll("name=X&q=X&topic=X&group=X&key=X&id=X&from=X&time=X&to=time&body=X", "X", url.QueryEscape(markup)))
+	f.Add(strings.ReplaceAll("name=X&q=X&topic=X&group=X&key=X&id=X&from=X&time=X&to=time&body=X&tag=X&property=X&text=X&cursor=X&after=X", "X", url.QueryEscape(markup)))
 	f.Add("topic=Orders&group=billing&all=1&to=end&body=x&properties=a%3Db&page=9&queue=b/0&offset=1&like=b&key=k&at=5&skip=2")
 	f.Fuzz(func(t *testing.T, query string) {
 		pages := []page{}
@@ -304,7 +315,7 @@ func FuzzParameters(f *testing.F) {
 			pages = append(pages, r.get(path+"?"+query))
 		}
 		for _, p := range pages {
-			if p.Code == 500 || strings.Contains(p.Body.String(), "<script") {
+			if p.Code == 500 || p.hasForeignScript() {
 				t.Errorf("%s: %d %s", p.path, p.Code, p.Body)
 			}
 		}

@@ -21,10 +21,10 @@ func (v *visit) deadLetters() {
 }
 
 func (v *visit) deadLettersOf(group string) {
-	topic, d := metadata.DLQTopic(group), data{"Group": group, "Count": int64(0), "Messages": v.listing(nil, "")}
+	topic, d := metadata.DLQTopic(group), data{"Group": group, "Count": int64(0), "Messages": v.listing("", messagePage{})}
 	if v.need(v.mayRead(topic)) {
 		if queues, err := v.admin.Queues(v.ctx(), topic); !errors.Is(err, admin.ErrNotFound) && v.need(err) {
-			d["Count"], d["Messages"] = contentsOf(queues).Messages, v.listByTime(topic, "")
+			d["Count"], d["Messages"] = contentsOf(queues).Messages, v.listing("", v.listTopic(topic))
 		}
 	}
 	v.render("dead letters of", "dead-letters", phrase.Verbatim(group), d)

@@ -23,7 +23,7 @@ func TestDeleteGroup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).busy()
-		r.post("delete-group", "name=billing").want(200, "Lag in messages 2 Retries that wait 0 Dead letters 1 Clients 1", "Stop its consumers", "would end 1 message among its dead letters").confirmed(200, "billing is deleted")
+		r.post("delete-group", "name=billing").want(200, "Lag in messages 2 Pending retries 0 Dead letters 1 Clients 1", "Stop its consumers", "would end 1 message among its dead letters").confirmed(200, "billing is deleted")
 		r.get("groups").want(200, "!billing")
 		r.get("topics?all=on").want(200, "Orders", "!billing")
 		if p := must(r.admin.Progress(t.Context(), "billing", "")); len(p.Queues) > 0 {

@@ -88,7 +88,7 @@ func TestNotesAreNoAlarms(t *testing.T) {
 		defer r.opts.Doctor.Close()
 		must(r.opts.Doctor.Examine(t.Context()))
 		const note = "note Group billing has no member"
-		r.get("").want(200, "Nothing was found", "There are notes", "!"+note)
+		r.get("").want(200, "Nothing was found", "Show the notes", "!"+note)
 		r.get("findings").want(200, note)
 		r.get("group?name=billing").want(200, note)
 		r.get("groups").want(200, "!finding")

@@ -57,11 +57,12 @@ func amount(f float64) string {
 // formats returns the functions of the templates that depend on the language.
 func (l *language) formats() template.FuncMap {
 	return template.FuncMap{
-		"t":     l.say,
-		"prose": l.prose,
-		"span":  func(ms int64) string { return l.say(span(time.Duration(ms) * time.Millisecond)) },
-		"ago":   func(ms int64) string { return l.say(ago(ms)) },
-		"limit": func(perm int32) string { return l.say(limits[perm&(remoting.PermRead|remoting.PermWrite)]) },
+		"t":        l.say,
+		"prose":    l.prose,
+		"span":     func(ms int64) string { return l.say(span(time.Duration(ms) * time.Millisecond)) },
+		"messages": func(n int64) string { return l.say(countMessages(n)) },
+		"ago":      func(ms int64) string { return l.say(ago(ms)) },
+		"limit":    func(perm int32) string { return l.say(limits[perm&(remoting.PermRead|remoting.PermWrite)]) },
 	}
 }
 

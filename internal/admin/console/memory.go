@@ -1,6 +1,7 @@
 package console
 
 import (
+	"bytes"
 	"cmp"
 	"time"
 
@@ -43,6 +44,13 @@ func (c *Console) maxPlain() int64 {
 }
 
 // keepPreview replaces a body by what a list shows of it. A list has dozens of messages.
-func (c *Console) keepPreview(m *message.Message) {
-	m.Body, m.SysFlag = []byte(previewOf(m, c.maxPlain())), m.SysFlag.WithCompression(message.CompressionNone)
+func keepPreview(m *message.Message) {
+	if m.SysFlag&message.NeedUnwrap != 0 { // the client has yet to split this batch into its messages
+		return
+	}
+	body, damaged := beginningOf(m, inRow.bytes)
+	m.Body = bytes.Clone(body)
+	if !damaged {
+		m.SysFlag = m.SysFlag.WithCompression(message.CompressionNone)
+	}
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"net/http"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -27,12 +28,12 @@ func TestVisitsDrawOnTheBudget(t *testing.T) {
 }
 
 func TestListKeepsOnlyThePreviewOfABody(t *testing.T) {
-	for _, body := range []string{strings.Repeat("a  b\n", 1000), "\x00" + strings.Repeat("a", 2047), ""} {
+	for _, body := range []string{strings.Repeat("a  é\n", 10_000), "\x00" + strings.Repeat("a", 1<<20), ""} {
 		m := &message.Message{Body: []byte(body)}
-		want := previewOf(m, 1<<20)
-		new(Console).keepPreview(m)
-		if got := previewOf(m, 1<<20); got != want || len(m.Body) > 2*previewLength {
-			t.Errorf("got %q from %d bytes, want %q", got, len(m.Body), want)
+		want := viewOf(m, inRow)
+		keepPreview(m)
+		if got := viewOf(m, inRow); !reflect.DeepEqual(got, want) || cap(m.Body) > 2*inRow.bytes {
+			t.Errorf("got %q from %d bytes, want %q", got.Kind, len(m.Body), want.Kind)
 		}
 	}
 }

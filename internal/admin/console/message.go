@@ -21,10 +21,9 @@ import (
 
 // How much of a body is shown.
 const (
-	previewLength = 90       // characters in a list
-	shownText     = 64 << 10 // characters
-	shownBinary   = 2 << 10  // bytes
-	maxBrackets   = 1000     // of JSON that is indented; the result grows with the square of the depth
+	shownText   = 64 << 10 // characters
+	shownBinary = 2 << 10  // bytes
+	maxBrackets = 1000     // of JSON that is indented; the result grows with the square of the depth
 )
 
 // findMessage returns the message that the parameters name by its id or its place, or fails the visit.
@@ -66,6 +65,7 @@ func (v *visit) message() {
 		"Groups": tableOf(v, "", trace.Groups), "Steps": trace.Steps, "Transaction": trace.Transaction, "caveat": admin.TraceCaveat,
 	}
 	d["Body"], d["BodyKind"] = showBody(&m.Message, v.c.maxPlain())
+	d["view"] = viewOf(&m.Message, onPage)
 	if group, ok := strings.CutPrefix(m.Topic, message.DLQPrefix); ok {
 		d["DeadLetterOf"] = group
 	}
@@ -117,15 +117,6 @@ func plainBody(m *message.Message, limit int64) ([]byte, error) {
 
 func isText(body []byte) bool {
 	return utf8.Valid(body) && !bytes.ContainsFunc(body, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) })
-}
-
-// previewOf returns the beginning of a body on one line.
-func previewOf(m *message.Message, limit int64) string {
-	body, _ := plainBody(m, limit) // a body that stays compressed is binary
-	if !isText(body) {
-		return "(" + humanize.IBytes(uint64(len(body))) + " of binary data)"
-	}
-	return strings.Join(strings.Fields(shorten(string(body), previewLength)), " ")
 }
 
 // showBody returns a body for reading, and a few words on its size and form.

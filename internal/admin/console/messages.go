@@ -14,6 +14,7 @@ import (
 
 const (
 	messagesPerPage = 25
+	propertiesInRow = 50
 	maxSkip         = 1 << 17 // messages of one millisecond
 )
 
@@ -21,7 +22,26 @@ const (
 // so the table sorts only the messages of one page.
 type listing struct {
 	table[messageRow]
-	Older string `json:"older"` // the address of the next page, if there is one
+	Older    string                `json:"older"`              // the address of the next page, if there is one
+	Progress *admin.SearchProgress `json:"progress,omitempty"` // of a filtered list
+}
+
+// Newest returns the address of the first page, or "" on that page.
+func (l listing) Newest() string {
+	if l.v.Field("at") == "" && l.v.Field("offset") == "" && l.v.Field("cursor") == "" {
+		return ""
+	}
+	return l.v.With("at", "", "skip", "", "offset", "", "cursor", "")
+}
+
+// ShowsTopic reports whether the rows can be of different topics.
+func (l listing) ShowsTopic() bool { return l.v.Field("key") != "" }
+
+// A messagePage is what has been read for a listing.
+type messagePage struct {
+	found    []message.Ext
+	older    string
+	progress *admin.SearchProgress
 }
 
 type messageRow struct {
@@ -34,19 +54,27 @@ type messageRow struct {
 	Stored int64               `json:"storeTimestamp"`
 	Queue  int32               `json:"queueId"`
 	Offset message.QueueOffset `json:"queueOffset"`
+
+	View       bodyView `json:"-"`
+	Properties []pair   `json:"-"`
+	New        bool     `json:"-"` // in a live tail
 }
 
 func (v *visit) messages() {
-	list := v.listing(nil, "")
+	var list messagePage
 	switch topic, key := v.Field("topic"), v.Field("key"); {
 	case topic == "" && key == "":
 	case topic != "" && !v.need(v.mayRead(topic)):
+	case v.Filtered() && (key != "" || v.Field("queue") != ""):
+		v.fail(invalidf("A filter searches a whole topic. Leave out the key or the queue; the field Text finds keys too."))
 	case v.Field("queue") != "":
 		list = v.listQueue(topic)
+	case key == "":
+		list = v.listTopic(topic)
 	default:
 		list = v.listByTime(topic, key)
 	}
-	v.render("messages", "messages", phrase.Of("Messages"), data{"Messages": list})
+	v.render("messages", "messages", phrase.Of("Messages"), data{"Messages": v.listing("", list)})
 }
 
 // mayRead checks the visitor's right to a topic. A request by offset id needs this
@@ -57,7 +85,7 @@ func (v *visit) mayRead(topic string) error {
 
 // listByTime lists the messages between "from" and "to". A later page continues at the
 // millisecond "at", behind the "skip" messages of it that were shown.
-func (v *visit) listByTime(topic, key string) listing {
+func (v *visit) listByTime(topic, key string) messagePage {
 	from, to := v.period()
 	at, skip := v.time("at"), int(v.number("skip", maxSkip))
 	var found []message.Ext
@@ -69,7 +97,7 @@ func (v *visit) listByTime(topic, key string) listing {
 		found = append(found, v.newest(topic, key, from, to, missing)...)
 	}
 	if len(found) <= messagesPerPage {
-		return v.listing(found, "")
+		return messagePage{found: found}
 	}
 	found = found[:messagesPerPage]
 	last := found[messagesPerPage-1].StoreTimestamp
@@ -77,7 +105,7 @@ func (v *visit) listByTime(topic, key string) listing {
 		skip = 0
 	}
 	skip += messagesPerPage - slices.IndexFunc(found, func(m message.Ext) bool { return m.StoreTimestamp == last })
-	return v.listing(found, v.With("at", last, "skip", skip))
+	return messagePage{found: found, older: v.With("at", last, "skip", skip)}
 }
 
 // newest returns up to n messages, unless the visit has failed.
@@ -110,11 +138,11 @@ func (v *visit) namedQueue(topic string) (admin.Queue, bool) {
 }
 
 // listQueue lists the messages of one queue up to "offset", or up to its end.
-func (v *visit) listQueue(topic string) listing {
+func (v *visit) listQueue(topic string) messagePage {
 	last, older := v.number("offset", math.MaxInt64-1), ""
 	q, ok := v.namedQueue(topic)
 	if !ok {
-		return v.listing(nil, "")
+		return messagePage{}
 	}
 	if v.Field("offset") != "" {
 		q.MaxOffset = min(q.MaxOffset, last+1)
@@ -129,23 +157,28 @@ func (v *visit) listQueue(topic string) listing {
 		}
 	}
 	slices.Reverse(found)
-	return v.listing(found, older)
+	return messagePage{found: found, older: older}
 }
 
-func (v *visit) listing(found []message.Ext, older string) listing {
+// listing returns the messages that the user may read, as the table with a name.
+func (v *visit) listing(name string, page messagePage) listing {
 	var rows []messageRow
-	for _, m := range found {
+	for _, m := range page.found {
 		if v.mayRead(m.Topic) == nil {
-			rows = append(rows, v.messageRowOf(&m))
+			rows = append(rows, messageRowOf(&m))
 		}
 	}
-	return listing{tableOf(v, "", rows), older}
+	return listing{tableOf(v, name, rows), page.older, page.progress}
 }
 
-func (v *visit) messageRowOf(m *message.Ext) messageRow {
+func messageRowOf(m *message.Ext) messageRow {
 	keys, _ := m.Properties.Get(message.PropKeys)
+	view, properties := viewOf(&m.Message, inRow), propertiesOf(&m.Message)
+	if len(properties) > propertiesInRow {
+		properties = append(properties[:propertiesInRow], pair{Name: "…"})
+	}
 	return messageRow{
 		ID: m.MsgID(), Topic: m.Topic, Origin: admin.OriginTopic(m), Tag: shorten(m.Tags(), 40), Keys: shorten(keys, 60),
-		Body: previewOf(&m.Message, v.c.maxPlain()), Stored: m.StoreTimestamp, Queue: m.QueueID, Offset: m.QueueOffset,
+		Body: view.Preview.String(), Stored: m.StoreTimestamp, Queue: m.QueueID, Offset: m.QueueOffset, View: view, Properties: properties,
 	}
 }

@@ -26,7 +26,7 @@ func TestOlderShowsEachMessageOnce(t *testing.T) {
 			broker = must(producer.SendBatch(t.Context(), batch)).Queue.BrokerName
 		}
 		r.logEnd()
-		for _, first := range []string{"?topic=Orders", "?key=k", "?topic=Orders&queue=0&broker=" + broker} {
+		for _, first := range []string{"?topic=Orders", "?key=k", "?topic=Orders&text=M", "?topic=Orders&queue=0&broker=" + broker} {
 			var got []string
 			for next := []string{first}; len(next) > 0 && len(got) <= len(want); {
 				p := r.get("messages" + next[0]).want(200)

@@ -37,7 +37,7 @@ func (v *visit) askRedeliver() {
 	if !plan.Caveat.IsZero() {
 		warnings = append(warnings, plan.Caveat)
 	}
-	v.ask("ask redeliver", "messages", c, data{"Group": group, "RetryTopic": plan.RetryTopic, "Message": v.messageRowOf(&m), "Warnings": warnings})
+	v.ask("ask redeliver", "messages", c, data{"Group": group, "RetryTopic": plan.RetryTopic, "Message": messageRowOf(&m), "Warnings": warnings})
 }
 
 // planRedelivery also checks the visitor's right to the request that will carry the plan out.

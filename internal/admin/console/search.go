@@ -29,14 +29,11 @@ func (v *visit) requestedSearch() (s admin.Search, ok bool) {
 	if v.r.Form.Get("text") == "" {
 		return s, false
 	}
-	s = admin.Search{Topic: v.required("topic"), Text: v.r.Form.Get("text"), IgnoreCase: v.Field("ignoreCase") != "", Limits: admin.DefaultSearchLimits}
+	s = admin.Search{Topic: v.required("topic"), Text: v.r.Form.Get("text"), IgnoreCase: v.Field("ignoreCase") != "", Limits: v.c.searchLimits}
 	s.From, s.To = v.period()
 	s.Limits.Body = v.c.maxPlain()
-	var err error
-	if s.Cursor, err = admin.ParseSearchCursor(v.Field("cursor")); err == nil {
-		err = s.Validate()
-	}
-	if err != nil {
+	s.Cursor = v.cursor("cursor")
+	if err := s.Validate(); err != nil {
 		v.fail(refusal{http.StatusBadRequest, err})
 	}
 	return s, v.OK()

@@ -41,3 +41,21 @@ func TestTail(t *testing.T) {
 		wantRefresh(r.get(tail).want(502, r.pair.Addr, "!No message yet"), "2")
 	})
 }
+
+func TestTailContinuesWhereItStopped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).orders()
+		newer := func(p page) page { return r.get("tail" + p.all(`data-newer="([^"]*)"`)[0]) }
+		r.send("[first]", "TAGS", "paid")
+		p := r.get("tail?topic=Orders&tag=paid").want(200, "[first]")
+		r.send("[second]", "TAGS", "paid")
+		r.send("[other]")
+		p = newer(p).want(200, "[second]", "![first]", "![other]", "!Not searched")
+		for i := range messagesPerPage + 2 {
+			r.send(fmt.Sprintf("[%d]", i), "TAGS", "paid")
+		}
+		p = newer(p).want(200, "[2]", "![1]", "Not searched yet: 2 messages")
+		r.get(p.all(`href="([^"]*)">Continue from here`)[0]).want(200, "[1]", "[0]", "![2]", "![other]")
+		newer(p).want(200, "![")
+	})
+}

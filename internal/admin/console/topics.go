@@ -96,37 +96,6 @@ func (v *visit) measureRate(row *topicRow) error {
 	return nil
 }
 
-type topicQueueRow struct {
-	admin.QueueRef
-	MinOffset int64 `json:"minOffset"`
-	MaxOffset int64 `json:"maxOffset"`
-	Messages  int64 `json:"messages"`
-	Newest    int64 `json:"lastTimestamp"`
-}
-
-func (v *visit) topic() {
-	name := v.required("name")
-	queues := v.queues(name)
-	if !v.OK() {
-		return
-	}
-	groups, err := v.admin.TopicProgress(v.ctx(), name)
-	v.note(err)
-	var rows []topicQueueRow
-	for _, q := range queues {
-		rows = append(rows, topicQueueRow{q.QueueRef, q.MinOffset, q.MaxOffset, q.MaxOffset - q.MinOffset, q.LastTimestamp})
-	}
-	brokers, err := v.admin.TopicBrokers(v.ctx(), name)
-	v.note(err)
-	whole := []topicRow{{Name: name, on: brokers}}
-	v.countContents(whole)
-	c := contentsOf(queues)
-	v.render("topic", "topics", phrase.Verbatim(name), data{
-		"Name": name, "Messages": c.Messages, "LastTimestamp": c.Newest, "Groups": v.groupTable("groups", admin.Map(groups, admin.Progress.Summary)), "Queues": tableOf(v, "", rows),
-		"Bytes": whole[0].Bytes, "StoredPerSecond": whole[0].TPS, "Settings": topicKind.cards(v, brokers, name),
-	})
-}
-
 // queues returns the queues of a topic that the visit needs, unless it has failed.
 func (v *visit) queues(topic string) []admin.Queue {
 	if !v.OK() || !v.need(v.mayRead(topic)) {

@@ -72,8 +72,8 @@ func (v *visit) run(page func(*visit), holds weight) {
 	defer loan.Return()
 	opts := v.c.opts.Client
 	opts.MaxPlain = v.c.maxPlain()
-	if holds == previews {
-		opts.Trim = v.c.keepPreview
+	if holds == previews && v.Field("text") == "" { // a search for text needs whole bodies, and trims its matches
+		opts.Trim = keepPreview
 	}
 	if u := v.user; u.rights != nil {
 		opts.Credentials, opts.Check = access.OnBehalfOf(u.name, u.password), u.check
@@ -192,12 +192,19 @@ func (v *visit) note(err error) bool {
 		if own, ok := errors.AsType[*phrase.Error](err); ok && own.Error() == problem.String() {
 			problem = own.Phrase
 		}
-		shown := slices.ContainsFunc(v.Problems, func(p phrase.Phrase) bool { return p.String() == problem.String() })
-		if !shown && len(v.Problems) < maxProblems {
-			v.Problems = append(v.Problems, problem)
-		}
+		v.addProblem(problem)
 	}
 	return admin.Partial(err)
+}
+
+func (v *visit) addProblem(problem phrase.Phrase) {
+	if !hasPhrase(v.Problems, problem) && len(v.Problems) < maxProblems {
+		v.Problems = append(v.Problems, problem)
+	}
+}
+
+func hasPhrase(list []phrase.Phrase, wanted phrase.Phrase) bool {
+	return slices.ContainsFunc(list, func(p phrase.Phrase) bool { return p.String() == wanted.String() })
 }
 
 // need is note for a call without whose result the visit fails.

@@ -38,7 +38,7 @@ func TestPagesOfWhatWaits(t *testing.T) {
 		r.withWaiting()
 		for path, texts := range map[string][]string{
 			"delayed":      {"level 1", "scheduled", `"dueTimestamp"`},
-			"transactions": {"none to ask", "Transaction open", `"producerConnected":false`},
+			"transactions": {"not connected", "Transaction open", `"producerConnected":false`},
 			"in-flight":    {"blocks its queue", "poppers delivered", `"ordered":true`},
 		} {
 			p := r.get(path+"?topic=Orders&sort=-topic").want(200, waitingMarkup, texts[0])

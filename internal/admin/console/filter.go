@@ -1,0 +1,104 @@
+package console
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/gantrymq/gantry/internal/admin"
+)
+
+// maxConditions bounds the tags, and the properties, of a filter.
+const maxConditions = 32
+
+// match returns the filter in the parameters "tag", "property" and "text".
+func (v *visit) match() admin.Match {
+	m := admin.Match{Text: v.Field("text")}
+	if err := (&admin.Search{Text: m.Text}).Validate(); m.Text != "" && err != nil {
+		v.fail(refusal{http.StatusBadRequest, err})
+	}
+	if expression := v.Field("tag"); expression != "" && expression != "*" {
+		for tag := range strings.SplitSeq(expression, "||") {
+			tag = strings.TrimSpace(tag)
+			if tag == "" {
+				v.fail(invalidf("tag: write one tag, or several as a || b."))
+			}
+			m.Tags = append(m.Tags, tag)
+		}
+	}
+	for _, condition := range v.PropertyFields() {
+		name, value, _ := strings.Cut(condition, "=")
+		if name == "" {
+			v.fail(invalidf("property: write NAME=VALUE, or NAME for any value."))
+		}
+		m.Properties = append(m.Properties, admin.PropertyMatch{Name: strings.TrimSpace(name), Value: strings.TrimSpace(value)})
+	}
+	if max(len(m.Tags), len(m.Properties)) > maxConditions {
+		v.fail(invalidf("A filter may have up to %d tags, and as many properties.", maxConditions))
+	}
+	return m
+}
+
+// PropertyFields returns the parameters "property" that are not empty.
+func (v *visit) PropertyFields() (conditions []string) {
+	for _, field := range v.r.Form["property"] {
+		if condition := strings.TrimSpace(field); condition != "" {
+			conditions = append(conditions, condition)
+		}
+	}
+	return conditions
+}
+
+// Filtered reports whether the page has a filter.
+func (v *visit) Filtered() bool {
+	return v.Field("tag") != "" || v.Field("text") != "" || len(v.PropertyFields()) > 0
+}
+
+// FilteredLink returns the address of another page with one parameter and the filter of this page.
+func (v *visit) FilteredLink(page, name, value string) string {
+	q := url.Values{name: {value}, "property": v.PropertyFields()}
+	for _, field := range []string{"tag", "text"} {
+		if v.Field(field) != "" {
+			q.Set(field, v.Field(field))
+		}
+	}
+	return page + "?" + q.Encode()
+}
+
+// cursor returns a parameter that is the cursor of a search.
+func (v *visit) cursor(name string) admin.SearchCursor {
+	c, err := admin.ParseSearchCursor(v.Field(name))
+	if err != nil {
+		v.fail(refusal{http.StatusBadRequest, err})
+	}
+	return c
+}
+
+// newestSearch returns the search for one page of the messages that pass the filter.
+func (v *visit) newestSearch(topic string) admin.NewestSearch {
+	s := admin.NewestSearch{Topic: topic, Match: v.match(), Limits: v.c.searchLimits, Trim: keepPreview}
+	s.Limits.Hits, s.Limits.Body = messagesPerPage, v.c.maxPlain()
+	return s
+}
+
+// listTopic lists the newest messages of a topic that pass the filter, if there is one.
+func (v *visit) listTopic(topic string) messagePage {
+	if !v.Filtered() && v.Field("cursor") == "" {
+		return v.listByTime(topic, "")
+	}
+	s := v.newestSearch(topic)
+	s.From, s.To = v.period()
+	s.Before = v.cursor("cursor")
+	if !v.OK() {
+		return messagePage{}
+	}
+	result, err := v.admin.SearchNewest(v.ctx(), s)
+	if !v.need(err) {
+		return messagePage{}
+	}
+	page := messagePage{found: result.Messages, progress: &result.Progress}
+	if result.Progress.Cursor != "" {
+		page.older = v.With("cursor", result.Progress.Cursor)
+	}
+	return page
+}
