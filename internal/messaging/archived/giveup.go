@@ -76,6 +76,12 @@ func (s *Store) GiveUp(ctx context.Context, name string, confirm, continues bool
 		if q.scan.before > 0 {
 			incomplete.Store(true)
 		}
+		if confirm {
+			if isDone, err := q.searchHoles(ctx, listedAt, deadline); !isDone || err != nil {
+				incomplete.Store(true)
+				return err
+			}
+		}
 		for _, h := range q.knownHoles() {
 			list.add(q, h.From, h.To, h.Err.Error())
 			if confirm {
@@ -128,6 +134,62 @@ func (t *topic) awaitPutBack(ctx context.Context, continues bool) (witness, erro
 	w = &witness{name: w.name, isListed: true, at: time.Now()}
 	t.witness.Store(w)
 	return *w, place.Delete(ctx, w.name)
+}
+
+const (
+	// namesAtOnce is how many names of one queue searchHoles asks for at the same time.
+	namesAtOnce = 32
+	// maxSearched is the size of the largest hole that is searched by name. At 20 ms for a request, that
+	// takes about a minute.
+	maxSearched = 100_000
+)
+
+// A nameSearch has the offsets at which a segment was asked for by name since a witness was listed.
+type nameSearch struct {
+	listedAt time.Time
+	done     []archive.Gap
+}
+
+// searchHoles asks for a segment at every offset of the known holes, because a bucket may list the witness before a
+// segment that was put back earlier. What it finds is no hole afterwards. It stops soon after the deadline, and goes
+// on in the next call with the same listedAt. The caller holds q.work.
+func (q *queue) searchHoles(ctx context.Context, listedAt, deadline time.Time) (isDone bool, _ error) {
+	if !objects.MayListLate(q.s.env.Objects) || len(q.knownHoles()) == 0 {
+		return true, nil
+	}
+	search := &q.nameSearch
+	if !search.listedAt.Equal(listedAt) {
+		*search = nameSearch{listedAt: listedAt}
+	}
+	history := q.view.Load().history
+	history = history.WithoutGaps(slices.Concat(history.Absences(), search.done))
+	for _, h := range q.knownHoles() {
+		if h.To-h.From > maxSearched {
+			continue
+		}
+		for _, p := range history.Within(h.From, h.To) {
+			reached, err := searchPart(ctx, p, deadline)
+			search.done = append(search.done, archive.Gap{From: p.From, To: reached})
+			if err != nil || time.Now().After(deadline) {
+				return false, err
+			}
+		}
+	}
+	q.repairedAt = time.Time{}
+	return true, q.repair(ctx)
+}
+
+// searchPart returns the offset before which it has searched. It makes some progress also after the deadline.
+func searchPart(ctx context.Context, p archive.Part, deadline time.Time) (reached message.QueueOffset, _ error) {
+	for end := p.To; ; p.From = p.To {
+		p.To = min(p.From+namesAtOnce, end)
+		if err := p.NoteUnlisted(ctx); err != nil {
+			return p.From, err
+		}
+		if p.To == end || time.Now().After(deadline) {
+			return p.To, nil
+		}
+	}
 }
 
 // recreateDescription creates a topic.json that is missing. Without confirm it lists the offsets that depend on it.

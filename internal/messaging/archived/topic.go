@@ -126,7 +126,8 @@ type queue struct {
 	progress
 	scan         holeScan
 	repairedAt   time.Time
-	unscanned    []archive.Gap       // ranges in which the next repair looks for holes
+	unscanned    []archive.Gap // ranges in which the next repair looks for holes
+	nameSearch   nameSearch
 	wasAbsent    bool                // the last check has failed because an object was missing or damaged
 	hasBeginNote bool                // the queue has its begin note
 	reportedTo   message.QueueOffset // the end of a loss that is reported already, but whose note could not be written

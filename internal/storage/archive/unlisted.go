@@ -60,6 +60,23 @@ func (q Queue) NoteRefill(ctx context.Context, from, to message.QueueOffset) err
 	return q.AddNote(ctx, Note{Kind: Refilled, From: from, To: to})
 }
 
+// NoteUnlisted asks by name for a segment at each offset of a short part of a hole, all at once. Each one that exists
+// gets a note, by which readers find it. It does not find compacted segments, whose names also have a level.
+func (p Part) NoteUnlisted(ctx context.Context) error {
+	exists := make([]bool, p.To-p.From)
+	err := base.Parallel(ctx, len(exists), len(exists), func(_, i int) (err error) {
+		name := segmentName{start: p.From + message.QueueOffset(i)}
+		exists[i], err = objects.Exists(ctx, p.Queue.objects, p.Queue.folder+name.String())
+		return err
+	})
+	for i := 0; i < len(exists) && err == nil; i++ {
+		if start := p.From + message.QueueOffset(i); exists[i] {
+			err = p.Queue.NoteRefill(ctx, start, start+1)
+		}
+	}
+	return cmp.Or(err, ctx.Err())
+}
+
 // unlistedMark returns the mark that the begin note repeats, if it exists. An earlier release puts none into the index.
 func (q Queue) unlistedMark(ctx context.Context) (_ Mark, found bool, _ error) {
 	if !objects.MayListLate(q.objects) {
