@@ -414,19 +414,22 @@ func skipsFrom(state archive.State, from message.QueueOffset) bool {
 }
 
 // ErasedTo returns the position in the log before which the archive has erased a topic's messages, as
-// far as the log has their records. Only a master may call it.
-func (s *Store) ErasedTo(ctx context.Context, name string) (message.PhysicalOffset, error) {
+// far as the log has their records. The archive has begun at knownFrom, and cannot tell whether earlier
+// messages were erased. Only a master may call it.
+func (s *Store) ErasedTo(ctx context.Context, name string) (erasedTo, knownFrom message.PhysicalOffset, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var mu sync.Mutex
-	var erasedTo message.PhysicalOffset
 	err := s.eachQueue(ctx, name, func(q *queue) error {
 		if err := q.check(ctx); err != nil {
 			return err
 		}
 		v := q.view.Load()
-		var to message.QueueOffset
+		var to, began message.QueueOffset = 0, noOffset
 		for _, state := range q.states(v) {
+			if state.Begun {
+				began = min(began, state.Began)
+			}
 			if state.Kept > state.Began {
 				to = max(to, state.Kept)
 			}
@@ -437,12 +440,13 @@ func (s *Store) ErasedTo(ctx context.Context, name string) (message.PhysicalOffs
 			}
 		}
 		end, err := s.Replication().EndOfRecordBefore(name, q.id, to)
+		start, startErr := s.Replication().EndOfRecordBefore(name, q.id, began)
 		mu.Lock()
 		defer mu.Unlock()
-		erasedTo = max(erasedTo, end)
-		return err
+		erasedTo, knownFrom = max(erasedTo, end), max(knownFrom, start)
+		return errors.Join(err, startErr)
 	})
-	return erasedTo, err
+	return erasedTo, knownFrom, err
 }
 
 // createAgain gives the queues their ends before the topic exists, so that no send gets the offset 0.

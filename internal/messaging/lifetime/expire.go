@@ -74,12 +74,7 @@ func (k *Keeper) expire(ctx context.Context) error {
 			// So may a retention, and a restore may have brought the messages back.
 			hours := k.shortLived()
 			due = slices.DeleteFunc(due, func(p store.Purge) bool { return hours[p.Topic] != topics[p.Topic] })
-			var names []string
-			for _, p := range due {
-				names = append(names, p.Topic)
-			}
-			k.env.Expiring(names...)
-			_, err := k.env.Store.Purge(ctx, due...)
+			_, err := k.env.Purge(ctx, due...)
 			return err
 		}))
 	}

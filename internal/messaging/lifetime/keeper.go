@@ -51,8 +51,8 @@ type Env struct {
 	UncopiedFrom func(topic string, queueID int32) message.PhysicalOffset
 	// HasArchive reports whether the readers of a topic get its older messages from the archive.
 	HasArchive func(topic string) bool
-	// Expiring is told of the topics that are about to be purged for their reserve.time.
-	Expiring func(topics ...string)
+	// Purge is store.Store.Purge, with the records that a restore needs.
+	Purge func(context.Context, ...store.Purge) (messages int64, err error)
 	// Expired is told of missing messages that have ended; see LeftOut.
 	Expired func([]store.Expiry)
 	// FirstOffset returns the first offset of a queue, which may be in the archive.

@@ -59,8 +59,8 @@ func withRig(t *testing.T, test func(*rig)) {
 		}))
 		defer s.Close()
 		r.Keeper = New(Env{
-			Expiring: func(...string) {},
-			Store:    s, Now: now, Log: log,
+			Purge: s.Purge,
+			Store: s, Now: now, Log: log,
 			Topics:            must(metadata.OpenTopics(fs, "/s/config", metadata.Defaults{ClusterName: "c", BrokerName: "b"}, log)),
 			Groups:            must(metadata.OpenGroups(fs, "/s/config", log)),
 			Offsets:           must(metadata.OpenOffsets(fs, "/s/config", log)),

@@ -9,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // newKeeper returns the part that decides how long messages live. It is made before the parts
@@ -39,7 +40,7 @@ func newKeeper(b *Broker) *lifetime.Keeper {
 			return popped.From, popped.Count > 0
 		},
 		HasArchive:   func(topic string) bool { return b.queues.Covers(topic) },
-		Expiring:     func(topics ...string) { b.undo.NotePurging(topics...) },
+		Purge:        func(ctx context.Context, due ...store.Purge) (int64, error) { return b.undo.Purge(ctx, due...) },
 		Expired:      b.reportUnread,
 		IsCopied:     func(topic *remoting.TopicConfig) bool { return b.queues.Copies(topic) },
 		UsesArchive:  func() bool { return b.queues.InUse() },

@@ -34,7 +34,6 @@ func (b *Broker) Purge(ctx context.Context, p archived.Purge) (messages int64, e
 	waiting, cancel := context.WithTimeout(ctx, positionWait)
 	defer cancel()
 	_ = b.env.Store.WaitDispatched(waiting) // what takes longer waits for a slave, and is not acknowledged
-	notePurge := func() error { return nil }
 	if !dryRun {
 		release, err := b.claims.claim(ctx, topic) // a running restore would bring the messages back
 		if err != nil {
@@ -42,7 +41,7 @@ func (b *Broker) Purge(ctx context.Context, p archived.Purge) (messages int64, e
 		}
 		defer release()
 		if b.IsMaster() {
-			notePurge = b.undo.BeginPurge(p)
+			b.undo.BeginPurge(topic)
 		}
 		b.unread.purging.Store(topic, true)
 		defer b.unread.purging.Delete(topic)
@@ -67,15 +66,17 @@ func (b *Broker) Purge(ctx context.Context, p archived.Purge) (messages int64, e
 		inLog, err := b.env.Store.Purgeable(ctx, purge)
 		return messages + inLog, err
 	}
-	err = b.Administer(ctx, func() error {
-		inLog, err := b.env.Store.Purge(ctx, purge)
+	err = b.Administer(ctx, func() (err error) {
+		var inLog int64
+		if p.Erase {
+			inLog, err = b.undo.Erase(ctx, purge)
+		} else {
+			inLog, err = b.undo.Purge(ctx, purge)
+		}
 		if messages += inLog; messages > 0 {
 			b.env.Log.Info("topic purged", "topic", topic, "messages", messages)
 		}
-		if err != nil {
-			return err
-		}
-		return notePurge()
+		return err
 	})
 	return messages, err
 }

@@ -40,10 +40,10 @@ func (m *exactMirror) copyLedger(c Changes) error {
 	return m.Ops.Archive().TakeLedger(c.Archive)
 }
 
-// copyUndo keeps the local records if the source is of a release that has none.
+// copyUndo keeps the local records, and doubts them, if the source is of a release that has none.
 func (m *exactMirror) copyUndo(c Changes) error {
 	if c.UndoDigest == "" {
-		return nil
+		return m.Ops.Undo().NoteEarlierMaster()
 	}
 	return m.Ops.Undo().Take(c.Undo)
 }

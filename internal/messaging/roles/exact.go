@@ -3,7 +3,6 @@ package roles
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -283,25 +282,19 @@ func (r *Roles) TakeTables(ctx context.Context, slave replica.Peer, first messag
 // CompleteTables implements replica.Broker.
 func (r *Roles) CompleteTables(ctx context.Context, slave replica.Peer, removals bool) error {
 	req := ChangesRequest{Removals: removals, Formers: new(uint64), Challenge: r.Access.Challenge()}
-	if removals && r.Ops.Undo().IsEmpty() {
+	if removals {
 		_, req.Undo = r.Ops.Undo().Records()
 	}
 	c, err := askWithRemovals(ctx, slave, req, nil)
 	if err != nil {
 		return err
 	}
-	// The slave may lack a restore, and its removal or purge would end the messages again.
-	restored := r.Ops.Undo().Restored()
-	wasRestored := func(topic string, at message.PhysicalOffset) bool { return at <= restored[topic] }
-	maps.DeleteFunc(c.Removals, wasRestored)
-	if c.Undo != nil {
-		if err := r.Ops.Undo().Take(c.Undo); err != nil {
-			return err
-		}
-	}
 	if removals {
 		purges, err := askPurges(ctx, slave, false)
-		if maps.DeleteFunc(purges, wasRestored); err == nil {
+		if err == nil {
+			err = r.Ops.Undo().CatchUp(c.Undo, c.Removals, purges)
+		}
+		if err == nil {
 			err = r.Store.Replication().AddPurges(ctx, purges)
 		}
 		if err != nil {

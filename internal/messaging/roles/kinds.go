@@ -199,6 +199,9 @@ var kinds = []kind{{
 	files: []*statefile.Row{statefile.Undo}, withVersion: true,
 	ask: func(x *taking) { _, x.req.Undo = x.Ops.Undo().Records() },
 	give: func(_ context.Context, x *giving) {
+		if x.req.OfMaster && x.req.Slave != "" {
+			x.Ops.Undo().NoteSlave(x.req.Slave, x.req.Removals, x.req.Undo != "")
+		}
 		if x.req.Undo == "" {
 			return
 		}

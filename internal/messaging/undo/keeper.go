@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/archived"
@@ -46,17 +47,22 @@ type Keeper struct {
 	env    Env
 	shared base.Atomic[*encoded]
 
+	// purging is held from the change of a purge in the store until its record has that position.
+	purging base.Semaphore
+
 	saving    sync.Mutex // held across a write of the file; taken before mu
 	file      *statefile.File
 	isUnsaved bool
 
-	mu      sync.Mutex // held across no call that waits
-	records map[string]record
+	mu            sync.Mutex // held across no call that waits
+	records       map[string]record
+	earlierSlaves map[string]time.Time // by address, the last request; see NoteSlave
 }
 
 // New reads the records. Without them, all that has ended counts as unrecorded.
 func New(env Env) *Keeper {
 	k := &Keeper{env: env, file: statefile.Undo.In(env.Store.Options().FS, env.Store.Dir()), records: make(map[string]record)}
+	k.purging, k.earlierSlaves = make(base.Semaphore, 1), make(map[string]time.Time)
 	_ = statefile.Load(k.file, env.Log, func(c content) { maps.Copy(k.records, c.Topics) }) // it logs damage
 	k.share(encode(k.records))
 	return k
@@ -88,45 +94,54 @@ func (k *Keeper) NoteUpdate(before, after *remoting.TopicConfig) {
 	k.saveOrWarn()
 }
 
-// NotePurging is called before the log of topics is purged, and gives each of them a record. The purge
-// of a topic without one may have been made with --erase, so a restore would not take it back.
-func (k *Keeper) NotePurging(topics ...string) {
-	isChanged := false
-	for _, topic := range topics {
-		if r := k.recordOf(topic); r.Time == 0 {
-			k.change(topic, r, func(*record) {})
-			isChanged = true
-		}
+// Purge is store.Store.Purge for messages that a restore may bring back. A purge beyond the position in
+// its topic's record may have been made with --erase. So the records cover the whole log until the
+// positions are known, and a crash leaves no doubt.
+func (k *Keeper) Purge(ctx context.Context, purges ...store.Purge) (messages int64, err error) {
+	k.purging.Acquire(nil)
+	defer k.purging.Release()
+	_, end := k.env.Store.Range()
+	before := make([]record, len(purges))
+	for i, p := range purges {
+		before[i] = k.recordOf(p.Topic)
+		k.changeKeepingTime(p.Topic, before[i], func(r *record) { r.Purge, r.UnrecordedPurge = end, before[i].UnrecordedPurge })
 	}
-	if isChanged {
-		k.saveOrWarn()
+	k.saveOrWarn()
+	messages, err = k.env.Store.Purge(ctx, purges...)
+	for i, p := range purges {
+		_, purged := k.env.Store.Replication().Ended(p.Topic)
+		k.changeKeepingTime(p.Topic, before[i], func(r *record) { r.Purge = purged })
 	}
+	k.saveOrWarn()
+	return messages, err
 }
 
-// BeginPurge is called before a topic's archive is purged. The func that it returns is called after the log is.
-func (k *Keeper) BeginPurge(p archived.Purge) (end func() error) {
-	k.NotePurging(p.Topic)
-	first := k.recordOf(p.Topic)
+// BeginPurge is called before an operator's purge. The topic's record then counts as recent.
+func (k *Keeper) BeginPurge(topic string) { k.change(topic, k.recordOf(topic), func(*record) {}) }
+
+// Erase is Purge for good. After a crash before the record is saved, the purge counts as unrecorded.
+func (k *Keeper) Erase(ctx context.Context, p store.Purge) (messages int64, err error) {
+	k.purging.Acquire(nil)
+	defer k.purging.Release()
+	before := k.recordOf(p.Topic)
 	_, was := k.env.Store.Replication().Ended(p.Topic)
-	k.change(p.Topic, first, func(*record) {})
-	return func() error {
-		if !p.Erase {
-			k.saveOrWarn()
-			return nil
-		}
-		removed, purged := k.env.Store.Replication().Ended(p.Topic)
-		k.change(p.Topic, first, func(r *record) {
-			if p.Before == math.MaxInt64 {
-				r.ErasedTo = max(r.ErasedTo, removed, purged)
-				return
-			}
-			// An earlier purge may have gone further, so the position alone does not tell.
-			if r.ErasedBefore = max(r.ErasedBefore, min(p.Before, k.env.Now()+1)); purged > was {
-				r.ErasedTo = max(r.ErasedTo, purged)
-			}
-		})
-		return k.save()
+	if messages, err = k.env.Store.Purge(ctx, p); err != nil {
+		return 0, err
 	}
+	removed, purged := k.env.Store.Replication().Ended(p.Topic)
+	k.change(p.Topic, before, func(r *record) {
+		r.Purge, r.UnrecordedPurge = purged, before.UnrecordedPurge
+		if p.Before == math.MaxInt64 {
+			r.ErasedTo = max(r.ErasedTo, removed, purged)
+			return
+		}
+		// An earlier purge may have gone further, so the position alone does not tell.
+		r.ErasedBefore = max(r.ErasedBefore, min(p.Before, k.env.Now()+1))
+		if purged > was {
+			r.ErasedTo = max(r.ErasedTo, purged)
+		}
+	})
+	return messages, k.save()
 }
 
 // NoteEnded is told of messages that a purge or a retention has ended on the master.
@@ -238,7 +253,8 @@ func (k *Keeper) noteDeleted(topic string, before record, d *deletion, erase boo
 	}
 	formers, _ := k.env.Store.Replication().FormerEnds()
 	k.change(topic, before, func(r *record) {
-		r.Removal, r.UnrecordedRemoval, r.IsUnfinished = max(r.Removal, removed), before.UnrecordedRemoval, false
+		r.Removal, r.IsUnfinished = max(r.Removal, removed), false
+		r.UnrecordedRemoval, r.UnrecordedPurge = before.UnrecordedRemoval, before.UnrecordedPurge
 		switch earlier := before.Deletion; {
 		case erase:
 			r.ErasedTo, r.Deletion, r.Shortening, r.Unread = max(r.ErasedTo, removed, purged), nil, nil, nil

@@ -28,6 +28,10 @@ type plan struct {
 	generation string
 	// mayHaveErased says that the archive of the deleted topic has erased messages, or cannot tell.
 	mayHaveErased bool
+	// archivedFrom is the position from which the archive of a topic that exists has seen its purges.
+	archivedFrom message.PhysicalOffset
+	// erasedTo is record.ErasedTo together with what the archive tells of unrecorded purges.
+	erasedTo message.PhysicalOffset
 	// refusal says why a deleted topic stays deleted, or is nil.
 	refusal error
 
@@ -175,13 +179,13 @@ func (p *plan) lookAtLog(ctx context.Context) error {
 	case p.deletion != nil && p.mayHaveErased: // the archive alone knows which ones
 		erased = r.UnrecordedPurge
 	case p.deletion == nil:
-		inArchive, err := p.env.Archive.ErasedTo(ctx, p.Topic)
+		inArchive, knownFrom, err := p.env.Archive.ErasedTo(ctx, p.Topic)
 		if err != nil {
 			return err
 		}
-		erased = max(erased, min(inArchive, r.UnrecordedPurge))
+		erased, p.archivedFrom = max(erased, min(inArchive, r.UnrecordedPurge)), knownFrom
 	}
-	p.why = whyLeftLog
+	p.erasedTo, p.why = erased, whyLeftLog
 	if t.From = erased; erased > start || r.ErasedBefore > 0 {
 		p.why = "they were erased"
 	}
@@ -217,7 +221,7 @@ func (p *plan) mayBeErasedTo() message.PhysicalOffset {
 	case p.Force:
 		return 0
 	case archiveTells:
-		return p.record.UnrecordedRemoval
+		return max(p.record.UnrecordedRemoval, min(p.record.UnrecordedPurge, p.archivedFrom))
 	}
 	return max(p.record.UnrecordedRemoval, p.record.UnrecordedPurge)
 }

@@ -33,12 +33,15 @@ type content struct {
 // A record has what a restore of a topic needs. Its maps and pointers are replaced, and never changed.
 type record struct {
 	Time int64 `json:"time"` // of the last change, in ms
+	// Version orders the records that two members have of a topic. It is at least the time in ms.
+	Version int64 `json:"version,omitempty"`
 	// The messages before a position, and those before a store time, are erased.
 	ErasedTo     message.PhysicalOffset `json:"erasedTo,omitempty"`
 	ErasedBefore int64                  `json:"erasedBefore,omitempty"`
-	// Removal is the position of the last deletion that was recorded. The other two are those of the
-	// last deletion and the last purge that were not.
+	// Removal and Purge are the positions up to which deletions and purges are recorded. A restore moves
+	// them back. The other two are those of the last deletion and the last purge that were not recorded.
 	Removal           message.PhysicalOffset `json:"removal,omitempty"`
+	Purge             message.PhysicalOffset `json:"purge,omitempty"`
 	UnrecordedRemoval message.PhysicalOffset `json:"unrecordedRemoval,omitempty"`
 	UnrecordedPurge   message.PhysicalOffset `json:"unrecordedPurge,omitempty"`
 
@@ -51,6 +54,10 @@ type record struct {
 	RestoredTo   message.PhysicalOffset `json:"restoredTo,omitempty"`
 	IsUnfinished bool                   `json:"unfinished,omitempty"`
 }
+
+// recordedTo returns the highest position of a purge that the record accounts for. A topic that continues
+// a deleted one gets a purge at the position of that deletion.
+func (r record) recordedTo() message.PhysicalOffset { return max(r.Purge, r.Removal) }
 
 // groupOffsets is by group and queue id.
 type groupOffsets map[string]map[int32]int64
@@ -98,8 +105,8 @@ func (k *Keeper) recordOf(topic string) record {
 	removed, purged := k.env.Store.Replication().Ended(topic)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	r, isKnown := k.records[topic]
-	if !isKnown {
+	r := k.records[topic]
+	if purged > r.recordedTo() {
 		r.UnrecordedPurge = purged
 	}
 	if removed > r.Removal {
@@ -110,6 +117,14 @@ func (k *Keeper) recordOf(topic string) record {
 
 // change lets f change the record of a topic in memory. A topic that has none begins with first.
 func (k *Keeper) change(topic string, first record, f func(*record)) {
+	k.changeKeepingTime(topic, first, func(r *record) {
+		f(r)
+		r.Time = k.env.Now()
+	})
+}
+
+// changeKeepingTime is change for what a retention does every minute, which must not keep a record recent.
+func (k *Keeper) changeKeepingTime(topic string, first record, f func(*record)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	r, isKnown := k.records[topic]
@@ -117,7 +132,7 @@ func (k *Keeper) change(topic string, first record, f func(*record)) {
 		r = first
 	}
 	f(&r)
-	r.Time = k.env.Now()
+	r.Time, r.Version = cmp.Or(r.Time, k.env.Now()), max(r.Version+1, k.env.Now())
 	k.records[topic] = r
 }
 
@@ -137,6 +152,18 @@ func encode(records map[string]record) []byte {
 	return data
 }
 
+// decode returns the records of another member, or none for nil.
+func decode(data []byte) (map[string]record, error) {
+	if data == nil {
+		return nil, nil
+	}
+	var c content
+	if err := json.Unmarshal(data, &c); err != nil {
+		return nil, fmt.Errorf("the %s of another replica: %w", statefile.Undo.Rel(), err)
+	}
+	return c.Topics, nil
+}
+
 // pruneLocked drops the records of which the log has no message. Beyond maxBytes, the oldest keep only
 // what is erased or restored. Their deletions then count as unrecorded.
 func (k *Keeper) pruneLocked() {
@@ -150,7 +177,7 @@ func (k *Keeper) pruneLocked() {
 		_, exists := k.env.Topics.Get(topic)
 		// A slave may have a longer log, or may not have repeated the restore yet.
 		slavesMayNeed := k.env.Store.HasPurged(topic) || exists && r.RestoredTo > 0
-		if !k.isRecent(r.Time) && r.Removal <= start && !slavesMayNeed {
+		if !k.isRecent(r.Time) && max(r.recordedTo(), r.ErasedTo) <= start && !slavesMayNeed {
 			delete(k.records, topic)
 			continue
 		}
@@ -203,22 +230,15 @@ func (k *Keeper) Take(data []byte) error {
 	if data == nil {
 		return k.writeLocked(k.shared.Load().data)
 	}
-	var theirs content
-	if err := json.Unmarshal(data, &theirs); err != nil {
-		return fmt.Errorf("the %s of another replica: %w", statefile.Undo.Rel(), err)
+	theirs, err := decode(data)
+	if err != nil {
+		return err
 	}
 	k.mu.Lock()
 	clear(k.records)
-	maps.Copy(k.records, theirs.Topics)
+	maps.Copy(k.records, theirs)
 	k.mu.Unlock()
 	return k.writeLocked(data)
-}
-
-// IsEmpty reports whether there is no record.
-func (k *Keeper) IsEmpty() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return len(k.records) == 0
 }
 
 // Restored returns the topics that were restored, each with the highest position that was moved back.

@@ -45,6 +45,9 @@ func (k *Keeper) Restore(ctx context.Context, req Request) (archivewire.Restored
 	if len(report.Back)+len(report.Gaps)+len(report.Changes) == 0 && p.deletion == nil && !p.record.IsUnfinished {
 		return archivewire.Restored{}, p.nothingFor(ctx, inArchive)
 	}
+	if err := k.checkSlaves(); err != nil {
+		return archivewire.Restored{}, fmt.Errorf("%w: %w", ErrRefused, err)
+	}
 	if !req.DryRun {
 		if err := p.carryOut(ctx); err != nil {
 			return archivewire.Restored{}, err
@@ -142,6 +145,7 @@ func (p *plan) recordDeletion() error {
 	removed, _ := p.env.Store.Replication().Ended(p.Topic)
 	p.change(p.Topic, p.record, func(r *record) {
 		r.Deletion, r.Removal, r.UnrecordedRemoval = p.deletion, removed, min(p.record.UnrecordedRemoval, p.log.Position)
+		r.UnrecordedPurge = p.record.UnrecordedPurge
 	})
 	return p.save()
 }
@@ -151,7 +155,9 @@ func (p *plan) begin() error {
 	removed, purged := p.env.Store.Replication().Ended(p.Topic)
 	p.change(p.Topic, p.record, func(r *record) {
 		r.RestoredTo, r.IsUnfinished = max(r.RestoredTo, removed, purged), true
-		r.UnrecordedRemoval, r.UnrecordedPurge = min(r.UnrecordedRemoval, p.log.Position), min(r.UnrecordedPurge, p.log.Position)
+		r.ErasedTo = max(r.ErasedTo, p.erasedTo) // the archive cannot tell a later restore about removed records
+		r.UnrecordedRemoval = min(r.UnrecordedRemoval, p.log.Position)
+		r.Purge, r.UnrecordedPurge = max(r.Purge, purged), min(p.record.UnrecordedPurge, p.log.Position)
 	})
 	if err := p.save(); err != nil || p.deletion == nil {
 		return err
@@ -197,10 +203,22 @@ func (p *plan) restoreRetries(ctx context.Context, report *archivewire.Restored)
 	return nil
 }
 
-// end forgets what has been taken back, and waits for the name servers and the slaves.
+// end waits for the name servers and the slaves, and then forgets what has been taken back. A slave
+// that is promoted before it has repeated the restore still needs the whole record.
 func (p *plan) end(ctx context.Context) error {
+	if err := p.env.Administer(ctx, func() error { return nil }); err != nil {
+		return err
+	}
+	if err := p.checkSlaves(); err != nil { // it has connected during the restore
+		return fmt.Errorf("the restore of topic %s is incomplete: %w", p.Topic, err)
+	}
 	return p.env.Administer(ctx, func() error {
+		p.purging.Acquire(nil)
+		defer p.purging.Release()
+		removed, purged := p.env.Store.Replication().Ended(p.Topic)
+		start, _ := p.env.Store.Range() // a slave moves its removal back no further
 		p.change(p.Topic, p.record, func(r *record) {
+			r.Removal, r.Purge = min(r.Removal, max(removed, start)), purged
 			if r.IsUnfinished, r.Shortening = false, nil; p.refusal == nil {
 				r.Deletion, r.Unread = nil, nil
 			}
