@@ -71,6 +71,11 @@ func topicDelete(f flags) action {
 		return err
 	})
 	return func(ctx context.Context, s *session) error {
+		if *erase && len(s.Args) == 1 {
+			if isDeleted, err := s.eraseDeleted(ctx, f, s.Args[0]); isDeleted || err != nil {
+				return err
+			}
+		}
 		err := remove(ctx, s)
 		for _, topic := range deleted {
 			s.NoteUndo(topic)
@@ -107,7 +112,9 @@ func topicPurge(f flags) action {
 		if !req.DryRun {
 			s.announce("purge topic "+topic, brokers)
 		}
-		if !req.DryRun && !req.Erase {
+		if req.Erase {
+			s.Note("--erase is final, also for the messages of earlier purges, which are not counted here")
+		} else if !req.DryRun {
 			defer s.NoteUndo(topic)
 		}
 		return admin.Each(brokers, func(b admin.Broker) error {

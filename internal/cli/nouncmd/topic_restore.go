@@ -2,6 +2,8 @@ package nouncmd
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -16,13 +18,9 @@ func topicRestore(f flags) action {
 	force, id := f.Bool("force", false, verbs.RestoreForceHelp), f.name("id", "", verbs.RestoreIDHelp)
 	return func(ctx context.Context, s *session) error {
 		topic := s.Args[0]
-		brokers, err := s.cluster(ctx)
+		brokers, err := s.restoringBrokers(ctx)
 		if err != nil {
 			return err
-		}
-		// No roster lists a deleted topic, so any broker may have had it.
-		if err := s.RequireAll(ctx, s.reach(brokers, "")); err != nil {
-			return unchanged(err)
 		}
 		all, err := s.RestoreEverywhere(ctx, brokers, remoting.ArchiveRequest{Topic: topic, ID: *id, DryRun: *dryRun, Force: *force})
 		for _, r := range all {
@@ -39,7 +37,11 @@ func topicRestore(f flags) action {
 
 func (s *session) printRestoration(topic string, r admin.Restoration, dryRun bool) {
 	if r.Nothing != nil {
-		s.Note("%s: %v", r.Broker.Name, r.Nothing)
+		why := r.Nothing.Error()
+		if refusal, ok := errors.AsType[*remoting.Error](r.Nothing); ok {
+			why = refusal.Remark // its code says that the topic does not exist
+		}
+		s.Note("%s: %s", r.Broker.Name, why)
 		return
 	}
 	back := messagesAt(r.Back)
@@ -57,6 +59,46 @@ func (s *session) printRestoration(topic string, r admin.Restoration, dryRun boo
 	for _, note := range r.Notes {
 		s.Text("  %s\n", note)
 	}
+}
+
+// eraseDeleted makes an earlier deletion final. It reports false if the topic exists, or no broker has a deleted one.
+func (s *session) eraseDeleted(ctx context.Context, f flags, topic string) (isDeleted bool, _ error) {
+	copies, err := topics.read(ctx, s, topic)
+	if err != nil {
+		return false, unchanged(err)
+	}
+	if len(admin.Existing(copies)) > 0 {
+		return false, nil
+	}
+	brokers, err := s.restoringBrokers(ctx)
+	if err != nil {
+		return false, err
+	}
+	// After any other error, the messages may still be there.
+	if _, err := s.RestoreEverywhere(ctx, brokers, remoting.ArchiveRequest{Topic: topic, DryRun: true, Force: true}); errors.Is(err, admin.ErrNotFound) {
+		return false, nil
+	}
+	force, _ := f.GetBool("force")
+	dryRun, _ := f.GetBool("dry-run")
+	if !force {
+		return true, fmt.Errorf("topic %s is deleted already, and after --erase it cannot be restored; add --force", topic)
+	}
+	if !dryRun {
+		err = s.EraseTopic(ctx, brokers, topic)
+	}
+	return true, s.Report(err, object{"topic": topic, "erased": !dryRun}, "deleted topic %s %s\n", topic, tense("erased", dryRun))
+}
+
+// restoringBrokers returns the whole cluster. No roster lists a deleted topic, so any broker may have had it.
+func (s *session) restoringBrokers(ctx context.Context) ([]admin.Broker, error) {
+	brokers, err := s.cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.RequireAll(ctx, s.reach(brokers, "")); err != nil {
+		return nil, unchanged(err)
+	}
+	return brokers, nil
 }
 
 func messagesAt(parts []archivewire.Part) (n int64) {

@@ -42,6 +42,7 @@ func TestTopicRestorePrintsASeekThatWorks(t *testing.T) {
 		r.noted("gantry topic restore T")
 		r.SetOffset("G", r.A, 0, 2)
 		out := r.prints("topic restore T", `group G has gone past 1 message`)
+		r.noted("broker-b: there is nothing to bring back")
 		r.prints(strings.TrimPrefix(regexp.MustCompile(`gantry group seek .*`).FindString(out), "gantry "), "")
 		r.refuses("topic purge T", "would end 1 message that")
 
@@ -50,5 +51,18 @@ func TestTopicRestorePrintsASeekThatWorks(t *testing.T) {
 			r.t.Errorf("after --erase: %s", r.notes.String())
 		}
 		r.refuses("topic restore T", "they were erased")
+	})
+}
+
+func TestDeletionIsMadeFinalAfterwards(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.Put(r.A, 0, "secret")
+		r.prints("topic delete T --force", "deleted")
+		r.refuses("topic delete Missing --erase --force", "does not exist")
+		r.refuses("topic delete T --erase", "add --force")
+		r.prints("topic delete T --erase --force --dry-run", "would be erased")
+		r.prints("topic restore T --dry-run", "1 message of T would be restored")
+		r.prints("topic delete T --erase --force", "deleted topic T erased")
+		r.refuses("topic restore T --force", "that was not erased")
 	})
 }

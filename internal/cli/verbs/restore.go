@@ -16,7 +16,7 @@ const (
 
 // NoteUndo names the command that takes back what was just done to a topic.
 func (s *Session) NoteUndo(topic string) {
-	s.Note("to take this back while the log or the archive has the messages: %s", admin.RestoreCommand(topic))
+	s.Note("to take this back while the log or the archive has the messages: %s", s.Reaching(admin.RestoreCommand(topic)))
 }
 
 // NoteUnkept warns of the replicas that would drop a restore if they became the master.
@@ -35,10 +35,10 @@ func (s *Session) NoteUnkept(ctx context.Context, all []admin.Restoration) {
 func (s *Session) ShowSkipped(topic string, all []admin.Restoration, dryRun bool) {
 	for _, g := range admin.SkippedIn(all) {
 		if dryRun {
-			s.Text("group %s has gone past %s that it had not consumed; it gets them after a seek\n", g.Group, base.Plural(g.Messages, "message"))
+			s.Text("group %s has gone past %s that it had not committed; it gets them after a seek\n", g.Group, base.Plural(g.Messages, "message"))
 			continue
 		}
-		s.Text("group %s has gone past %s that it had not consumed; this delivers them, and all later ones again:\n  %s\n",
-			g.Group, base.Plural(g.Messages, "message"), admin.SeekCommand(topic, g))
+		s.Text("group %s has gone past %s that it had not committed; this delivers them, and all later ones again:\n  %s\n",
+			g.Group, base.Plural(g.Messages, "message"), s.Reaching(admin.SeekCommand(topic, g)))
 	}
 }
