@@ -60,6 +60,26 @@ func (s *Store) Purge(ctx context.Context, purges ...Purge) (messages int64, err
 	return messages, nil
 }
 
+// PurgeRemoved purges topics up to their removals, so that those messages are not found by id or key either.
+func (r *Replication) PurgeRemoved(ctx context.Context, topics []string) error {
+	s := r.s
+	s.cleaner.Lock()
+	defer s.cleaner.Unlock()
+	if err := s.mayChange(); err != nil {
+		return err
+	}
+	if r.following.Load() {
+		return ErrFollower
+	}
+	moved := make(removals.Table)
+	for _, topic := range topics {
+		if removed, purged := r.Ended(topic); removed > purged && s.checkPurgeable(topic) == nil {
+			moved[topic] = removed
+		}
+	}
+	return s.movePurgesLocked(ctx, moved)
+}
+
 // Purgeable returns the number of messages that Purge would end.
 func (s *Store) Purgeable(ctx context.Context, purges ...Purge) (messages int64, err error) {
 	if s.closed.Load() {

@@ -111,6 +111,10 @@ func (s *Store) Undo(ctx context.Context, u Undoing) (archivewire.Restored, erro
 // undoEndings takes back the purges of a topic that exists, and the expiries that were premature.
 func (s *Store) undoEndings(ctx context.Context, u Undoing) (archivewire.Restored, error) {
 	name, dryRun := u.Topic, u.DryRun
+	// reachLog needs all queues compared with the log, and none is just after a change of the retention.
+	if err := s.eachQueue(ctx, name, func(q *queue) error { return q.check(ctx) }); err != nil {
+		return archivewire.Restored{}, err
+	}
 	var back, gaps, expired rangeList
 	err := s.eachQueue(ctx, name, func(q *queue) error {
 		q.checked = false

@@ -73,6 +73,7 @@ func (s *beginnings) add(q metadata.GroupQueue, offset int64) bool {
 		s.anyWaits.Store(len(s.pending) > 0)
 		return false
 	}
+	s.b.undo.NoteBeginning(q, offset)
 	s.markLocked(q)
 	return true
 }
@@ -230,6 +231,7 @@ func (s *beginnings) save(r *round) (change *replica.Change, err error) {
 			<-gaveUp
 		}
 	}()
+	b.undo.SaveBeginnings()
 	err = cmp.Or(b.env.Groups.Save(), b.env.Offsets.Save())
 	if b.env.BeginChange == nil {
 		return nil, err

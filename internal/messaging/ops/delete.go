@@ -23,7 +23,8 @@ func (b *Broker) DeleteTopic(ctx context.Context, topics ...string) error {
 	return b.deleteMakingRoom(ctx, topics, false)
 }
 
-// EraseTopic is DeleteTopic that RestoreTopic cannot undo. The topic may have been deleted already.
+// EraseTopic is DeleteTopic that RestoreTopic cannot undo, and after which no message is found by id or key.
+// The topic may have been deleted already.
 func (b *Broker) EraseTopic(ctx context.Context, topic string) error {
 	if !b.IsMaster() {
 		return errChangeAtMaster
@@ -79,7 +80,11 @@ func (b *Broker) deleteTopics(topics []string, erase bool) error {
 			break
 		}
 	}
-	return errors.Join(err, b.deleteContents(topics), noteDeletion(), b.env.Offsets.Save(), b.env.Topics.Commit())
+	err = errors.Join(err, b.deleteContents(topics), noteDeletion(), b.env.Offsets.Save(), b.env.Topics.Commit())
+	if err != nil || !erase {
+		return err
+	}
+	return b.env.Store.Replication().PurgeRemoved(context.Background(), topics)
 }
 
 func isBlank(name string) bool { return strings.TrimSpace(name) == "" }

@@ -20,6 +20,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 const (
@@ -222,7 +223,7 @@ func TestRestoreBesideATopicThatHasBegunAtZero(t *testing.T) {
 				r.createTopic("T", 1, changing(attributes))
 				if r.pass(5 * time.Second); isUsed {
 					r.produce(100, 102)
-					r.wantNoRestore(ErrInvalid, "newer messages have its offsets")
+					r.wantNoRestore(ErrInvalid, "newer messages have its offsets; gantry store export DIR --live --topic 'T' --to 20")
 					r.wantDrained(0, numbers(100, 102))
 					return
 				}
@@ -391,4 +392,62 @@ func TestSecondRestoreFinishesOneThatAFailedWriteAndACrashHaveStopped(t *testing
 			}
 		})
 	}
+}
+
+func TestRestoreNamesAGroupThatHasBegunTheNewerTopicAtItsEnd(t *testing.T) {
+	withArchive(t, noArchive, func(r *archiveRig) {
+		r.produce(0, 8)
+		for _, group := range []string{"Restarted", "Running"} {
+			r.updateGroup(group, func(*remoting.GroupConfig) {})
+			r.env.Offsets.Commit(group, "T", 0, 8)
+		}
+		r.deleteT()
+		newer := r.env.Now()
+		r.produce(8, 12)
+		r.updateGroup("New", func(*remoting.GroupConfig) {})
+		for group, first := range map[string]int64{"Restarted": 12, "Running": 8, "New": 12} {
+			must(r.CommitOffset(group, "T", 0, first))
+			must(r.CommitOffset(group, "T", 0, 12))
+		}
+		r.pass(time.Second)
+		r.restart()
+		if got, want := r.restoreT("0-8").Skipped, []archivewire.Skipped{{Group: "Restarted", Messages: 4, FromTimestamp: newer}}; !slices.Equal(got, want) {
+			t.Errorf("the restore names %+v, want %+v", got, want)
+		}
+	})
+}
+
+func TestErasedTopicIsNotFoundByPosition(t *testing.T) {
+	for _, before := range laterSlips {
+		withArchive(t, noArchive, func(r *archiveRig) {
+			r.produce(0, 1)
+			at := must(r.env.Store.PhysicalOffsetOf("T", 0, 0))
+			before(r)
+			eraseTopic(r)
+			r.crash(memfs.LoseUnsynced)
+			r.createTopic("T", 1, changing(noArchive))
+			r.produce(5, 6)
+			r.want(errOf(r.namedRecord(at)), store.ErrPurged)
+			r.wantDrained(0, numbers(5, 6))
+		})
+	}
+}
+
+// The restore changes the retention, after which no queue of the archive has been read yet.
+func TestRestoreOfTheRetentionOfManyQueuesNeedsNoSecondAttempt(t *testing.T) {
+	const queues = 20
+	withArchive(t, forAYear, func(r *archiveRig) {
+		r.createTopic("T", queues, changing(forAYear))
+		r.pass(5 * time.Second)
+		for id := range int32(queues) {
+			r.sendTo("T", id, "m")
+		}
+		r.createTopic("T", queues, changing("+reserve.time=1"))
+		for range 3 {
+			r.ahead.Add(int64(30 * time.Minute))
+			r.pass(time.Minute)
+		}
+		r.wantLogFrom("T", 1)
+		r.restoreT(strings.TrimSpace(strings.Repeat("0-1 ", queues)))
+	}, logForADay)
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -44,8 +45,9 @@ type Env struct {
 // A Keeper keeps the records, and restores topics. The calls that purge, delete or restore one topic
 // must not overlap.
 type Keeper struct {
-	env    Env
-	shared base.Atomic[*encoded]
+	env              Env
+	shared           base.Atomic[*encoded]
+	hasNewBeginnings atomic.Bool
 
 	// purging is held from the change of a purge in the store until its record has that position.
 	purging base.Semaphore
@@ -175,6 +177,34 @@ func (k *Keeper) NoteEnded(ranges []store.Expiry) {
 		}
 	}
 	if isChanged {
+		k.saveOrWarn()
+	}
+}
+
+// NoteBeginning is told of a group's first offset in a queue. A group that has lost its offsets with a
+// deleted topic may begin the newer topic at its end, and a restore must name what it has skipped.
+// NoteBeginning does not wait; SaveBeginnings follows.
+func (k *Keeper) NoteBeginning(q metadata.GroupQueue, offset int64) {
+	hasSkipped := func(d *deletion) bool { return d != nil && d.Offsets[q.Group] != nil && offset > int64(d.Ends[q.ID]) }
+	k.mu.Lock()
+	first := k.records[q.Topic]
+	k.mu.Unlock()
+	if !hasSkipped(first.Deletion) {
+		return
+	}
+	k.change(q.Topic, first, func(r *record) {
+		if hasSkipped(r.Deletion) {
+			d := *r.Deletion
+			d.Began = d.Began.with(groupOffsets{q.Group: {q.ID: offset}}, lower)
+			r.Deletion, r.Unread = &d, r.Unread.with(groupOffsets{q.Group: {q.ID: int64(d.Ends[q.ID])}}, lower)
+		}
+	})
+	k.hasNewBeginnings.Store(true)
+}
+
+// SaveBeginnings saves what NoteBeginning has recorded, if anything.
+func (k *Keeper) SaveBeginnings() {
+	if k.hasNewBeginnings.Swap(false) {
 		k.saveOrWarn()
 	}
 }

@@ -153,7 +153,11 @@ func (p *plan) needsOwnArchive() bool {
 
 // refuseDeletion leaves only the purges and the retention to the plan.
 func (p *plan) refuseDeletion(why string) {
-	advice := "gantry store export reads the messages that the log still has"
+	advice := "gantry store export DIR --live --topic '" + p.Topic + "'"
+	if d := p.deletion; d != nil && d.Time > 0 {
+		advice += " --to " + time.UnixMilli(d.Time).UTC().Format("2006-01-02T15:04:05.000Z")
+	}
+	advice += " reads the messages that the log still has"
 	if p.generation != "" {
 		advice += ", and gantry archive export --generation " + p.generation + " the archived ones"
 	}

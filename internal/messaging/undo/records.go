@@ -84,6 +84,8 @@ type deletion struct {
 	Config  remoting.TopicConfig          `json:"config"`
 	Ends    map[int32]message.QueueOffset `json:"ends,omitempty"`
 	Offsets groupOffsets                  `json:"offsets,omitempty"`
+	// Began has the offsets at which those groups have begun a newer topic, if that is after its first message.
+	Began groupOffsets `json:"began,omitempty"`
 	// Retries are the POP retry topics that were deleted with the topic, and had unconsumed messages.
 	Retries  []string `json:"retries,omitempty"`
 	IsStatic bool     `json:"static,omitempty"`

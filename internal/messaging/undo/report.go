@@ -97,10 +97,17 @@ func (p *plan) notes(inArchive []archived.Deleted) (list []string) {
 }
 
 // skipped returns the groups that have gone past messages which come back, and that they had not consumed.
+// It also counts the newer messages that a group has skipped because the deletion had taken its offsets.
 func (p *plan) skipped(ctx context.Context, back []archivewire.Part) (all []archivewire.Skipped) {
 	for _, group := range base.SortedKeys(p.record.Unread) {
 		s := archivewire.Skipped{Group: group}
-		for _, part := range back {
+		missed := slices.Clone(back)
+		if d := p.deletion; d != nil {
+			for id, began := range d.Began[group] {
+				missed = append(missed, archivewire.PartOf(id, int64(d.Ends[id]), began, ""))
+			}
+		}
+		for _, part := range joinedParts(missed) {
 			from, isUnread := p.record.Unread[group][part.QueueID]
 			now, _ := p.env.Offsets.Query(group, p.Topic, part.QueueID)
 			if from = max(from, part.From); !isUnread || from >= min(part.To, now) {
