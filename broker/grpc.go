@@ -36,6 +36,10 @@ func (b *Broker) ServeGRPC(conn net.Conn) {
 	}
 }
 
+// Gateway returns the server through which the HTTP edge reaches all brokers, or nil if gRPC is off.
+// Only this module can use it.
+func (b *Broker) Gateway() *grpcapi.Server { return b.grpc.server }
+
 func (b *Broker) grpcClients() int {
 	if b.grpc.server == nil {
 		return 0

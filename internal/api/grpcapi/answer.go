@@ -160,7 +160,7 @@ func (a *answer) convert(left []delivery, reader reader) (*pb.Message, error) {
 	body, encoding, small := reader.smallBody(&stored)
 	if !small {
 		if a.inflating == nil {
-			if a.inflating, err = a.server.opts.Memory.BorrowMore(a.stream.Done(), reader.memoryFor(left)); err != nil {
+			if a.inflating, err = a.server.opts.Memory.BorrowMore(a.carrier().Done(), reader.memoryFor(left)); err != nil {
 				return nil, grpctransport.ErrAborted
 			}
 			a.onLoan = a.onLoan || a.inflating != nil

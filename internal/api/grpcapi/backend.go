@@ -48,6 +48,8 @@ type Route struct {
 	Compacted bool
 	// FIFO is set for a FIFO topic, also where Type is left out so that the topic takes any message.
 	FIFO bool
+	// Ordered is the flag "order" of a topic, which RocketMQ 4 has in place of the type FIFO.
+	Ordered bool
 	// TypeUnknown is set if no broker has told the topic's attributes yet.
 	TypeUnknown bool
 }
@@ -56,6 +58,9 @@ type Route struct {
 type Broker interface {
 	// Send stores m in its queue. It may change m.
 	Send(ctx context.Context, m *message.Message) (Sent, error)
+	// SendBatch is Send for a body of several messages; see message.SplitBatch. It stores all or
+	// none, and returns the place of the first.
+	SendBatch(ctx context.Context, m *message.Message) (Sent, error)
 	EndTransaction(ctx context.Context, o Outcome) error
 	// Halves returns the records of the half messages with a message id, the oldest first.
 	Halves(ctx context.Context, id string) ([]byte, error)

@@ -29,14 +29,36 @@ const (
 
 // A call is the authenticated sender of a request.
 type call struct {
-	stream *grpctransport.Call
-	client *Client
-	caller access.Caller
-	from   netip.AddrPort // the client's address, also behind a trusted proxy
+	stream   *grpctransport.Call // nil for a request of the HTTP edge
+	exchange *httpCarrier        // nil for a gRPC call
+	client   *Client
+	caller   access.Caller
+	from     netip.AddrPort // the client's address, also behind a trusted proxy
+}
+
+// A carrier is what has brought a request: a gRPC call, or a request of the HTTP edge.
+type carrier interface {
+	context.Context
+	Path() string
+	Began() time.Time
+	Header(name string) string
+	OnAbort(func())
+}
+
+func (c *call) carrier() carrier {
+	if c.exchange != nil {
+		return c.exchange
+	}
+	return c.stream
 }
 
 // remote returns the client's address, or that of its proxy if the call was refused for what that said.
-func (c call) remote() netip.AddrPort { return cmp.Or(c.from, c.stream.Conn().RemoteAddr()) }
+func (c call) remote() netip.AddrPort {
+	if c.exchange != nil {
+		return c.from
+	}
+	return cmp.Or(c.from, c.stream.Conn().RemoteAddr())
+}
 
 var errPanic = errors.New("internal error; see the server's log")
 
@@ -70,20 +92,20 @@ func (s *Server) runIdentified(stream *grpctransport.Call, f func(call) error) (
 func (s *Server) conclude(c call, req proto.Message, err error) *pb.Status {
 	st := statusOf(err)
 	if err != nil && st.Code != pb.Code_MESSAGE_NOT_FOUND {
-		s.logRefusal(c.stream, c.remote(), req, st)
+		s.logRefusal(c, req, st)
 		if fault := faultOf(err); fault != nil {
-			s.noteMalformed(c.stream, req, fault)
+			s.noteMalformed(c, req, fault)
 		} else {
-			s.noteRefused(c.stream, c, req, err)
+			s.noteRefused(c, req, err)
 		}
 	}
 	if req != nil {
-		s.observe(c.stream, st.Code)
+		s.observe(c.carrier(), st.Code)
 	}
 	return st
 }
 
-func (s *Server) observe(c *grpctransport.Call, code pb.Code) {
+func (s *Server) observe(c carrier, code pb.Code) {
 	if s.opts.Observe != nil {
 		s.opts.Observe(c.Path(), pb.Code_name[int32(code)], time.Since(c.Began()))
 	}
@@ -91,9 +113,13 @@ func (s *Server) observe(c *grpctransport.Call, code pb.Code) {
 
 // logRefusal warns of the refusals that keep a client from starting, because clients hide the
 // cause or put it into a log of their own. Access control logs a failed login itself.
-func (s *Server) logRefusal(ctx context.Context, from netip.AddrPort, req proto.Message, st *pb.Status) {
-	attrs := []any{"method", grpctransport.CallOf(ctx).Path(), "remote", from, "request", fmt.Sprintf("%.100s", header(ctx, "x-mq-request-id")), "code", st.Code.String(), "err", st.Message}
+func (s *Server) logRefusal(c call, req proto.Message, st *pb.Status) {
+	by, from := c.carrier(), c.remote()
+	attrs := []any{"method", by.Path(), "remote", from, "request", fmt.Sprintf("%.100s", by.Header("x-mq-request-id")), "code", st.Code.String(), "err", st.Message}
 	msg, topic := "gRPC call refused", ""
+	if c.exchange != nil {
+		msg = "HTTP request refused"
+	}
 	switch req := req.(type) {
 	case *pb.QueryRouteRequest:
 		msg, topic = "gRPC route refused", req.Topic.GetName()
@@ -176,8 +202,6 @@ func (s *Server) addressOf(c *grpctransport.Call) (netip.AddrPort, error) {
 	}
 	return from, nil
 }
-
-func header(ctx context.Context, name string) string { return grpctransport.CallOf(ctx).Header(name) }
 
 // topic returns the name of a topic on which the caller has one of the actions.
 // The namespace of a resource is ignored, as in RocketMQ 5.4.

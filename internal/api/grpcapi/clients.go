@@ -1,7 +1,6 @@
 package grpcapi
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -40,7 +39,7 @@ func (s *Server) Clients() int {
 
 // client returns the client that makes a call, which is a sign of life. It creates the client at
 // its first call.
-func (s *Server) client(ctx context.Context, key clientKey, from netip.AddrPort) (*Client, error) {
+func (s *Server) client(by carrier, key clientKey, from netip.AddrPort) (*Client, error) {
 	cs := &s.clients
 	cs.mu.RLock()
 	c := cs.byKey[key]
@@ -57,8 +56,8 @@ func (s *Server) client(ctx context.Context, key clientKey, from netip.AddrPort)
 		if cs.ofUser[key.user] >= maxClientsOfUser || len(cs.byKey) >= maxClients {
 			return nil, refuse(pb.Code_TOO_MANY_REQUESTS, "a server has at most %d client ids, and %d of one user", maxClients, maxClientsOfUser)
 		}
-		c = newClient(s, key, header(ctx, "x-mq-language"))
-		c.setVersion(header(ctx, "x-mq-client-version"))
+		c = newClient(s, key, by.Header("x-mq-language"))
+		c.setVersion(by.Header("x-mq-client-version"))
 		cs.addLocked(c)
 	}
 	c.called(from)

@@ -74,6 +74,9 @@ func (s *Server) checkLiteReceive(r *receive, config *remoting.GroupConfig) (boo
 	if _, bound := metadata.LiteGroupOf(config); !bound && !r.client.lite.declared.Load() {
 		return false, nil
 	}
+	if r.exchange != nil {
+		return true, refuse(pb.Code_UNSUPPORTED, "group %s consumes lite topics, which needs a gRPC client", r.Group)
+	}
 	if r.client.holdsTooManyLite() {
 		base.Signal(s.leases.wake) // some may have been settled through another server
 		return true, refuse(pb.Code_FORBIDDEN, "the client has more than %d unacknowledged messages (maxLiteRenewNumPerChannel)", s.opts.Lite.Held)

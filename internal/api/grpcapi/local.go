@@ -80,7 +80,7 @@ func (l *Local) Route(_ context.Context, topic string) (Route, error) {
 		queues.Perm &^= remoting.PermWrite
 	}
 	kind := metadata.MessageType(t)
-	return Route{Type: kind, Brokers: []remoting.QueueData{queues}, Compacted: lifetime.IsCompacted(t), FIFO: kind == metadata.TypeFIFO}, nil
+	return Route{Type: kind, Brokers: []remoting.QueueData{queues}, Compacted: lifetime.IsCompacted(t), FIFO: kind == metadata.TypeFIFO, Ordered: t.Order}, nil
 }
 
 // KnownRoute implements Cluster.
@@ -140,9 +140,18 @@ func (l *Local) Withdraw(c *Client, hb *remoting.Heartbeat) {
 
 // Send implements Broker.
 func (l *Local) Send(ctx context.Context, m *message.Message) (Sent, error) {
+	return l.send(ctx, m, false)
+}
+
+// SendBatch implements Broker.
+func (l *Local) SendBatch(ctx context.Context, m *message.Message) (Sent, error) {
+	return l.send(ctx, m, true)
+}
+
+func (l *Local) send(ctx context.Context, m *message.Message, isBatch bool) (Sent, error) {
 	var res ops.SendResult
 	var err error
-	req := &ops.SendRequest{Message: *m, MaxRetries: -1}
+	req := &ops.SendRequest{Message: *m, Batch: isBatch, MaxRetries: -1}
 	if limit := l.Ops.Limits().Topic(m.Topic); limit != nil { // outside of write, or a planned switch would wait too
 		req.Follows = Follows(ctx)
 		cost := req.Cost()

@@ -1,14 +1,12 @@
 package grpcapi
 
 import (
-	"cmp"
 	"errors"
 	"path"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/gantrymq/gantry/internal/api/grpctransport"
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -77,12 +75,15 @@ func withCause(summary, cause error) error {
 }
 
 // noteMalformed records the fault of a call to a method of the protocol. The headers have not been authenticated.
-func (s *Server) noteMalformed(c *grpctransport.Call, req proto.Message, fault *malformed.Error) {
+func (s *Server) noteMalformed(c call, req proto.Message, fault *malformed.Error) {
 	topic, group := subjectOf(req)
-	from, _ := s.addressOf(c) // a bad address may be the fault
+	by, protocol := c.carrier(), malformed.GRPC
+	if c.exchange != nil {
+		protocol = protocolHTTP
+	}
 	s.opts.Malformed.Note(s.log, malformed.Refusal{
-		Kind: malformed.Kind{Protocol: malformed.GRPC, Request: path.Base(c.Path())}, Remote: cmp.Or(from, c.Conn().RemoteAddr()),
-		Client: c.Header("x-mq-client-id"), Language: c.Header("x-mq-language"), Version: c.Header("x-mq-client-version"),
+		Kind: malformed.Kind{Protocol: protocol, Request: path.Base(by.Path())}, Remote: c.remote(),
+		Client: by.Header("x-mq-client-id"), Language: by.Header("x-mq-language"), Version: by.Header("x-mq-client-version"),
 		Field: fault.Field, Reason: fault.Error(), Topic: topic, Group: group,
 	})
 }

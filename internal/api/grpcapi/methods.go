@@ -98,12 +98,13 @@ func (s *Server) refuseCall(c *grpctransport.Call, err error) {
 
 // noteUnreadable records a call that has no request which could be served.
 func (s *Server) noteUnreadable(c *grpctransport.Call, err error) {
+	from, _ := s.addressOf(c) // without one, the connection names the client
 	switch {
 	case errors.Is(err, grpctransport.ErrAborted), errors.Is(err, base.ErrNoMemory):
 	case grpctransport.CodeOf(err) != codes.Unimplemented:
-		s.noteMalformed(c, nil, &malformed.Error{Field: "request", Err: err})
+		s.noteMalformed(call{stream: c, from: from}, nil, &malformed.Error{Field: "request", Err: err})
 	case isOfProtocol(c.Path()): // other paths would let a client invent kinds
-		s.noteMalformed(c, nil, &malformed.Error{Field: "method", Err: err})
+		s.noteMalformed(call{stream: c, from: from}, nil, &malformed.Error{Field: "method", Err: err})
 	}
 }
 

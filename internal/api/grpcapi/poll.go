@@ -25,6 +25,10 @@ func (r *receive) run() {
 	}
 	r.server.watches.leave(r)
 	r.client.presence.endReceive()
+	if r.outcome != nil {
+		r.outcome <- polled{found, err}
+		return
+	}
 	r.respond(found, err)
 }
 
@@ -61,13 +65,13 @@ func (r *receive) startWaking() {
 		return
 	}
 	end := func() { r.server.watches.end(r) }
-	timer := time.AfterFunc(pop.AlignWait(r.stream, time.Until(r.end)), end)
+	timer := time.AfterFunc(pop.AlignWait(r.carrier(), time.Until(r.end)), end)
 	stop := context.AfterFunc(r.client.ctx, end)
 	r.stopWaking = func() {
 		timer.Stop()
 		stop()
 	}
-	r.stream.OnAbort(end)
+	r.carrier().OnAbort(end)
 }
 
 // whyNothing returns the error of a receive that ends without messages. That one broker among several is
@@ -91,7 +95,7 @@ func (r *receive) notifyRequest(key *watchKey) ops.NotifyRequest {
 // popAt pops at the broker of a watch. It returns neither messages nor an error if the receive goes on.
 func (r *receive) popAt(w *watch, withheld bool) (*batch, error) {
 	s, began := r.server, time.Now()
-	if r.stream.Err() != nil {
+	if r.carrier().Err() != nil {
 		return nil, errNothing
 	}
 	r.Wait = 0
@@ -162,10 +166,10 @@ func (r *receive) sortOut(broker Broker, popped popwire.Result) (_ *batch, faile
 		switch given := r.receiptOf(&d); {
 		case err != nil:
 		case !r.wants(&d.view):
-			err = broker.Ack(r.stream, given)
-		case d.tries() >= r.maxAttempts && !strings.HasPrefix(r.Topic, message.DLQPrefix):
+			err = broker.Ack(r.carrier(), given)
+		case d.tries() >= r.maxAttempts && !isDeadLetters(r.Topic):
 			given.Tries = r.maxAttempts // the pops after those were not delivered
-			err = broker.DeadLetter(r.stream, given)
+			err = broker.DeadLetter(r.carrier(), given)
 		default:
 			b.deliveries = append(b.deliveries, d)
 		}
@@ -180,6 +184,8 @@ func (r *receive) sortOut(broker Broker, popped popwire.Result) (_ *batch, faile
 	b.release().Return()
 	return nil, failed
 }
+
+func isDeadLetters(topic string) bool { return strings.HasPrefix(topic, message.DLQPrefix) }
 
 func (r *receive) wants(v *message.View) bool {
 	if r.filter.All() || v.SysFlag&message.NeedUnwrap != 0 {

@@ -30,8 +30,9 @@ var errNothing = refuse(pb.Code_MESSAGE_NOT_FOUND, "no new message")
 // A receive is a ReceiveMessageRequest until its response. One goroutine at a time works on it; see watch.go.
 type receive struct {
 	call
-	server *Server
-	req    *pb.ReceiveMessageRequest
+	server  *Server
+	req     *pb.ReceiveMessageRequest
+	outcome chan polled // takes the place of the response for an Exchange
 
 	ops.PopRequest // as it is made next
 	filter         *membership.Subscription
@@ -79,12 +80,15 @@ func (s service) ReceiveMessage(stream *grpctransport.Call, req *pb.ReceiveMessa
 func (r *receive) check(c call) (err error) {
 	s, req := r.server, r.req
 	r.call = c
-	r.PopRequest = ops.PopRequest{FromEnd: true, AttemptID: req.GetAttemptId(), Borrower: c.stream.Conn().Borrower()}
+	r.PopRequest = ops.PopRequest{FromEnd: true, AttemptID: req.GetAttemptId()}
+	if c.stream != nil { // an HTTP connection has one request at a time, so it needs no share
+		r.Borrower = c.stream.Conn().Borrower()
+	}
 	r.Holder.ClientID = c.client.key.id
 	if r.Group, r.Topic, err = c.consumes(req.Group, req.MessageQueue.GetTopic()); err != nil {
 		return err
 	}
-	wait, err := pollingTime(c.stream, req.LongPollingTimeout.AsDuration(), s.opts.Limits.MinDeadline)
+	wait, err := pollingTime(c.carrier(), req.LongPollingTimeout.AsDuration(), s.opts.Limits.MinDeadline)
 	if err != nil {
 		return err
 	}
@@ -120,11 +124,11 @@ func (r *receive) check(c call) (err error) {
 // the messages of all brokers. Its receives begin at each in turn, so that none is starved.
 func (r *receive) locate() error {
 	s := r.server
-	route, err := s.readable(r.stream, r.Topic)
+	route, err := s.readable(r.carrier(), r.Topic)
 	if err != nil {
 		return err
 	}
-	group, err := s.groupOf(r.stream, r.client, r.Group, r.Topic, "")
+	group, err := s.groupOf(r.carrier(), r.client, r.Group, r.Topic, "")
 	if err != nil {
 		return err
 	}

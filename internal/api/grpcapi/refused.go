@@ -2,7 +2,6 @@ package grpcapi
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"net"
 	"net/netip"
@@ -49,12 +48,12 @@ func subjectOf(req proto.Message) (topic, group string) {
 }
 
 // noteRefused records a call that has failed, unless its form has a fault.
-func (s *Server) noteRefused(ctx context.Context, c call, req proto.Message, err error) {
+func (s *Server) noteRefused(c call, req proto.Message, err error) {
 	if e, ok := errors.AsType[*entriesError](err); ok && e.cause != nil {
 		err = e.cause
 	}
 	st := statusOf(err)
-	n := refused.Refusal{Request: path.Base(c.stream.Path()), Client: header(ctx, "x-mq-client-id"), Remote: c.remote(), Reason: st.Message}
+	n := refused.Refusal{Request: path.Base(c.carrier().Path()), Client: c.carrier().Header("x-mq-client-id"), Remote: c.remote(), Reason: st.Message}
 	n.Topic, n.Group = subjectOf(req)
 	_, isSend := req.(*pb.SendMessageRequest)
 	_, isRoute := req.(*pb.QueryRouteRequest)
@@ -65,7 +64,7 @@ func (s *Server) noteRefused(ctx context.Context, c call, req proto.Message, err
 	case isFarewell:
 		return
 	case n.Deny(err): // producers and consumers alike begin by asking for a route, so that tells neither
-	case errors.Is(err, access.ErrDenied): // by the gate of a relay
+	case errors.Is(err, access.ErrDenied), errors.Is(err, access.ErrUnauthenticated): // by the gate of a relay, or by the HTTP port
 		n.Kind = refused.Barred
 	case isSend && errors.Is(err, throttle.ErrOverLimit):
 		n.Kind = refused.OverLimit
@@ -78,7 +77,7 @@ func (s *Server) noteRefused(ctx context.Context, c call, req proto.Message, err
 		n.Kind = refused.NoGroup
 	case slices.Contains(barringCodes, st.Code):
 		n.Kind = refused.Barred
-	case req == nil, ctx.Err() != nil, st.Code == pb.Code_INVALID_RECEIPT_HANDLE, errors.Is(err, ops.ErrBadRecall):
+	case req == nil, c.carrier().Err() != nil, st.Code == pb.Code_INVALID_RECEIPT_HANDLE, errors.Is(err, ops.ErrBadRecall):
 		return // the client has left, or has come too late
 	default:
 		n.Kind = refused.Failed
@@ -94,12 +93,12 @@ func (s *Server) noteHandshake(remote net.Addr, err error) {
 
 // noteNoQueue records a client whose route has no queue to send to. A producer then fails by itself,
 // without a call.
-func (s *Server) noteNoQueue(ctx context.Context, c call, topic string) {
+func (s *Server) noteNoQueue(c call, topic string) {
 	c.client.mu.Lock()
 	consumes, publishes := c.client.roles.group != "", len(c.client.roles.publishes) > 0
 	c.client.mu.Unlock()
 	if publishes || !consumes {
-		s.opts.Refused.Note(refused.Refusal{Kind: refused.NoQueue, Topic: topic, Client: header(ctx, "x-mq-client-id"), Remote: c.from, Producer: publishes})
+		s.opts.Refused.Note(refused.Refusal{Kind: refused.NoQueue, Topic: topic, Client: c.carrier().Header("x-mq-client-id"), Remote: c.from, Producer: publishes})
 	}
 }
 

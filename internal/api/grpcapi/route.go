@@ -31,7 +31,7 @@ func (s service) QueryRoute(ctx context.Context, req *pb.QueryRouteRequest) *pb.
 		c.noteRoute(topic)
 		s.noteNamespace(c, req.Topic)
 		if len(route.having(writeQueues)) == 0 {
-			s.noteNoQueue(ctx, c, topic)
+			s.noteNoQueue(c, topic)
 		}
 		types := route.acceptedTypes()
 		for _, q := range route.Brokers {

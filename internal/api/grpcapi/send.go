@@ -134,6 +134,8 @@ func (r Route) writableFor(topic string, messages ...*pb.Message) (Route, error)
 	return r, nil
 }
 
+var errQueueUnknown = fmt.Errorf("%w: without a name server the queue of a message group is unknown", ErrNoMaster)
+
 // chooseQueue returns the queue for a message. That of a message group or lite topic does not depend on
 // which brokers have a master: in another queue the message could overtake earlier ones.
 func (s *Server) chooseQueue(in *pb.Message, writable Route) (q queue, err error) {
@@ -141,7 +143,7 @@ func (s *Server) chooseQueue(in *pb.Message, writable Route) (q queue, err error
 	case group == "":
 		q.broker, q.id = s.turns.next(in.Topic.Name, writable.present(writable.Brokers))
 	case writable.Partial:
-		err = fmt.Errorf("%w: without a name server the queue of a message group is unknown", ErrNoMaster)
+		err = errQueueUnknown
 	default:
 		q.broker, q.id = sharding.Queue(group, writable.Brokers)
 	}

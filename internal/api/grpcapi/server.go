@@ -5,6 +5,8 @@
 // broker in this process. The Server keeps nothing on disk, and no call depends on
 // an earlier one: a receipt handle carries all that is needed to use it, and brokers
 // find a transaction by its id, so clients go on after a restart.
+//
+// Package httpapi uses the same routes, receipts and waiting through an Exchange.
 package grpcapi
 
 import (
@@ -67,6 +69,7 @@ type Server struct {
 	turns     turns
 	halves    halves
 	liteAdds  perSecond
+	exchanges exchanges
 
 	refusals, wrongPort base.RefusalLog
 
@@ -126,6 +129,7 @@ func (s *Server) Shutdown(ctx context.Context) {
 			busy = false
 		}
 	}
+	s.awaitExchanges(ctx)
 	s.endLife()
 	s.transport.Close()
 	s.loops.Wait()

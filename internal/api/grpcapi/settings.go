@@ -131,18 +131,24 @@ type exponential struct {
 
 var defaultRetryTimes = []int64{1e3, 5e3, 10e3, 30e3, 60e3, 120e3, 180e3, 240e3, 300e3, 360e3, 420e3, 480e3, 540e3, 600e3, 1200e3, 1800e3, 3600e3, 7200e3}
 
+// retryTimes returns the ms before each retry in a group. The last one holds for all further retries.
+func retryTimes(g *remoting.GroupConfig) []int64 {
+	switch p := metadata.RetryPolicyOf(g); {
+	case p.IsExponential:
+		return exponential{p.Initial, p.Max, p.Multiplier}.times()
+	case len(p.Next) > 0:
+		return p.Next
+	}
+	return defaultRetryTimes
+}
+
 // backoff returns the retry policy of a group in the form that a client obeys. Given
 // a list of times, the Node client makes one attempt only; given an exponential
 // policy, the Python client ignores the number of attempts.
 func backoff(g *remoting.GroupConfig, language pb.Language) *pb.RetryPolicy {
 	p := metadata.RetryPolicyOf(g)
-	growth, times := exponential{p.Initial, p.Max, p.Multiplier}, p.Next
-	if len(times) == 0 {
-		times = defaultRetryTimes
-	}
-	if p.IsExponential {
-		times = growth.times()
-	} else {
+	growth, times := exponential{p.Initial, p.Max, p.Multiplier}, retryTimes(g)
+	if !p.IsExponential {
 		growth = exponential{Initial: times[0], Max: slices.Max(times), Multiplier: 2}
 	}
 	if language == pb.Language_NODE_JS || p.IsExponential && language != pb.Language_PYTHON {

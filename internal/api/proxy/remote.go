@@ -119,9 +119,17 @@ func (b remote) Send(ctx context.Context, m *message.Message) (grpcapi.Sent, err
 	if err := timer.AdoptStartTime(m, func() int64 { return time.Now().UnixMilli() }); err != nil {
 		return grpcapi.Sent{}, &ops.Error{Kind: ops.ErrIllegalTimer, Text: err.Error()}
 	}
+	return b.send(ctx, m, false)
+}
+
+func (b remote) SendBatch(ctx context.Context, m *message.Message) (grpcapi.Sent, error) {
+	return b.send(ctx, m, true)
+}
+
+func (b remote) send(ctx context.Context, m *message.Message, isBatch bool) (grpcapi.Sent, error) {
 	h := remoting.SendMessageRequest{
 		ProducerGroup: m.Topic, Topic: m.Topic, DefaultTopic: m.Topic, QueueID: m.QueueID, SysFlag: int32(m.SysFlag), Flag: m.Flag,
-		BornTimestamp: m.BornTimestamp, Properties: string(m.Properties), ReconsumeTimes: m.ReconsumeTimes, MaxReconsumeTimes: -1,
+		BornTimestamp: m.BornTimestamp, Properties: string(m.Properties), ReconsumeTimes: m.ReconsumeTimes, MaxReconsumeTimes: -1, Batch: isBatch,
 	}
 	req := remoting.NewRequest(remoting.ReqSendMessage, &h)
 	req.Body = m.Body
@@ -148,7 +156,8 @@ func (b remote) Send(ctx context.Context, m *message.Message) (grpcapi.Sent, err
 		return grpcapi.Sent{}, cmp.Or(err, bad)
 	}
 	sent := grpcapi.Sent{QueueOffset: message.QueueOffset(stored.QueueOffset), RecallHandle: stored.RecallHandle, Unsafe: storedUnsafely[resp.Code]}
-	_, sent.At, err = message.ParseOffsetID(stored.MsgID)
+	first, _, _ := strings.Cut(stored.MsgID, ",") // a batch has an id for each message
+	_, sent.At, err = message.ParseOffsetID(first)
 	return sent, err
 }
 

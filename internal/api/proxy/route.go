@@ -83,7 +83,7 @@ func (c *Cluster) fetchRoute(ctx context.Context, topic string) (grpcapi.Route, 
 		return grpcapi.Route{}, err
 	}
 	last := c.routes.last(topic)
-	route := grpcapi.Route{Type: last.Type, Compacted: last.Compacted, FIFO: last.FIFO, TypeUnknown: last.TypeUnknown || last.Brokers == nil, Brokers: data.QueueDatas}
+	route := grpcapi.Route{Type: last.Type, Compacted: last.Compacted, FIFO: last.FIFO, Ordered: last.Ordered, TypeUnknown: last.TypeUnknown || last.Brokers == nil, Brokers: data.QueueDatas}
 	for _, q := range last.Brokers {
 		listed := slices.ContainsFunc(data.QueueDatas, func(other remoting.QueueData) bool { return other.BrokerName == q.BrokerName })
 		if listed {
@@ -119,7 +119,7 @@ func (c *Cluster) describe(ctx context.Context, topic string, route *grpcapi.Rou
 			if config, err := c.topicAt(ctx, q.BrokerName, topic); err == nil {
 				route.Type, typed = metadata.MessageType(&config), true
 				route.FIFO, route.TypeUnknown = route.Type == metadata.TypeFIFO, false
-				route.Compacted = lifetime.IsCompacted(&config)
+				route.Compacted, route.Ordered = lifetime.IsCompacted(&config), config.Order
 			}
 		}
 	}

@@ -66,6 +66,9 @@ func Start(o ServerOptions) (*Server, error) {
 // ServeConn serves a connection that another listener has accepted, until it is closed.
 func (s *Server) ServeConn(nc net.Conn) { s.grpc.ServeConn(nc) }
 
+// Gateway returns the server through which the HTTP edge reaches the brokers.
+func (s *Server) Gateway() *grpcapi.Server { return s.grpc }
+
 // ForGRPC returns c, or a view of it in which every topic takes messages of any type.
 func (c *Cluster) ForGRPC(anyMessageType bool) grpcapi.Cluster {
 	if anyMessageType {

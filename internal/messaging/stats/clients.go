@@ -11,6 +11,7 @@ import (
 const (
 	protocolRemoting = "remoting"
 	protocolGRPC     = "grpc"
+	protocolHTTP     = "http"
 )
 
 // connections counts the members of groups.

@@ -54,8 +54,11 @@ func (m *Calls) rpc(c collector) {
 	latencies := maps.Clone(m.latencies)
 	m.mu.RUnlock()
 	for k, h := range latencies {
-		method := snakeCase(path.Base(k.method))
-		h.send(c, protocolGRPC, method, strings.ToLower(k.status), yes(method == "receive_message"), "success")
+		protocol, method := protocolGRPC, snakeCase(path.Base(k.method))
+		if path.Dir(k.method) == protocolHTTP {
+			protocol = protocolHTTP
+		}
+		h.send(c, protocol, method, strings.ToLower(k.status), yes(method == "receive_message"), "success")
 	}
 }
 

@@ -19,7 +19,7 @@ func CollectMalformed(out chan<- prometheus.Metric, server string, r *malformed.
 	maps.Copy(counts, r.Counts())
 	for k, n := range counts {
 		request := strings.ToLower(k.Request)
-		if k.Protocol == malformed.GRPC {
+		if k.Protocol != malformed.Remoting {
 			request = snakeCase(k.Request)
 		}
 		out <- prometheus.MustNewConstMetric(descMalformed, prometheus.CounterValue, float64(n), server, k.Protocol, request)
