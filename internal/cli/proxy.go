@@ -32,6 +32,7 @@ rmq-proxy.json of RocketMQ. With --relay-listen it serves remoting clients too.`
 	fl.StringVar(&f.grpcListen, "listen", "127.0.0.1:8081", "the `address` to listen on")
 	fl.StringVar(&f.data, "data", defaultData, "the `directory` for its certificate and users, made if need be")
 	f.relayFlags()
+	f.httpMessagesFlag()
 	f.client.addTLS(f.cmd, "connect to name servers and brokers by TLS")
 	return a.serverCommand(f, false, false)
 }

@@ -50,7 +50,7 @@ type serverFlags struct {
 	proxy                                           string
 	proxyFrom                                       []string
 	http                                            string
-	httpReadOnly, pprof                             bool
+	httpReadOnly, httpMessages, pprof               bool
 	client                                          clientFlags // of connections to other servers
 }
 
@@ -61,6 +61,7 @@ func (f *serverFlags) brokerFlags() {
 	fl.StringVar(&f.grpcListen, "grpc-listen", "", "the `address` for gRPC clients, or off (default: port 8081 on the host of --listen, if it is free)")
 	fl.StringVar(&f.advertise, "advertise", "", "the `host` or host:port that clients are told to connect to (default: that of --listen)")
 	f.relayFlags()
+	f.httpMessagesFlag()
 	f.client.addTLS(f.cmd, "connect to other servers by TLS")
 }
 
@@ -279,6 +280,9 @@ func (a *app) printReady(p *server.Process, o *serverOptions, cluster *server.Cl
 	if port, ok := p.HTTP(); ok {
 		r.HTTP = port.Addr
 		parts = append(parts, port.URL+"/metrics")
+		if o.HTTP.Messages {
+			parts = append(parts, "messages "+port.URL+"/topics/TOPIC/messages")
+		}
 		if port.HasConsole {
 			r.Console = port.URL + "/"
 			parts = append(parts, "console "+r.Console)

@@ -95,6 +95,7 @@ func (a *app) serverOptions(f *serverFlags, names, withBroker bool) (*serverOpti
 	}
 	refused = append(refused, a.controllerSettings(o, f, src))
 	refused = append(refused, f.consoleSettings(o, src), f.proxySettings(o, src), a.javaProxySettings(o, src), f.relaySettings(o, src))
+	refused = append(refused, f.httpMessagesSettings(o))
 	if err := errors.Join(refused...); err != nil {
 		return nil, usagef("%s", distinctLines(err.Error())) // the servers share some settings
 	}

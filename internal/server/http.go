@@ -16,7 +16,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// httpServer serves the console, metrics and health checks.
+// httpServer serves the console, metrics, health checks and the HTTP edge.
 type httpServer struct {
 	addr, url string
 	loopback  bool
@@ -62,6 +62,9 @@ func startHTTP(p *Process) (*httpServer, error) {
 		failed: make(chan error, 1), done: make(chan struct{}), log: o.Logger,
 	}
 	h.server = &http.Server{Handler: withClientAddress(o.Connections.TrustedProxies, h.routes(p)), ReadTimeout: httpReadTimeout, WriteTimeout: httpWriteTimeout, MaxHeaderBytes: httpMaxHeader}
+	if o.HTTP.Messages {
+		h.server.IdleTimeout, l = httpIdleTimeout, limitedListener{l, o.Memory}
+	}
 	// Health probes have no certificate and often no TLS, so the port accepts their
 	// connections, and secured refuses every other request on them.
 	l = certs.Listener(l, certs.WithOptionalClients(o.Connections.TLS), false, o.Logger)
@@ -92,6 +95,7 @@ func (h *httpServer) routes(p *Process) http.Handler {
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/", h.secured(o.Connections, pages))
+	h.routeMessages(p, mux)
 	probe := func(check func() error) http.HandlerFunc {
 		if o.Access != nil || o.Connections.Mutual() {
 			check = withoutReason(check)
@@ -115,17 +119,25 @@ func (h *httpServer) routes(p *Process) http.Handler {
 // that c requires. The handshake has verified a certificate that is there.
 func (h *httpServer) secured(c Connections, next http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		switch {
-		case c.TLSRequired && r.TLS == nil:
-			h.noteRefusal(r, certs.ErrPlain.Error())
-			http.Error(w, "This port requires TLS: use https:// with this address.", http.StatusForbidden)
-		case c.Mutual() && (r.TLS == nil || len(r.TLS.PeerCertificates) == 0):
-			h.noteRefusal(r, "no client certificate, which is required")
-			http.Error(w, "This port requires a client certificate.", http.StatusForbidden)
-		default:
-			next.ServeHTTP(w, r)
+		if lack := h.lackOfTLS(c, r); lack != "" {
+			http.Error(w, lack, http.StatusForbidden)
+			return
 		}
+		next.ServeHTTP(w, r)
 	}
+}
+
+// lackOfTLS logs and returns what the connection of a request lacks, or "".
+func (h *httpServer) lackOfTLS(c Connections, r *http.Request) string {
+	switch {
+	case c.TLSRequired && r.TLS == nil:
+		h.noteRefusal(r, certs.ErrPlain.Error())
+		return "This port requires TLS: use https:// with this address."
+	case c.Mutual() && (r.TLS == nil || len(r.TLS.PeerCertificates) == 0):
+		h.noteRefusal(r, "no client certificate, which is required")
+		return "This port requires a client certificate."
+	}
+	return ""
 }
 
 // noteRefusal logs why a visitor of the port is not let in.

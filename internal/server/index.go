@@ -49,6 +49,7 @@ export GANTRY_CONSOLE_PASSWORD='choose one'</pre>
 <li><a href="readyz">/readyz</a>: 200 while clients are served
 {{if .Profiles}}<li><a href="debug/pprof/">/debug/pprof/</a>: profiles{{end}}
 </ul>
+{{if .Messages}}<p>Programs send and receive messages at this port; <a href="openapi.yaml">openapi.yaml</a> describes how.{{end}}
 <p>RocketMQ clients connect to the name server, not to this port.
 `))
 
@@ -60,7 +61,7 @@ func (h *httpServer) index(o *Options) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
 		indexPage.Execute(w, map[string]any{ // A failure means that the client has left.
-			"Version": o.Version, "Profiles": len(o.HTTP.Profiles) > 0, "Wanted": o.HTTP.Console, "Starts": o.HTTP.Console && h.admitsConsole(o),
+			"Version": o.Version, "Messages": o.HTTP.Messages, "Profiles": len(o.HTTP.Profiles) > 0, "Wanted": o.HTTP.Console, "Starts": o.HTTP.Console && h.admitsConsole(o),
 		})
 	}
 }

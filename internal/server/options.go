@@ -62,6 +62,7 @@ type ProxyOptions struct {
 type HTTPOptions struct {
 	Listen         string // "": no HTTP port
 	Console        bool
+	Messages       bool   // clients send and receive at this port; it needs a proxy, or a broker with gRPC
 	ReadOnly       bool   // the console changes nothing
 	User, Password string // a login besides the users of access control
 	// Profiles are served below /debug/pprof/, by name. The caller supplies them, because

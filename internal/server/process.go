@@ -112,6 +112,9 @@ func (p *Process) Start(ctx context.Context) (err error) {
 		}
 		p.servers.Store(&s)
 	}
+	if err := p.checkMessages(); err != nil {
+		return err
+	}
 	p.doctor.Store(p.newDoctor(doctor.Options{}))
 	if err := p.startConsole(); err != nil {
 		return err

@@ -183,7 +183,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
-	if !c.opts.Users.Any() && !isLocalHost(r.Host, c.opts.Host) {
+	if !c.opts.Users.AdmitsHost(r.Host, c.opts.Host) {
 		turnAway(w, r, http.StatusForbidden, phrase.Of("The console has no user, so it answers only as localhost or 127.0.0.1. Set consoleUser and consolePassword to use another name."))
 		return
 	}

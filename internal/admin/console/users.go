@@ -84,7 +84,7 @@ func (u Users) identify(w http.ResponseWriter, r *http.Request) (user, bool) {
 		return user{}, true
 	}
 	name, password, given := r.BasicAuth()
-	if u.Name != "" && sameSecret(name+":"+password, u.Name+":"+u.Password) {
+	if u.IsOwn(name, password) {
 		return user{name: name}, true
 	}
 	if from, err := netip.ParseAddrPort(r.RemoteAddr); err == nil && given && u.Login != nil {

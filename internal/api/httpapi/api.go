@@ -1,0 +1,177 @@
+// Package httpapi is the edge at which programs send and receive messages over HTTP. openapi.yaml describes it.
+//
+// It reads requests and writes responses. All decisions are those of a grpcapi.Exchange, so routes, rights,
+// receipts, waiting and the retries during a fail-over are the same as for gRPC clients.
+package httpapi
+
+import (
+	_ "embed"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"sync/atomic"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
+	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/base"
+)
+
+// Pattern matches all paths of the API, and none of the console.
+const Pattern = "/topics/{topic}/{rest...}"
+
+// Options are what an API is made of.
+type Options struct {
+	// Gateway returns nil while the process starts.
+	Gateway func() *grpcapi.Server
+	// Identify returns the sender of a request, or why the port does not let it in.
+	Identify func(r *http.Request, from netip.Addr) (access.Caller, error)
+	// AdmitsHost reports whether the port responds under the name in a Host header.
+	AdmitsHost func(string) bool
+	Memory     *base.Budget // nil: requests are not bounded
+}
+
+// An API is the handler of Pattern.
+type API struct {
+	opts Options
+	mux  *http.ServeMux
+	// Sends and receives are counted apart, so that waiting consumers do not keep their producers out.
+	open map[string]*atomic.Int64 // by route.method
+}
+
+// A route is an operation of the API. All are POSTs.
+type route struct {
+	path   string
+	method string // see grpcapi.Origin
+	params []string
+	serve  func(*request) error
+}
+
+const groupPath = "/topics/{topic}/groups/{group}"
+
+var labelParams = []string{"tag", "key", "property", "messageGroup", "delay", "deliverAt"}
+
+var routes = []route{
+	{"/topics/{topic}/messages", "SendMessage", labelParams, (*request).sendOne},
+	{"/topics/{topic}/batch", "SendMessage", append([]string{"envelope"}, labelParams...), (*request).sendMany},
+	{groupPath + "/receive", "ReceiveMessage", []string{"max", "wait", "invisible", "tag", "sql"}, (*request).receive},
+	{groupPath + "/ack", "AckMessage", []string{"receipt"}, (*request).ack},
+	{groupPath + "/extend", "ChangeInvisibleDuration", []string{"receipt", "invisible"}, (*request).extend},
+	{groupPath + "/nack", "ChangeInvisibleDuration", []string{"receipt", "delay"}, (*request).nack},
+}
+
+const usage = "POST to /topics/TOPIC/messages or /topics/TOPIC/batch to send, and to /topics/TOPIC/groups/GROUP/receive, ack, extend or nack to consume"
+
+// New returns the handler.
+func New(opts Options) *API {
+	a := &API{opts: opts, mux: http.NewServeMux(), open: make(map[string]*atomic.Int64)}
+	for _, rt := range routes {
+		a.open[rt.method] = new(atomic.Int64)
+		a.mux.HandleFunc("POST "+rt.path, func(w http.ResponseWriter, r *http.Request) { a.serve(&rt, w, r) })
+		a.mux.HandleFunc(rt.path, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Allow", http.MethodPost)
+			turnAway(w, http.StatusMethodNotAllowed, pb.Code_BAD_REQUEST, "the method is not allowed; "+usage)
+		})
+	}
+	a.mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+		turnAway(w, http.StatusNotFound, pb.Code_NOT_FOUND, "there is no such path; "+usage)
+	})
+	return a
+}
+
+// ServeHTTP implements http.Handler.
+//
+// It refuses all web pages. One that has pointed its own name at this server looks like a page of the same
+// origin, but browsers send Origin with every POST, and other programs do not.
+func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch site := r.Header.Get("Sec-Fetch-Site"); {
+	case r.Header["Origin"] != nil || site != "" && site != "none":
+		turnAway(w, http.StatusForbidden, pb.Code_FORBIDDEN, "web pages may not use this API; call it from a server, without the headers Origin and Sec-Fetch-Site")
+	case !a.opts.AdmitsHost(r.Host):
+		turnAway(w, http.StatusForbidden, pb.Code_FORBIDDEN, "this port has no users, so it responds only as localhost or 127.0.0.1; for another name, switch on access control, or set consoleUser and consolePassword")
+	default:
+		a.mux.ServeHTTP(w, r)
+	}
+}
+
+// ServeOff is the handler of Pattern on a port that takes no messages.
+func ServeOff(w http.ResponseWriter, _ *http.Request) {
+	turnAway(w, http.StatusNotFound, pb.Code_NOT_FOUND, "this port takes no messages; start gantry serve, broker or proxy with --http-messages")
+}
+
+//go:embed openapi.yaml
+var openAPI []byte
+
+// ServeOpenAPI responds with the description of the API.
+func ServeOpenAPI(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Type", "application/yaml")
+	_, _ = w.Write(openAPI) // a failure means that the client has left
+}
+
+// A request is an HTTP request until its response. The function of its route either responds, or returns an error.
+type request struct {
+	in       *http.Request
+	out      response
+	query    url.Values
+	exchange *grpcapi.Exchange
+
+	memory *base.Budget
+	body   *base.Buffer // nil until it is read
+	loans  []*base.Loan
+}
+
+func (a *API) serve(rt *route, w http.ResponseWriter, in *http.Request) {
+	gateway := a.opts.Gateway()
+	if gateway == nil {
+		turnAway(w, http.StatusServiceUnavailable, pb.Code_INTERNAL_SERVER_ERROR, "the server is starting; try again")
+		return
+	}
+	from, _ := netip.ParseAddrPort(in.RemoteAddr) // the port is a TCP port
+	from = netip.AddrPortFrom(from.Addr().Unmap(), from.Port())
+	r := &request{in: in, out: response{w: w, memory: a.opts.Memory}, memory: a.opts.Memory}
+	r.exchange = gateway.Begin(in.Context(), grpcapi.Origin{
+		Method: rt.method, Topic: in.PathValue("topic"), Group: in.PathValue("group"), From: from, Agent: in.UserAgent(),
+	})
+	defer r.out.close()
+	err := a.run(rt, r, from.Addr())
+	r.exchange.End(err)
+	if !r.out.hasBegun() {
+		r.out.begin(err)
+		r.out.end()
+	}
+}
+
+// requestCost is about what an open request takes without a loan: its connection, goroutines and buffers.
+const requestCost = 64 << 10
+
+// run reads nothing of the body before it has checked the sender's rights.
+func (a *API) run(rt *route, r *request, from netip.Addr) error {
+	caller, err := a.opts.Identify(r.in, from)
+	if err != nil {
+		return err
+	}
+	if err := r.exchange.Admit(caller); err != nil {
+		return err
+	}
+	if r.query, err = parseQuery(r.in.URL.RawQuery, rt.params); err != nil {
+		return err
+	}
+	open, most := a.open[rt.method], r.memory.Size()/requestCost
+	defer open.Add(-1)
+	if open.Add(1) > most && most > 0 {
+		return grpcapi.Refuse(pb.Code_TOO_MANY_REQUESTS, "the server's memory allows %d such requests at a time", most)
+	}
+	defer r.release()
+	return rt.serve(r)
+}
+
+func (r *request) release() {
+	if r.body != nil && !r.exchange.MayHoldBodies() {
+		r.body.Release()
+	}
+	r.body = nil
+	for _, loan := range r.loans {
+		loan.Return()
+	}
+}

@@ -1,0 +1,145 @@
+package httpapi
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+	"github.com/klauspost/compress/gzip"
+
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/base"
+)
+
+// bodyTime is how long a client may take to send a body.
+const bodyTime = time.Minute
+
+// readBody returns the body, decompressed, or tooMuch if it has more than limit bytes. The result is valid until release.
+func (r *request) readBody(limit int, tooMuch func() error) ([]byte, error) {
+	encoding := strings.ToLower(strings.Join(r.in.Header.Values("Content-Encoding"), ","))
+	isGzip, size := encoding == "gzip" || encoding == "x-gzip", r.in.ContentLength
+	switch {
+	case !isGzip && encoding != "" && encoding != "identity":
+		return nil, errEncoding
+	case size == 0:
+		return nil, nil
+	case size > int64(limit) && !isGzip:
+		return nil, tooMuch()
+	}
+	setDeadline := http.NewResponseController(r.out.w).SetReadDeadline
+	_ = setDeadline(time.Now().Add(bodyTime)) // reading reports a broken connection
+	watch := watchStalls(r.memory, setDeadline)
+	defer watch.stop()
+	// Gzip can also be endless without yielding a byte.
+	var src io.Reader = watchedReader{http.MaxBytesReader(r.out.w, r.in.Body, int64(limit)+base.LargeRequest), watch}
+	var err error
+	if isGzip {
+		size = -1
+		src, err = gzip.NewReader(src)
+	}
+	if err == nil {
+		err = r.fill(src, int(size), limit)
+	}
+	_, isEndless := errors.AsType[*http.MaxBytesError](err)
+	switch {
+	case isEndless, err == nil && len(r.body.B) > limit:
+		return nil, tooMuch()
+	case err == nil:
+		return r.body.B, nil
+	case errors.Is(err, base.ErrNoMemory):
+		return nil, err
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return nil, grpcapi.Refuse(pb.Code_REQUEST_TIMEOUT, "the body has arrived too slowly; try again, or send less at a time")
+	}
+	return nil, bad("body", "it is cut off, or is not what Content-Encoding says: %v", err)
+}
+
+// fill reads up to one byte more than limit into r.body, under a loan. size is negative if it is unknown.
+//
+// A request must not wait for a loan while it has one. So a body of unknown size that turns out to be
+// large returns its first loan, borrows for the limit, and gives back the rest at its end.
+func (r *request) fill(src io.Reader, size, limit int) error {
+	steps := []int{size}
+	if size < 0 {
+		steps = []int{min(base.LargeRequest, limit), limit}
+	}
+	for _, most := range steps {
+		loan, err := r.memory.Borrow(r.in.Context().Done(), nil, base.Copies*int64(most), base.Patience)
+		if err != nil {
+			return err
+		}
+		if r.body == nil {
+			r.body = base.GetBufferFor(most)
+		}
+		r.body.B, err = appendFrom(r.body.B, src, steps[0]+1, most+1)
+		if err == nil && len(r.body.B) <= most {
+			loan.Keep(base.Copies * int64(len(r.body.B)))
+			r.loans = append(r.loans, loan)
+			return nil
+		}
+		loan.Return()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// appendFrom reads until src ends or dst has most bytes. When dst grows, it gets room for at least least bytes.
+func appendFrom(dst []byte, src io.Reader, least, most int) ([]byte, error) {
+	for len(dst) < most {
+		if len(dst) == cap(dst) {
+			dst = append(make([]byte, 0, min(max(2*len(dst), least), most)), dst...)
+		}
+		n, err := src.Read(dst[len(dst):min(cap(dst), most)])
+		dst = dst[:len(dst)+n]
+		if err == io.EOF {
+			break
+		} else if err != nil {
+			return dst, err
+		}
+	}
+	return dst, nil
+}
+
+// A stallWatch cuts off a client that does not move while others wait for memory.
+type stallWatch struct {
+	*base.Watch
+	mu          sync.Mutex
+	setDeadline func(time.Time) error // nil after stop, when the connection may serve the next request
+}
+
+func watchStalls(memory *base.Budget, setDeadline func(time.Time) error) *stallWatch {
+	w := &stallWatch{setDeadline: setDeadline}
+	w.Watch = memory.Watch(func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.setDeadline != nil {
+			_ = w.setDeadline(time.Now()) // it fails only on a closed connection
+		}
+	})
+	return w
+}
+
+func (w *stallWatch) stop() {
+	w.Stop()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.setDeadline = nil
+}
+
+type watchedReader struct {
+	io.Reader
+	watch *stallWatch
+}
+
+func (r watchedReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	r.watch.Moved(n)
+	return n, err
+}

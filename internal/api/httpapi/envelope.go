@@ -1,0 +1,85 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"unicode/utf8"
+
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/base/jsonscan"
+	"github.com/gantrymq/gantry/message"
+)
+
+// An envelope is a message of a batch that has labels of its own.
+type envelope struct {
+	Body         json.RawMessage `json:"body"` // a string stands for its text, and another value for its JSON
+	BodyBase64   []byte          `json:"bodyBase64"`
+	Tag          string          `json:"tag"`
+	Keys         json.RawMessage `json:"keys"`
+	Properties   json.RawMessage `json:"properties"`
+	MessageGroup string          `json:"messageGroup"`
+	Delay        string          `json:"delay"`
+	DeliverAt    string          `json:"deliverAt"`
+}
+
+// openEnvelope returns the message in an envelope. It has the shared labels that the envelope does not replace.
+func openEnvelope(data []byte, shared *grpcapi.Labels) (m grpcapi.Outgoing, err error) {
+	var e envelope
+	if err := decodeStrictly(data, &e); err != nil {
+		return m, bad("envelope", "%v; it is an object with body or bodyBase64, and tag, keys, properties, messageGroup, delay or deliverAt", err)
+	}
+	switch {
+	case (e.Body == nil) == (e.BodyBase64 == nil):
+		return m, bad("body", "give either body or bodyBase64")
+	case e.Body == nil:
+		m.Body = e.BodyBase64
+	case e.Body[0] != '"':
+		m.Body = e.Body
+	default:
+		if m.Body, err = jsonscan.Unquote(make([]byte, 0, len(e.Body)), e.Body); err != nil {
+			return m, bad("body", "%v", err)
+		}
+	}
+	m.Labels, err = e.labels(shared)
+	return m, err
+}
+
+func (e *envelope) labels(shared *grpcapi.Labels) (l *grpcapi.Labels, err error) {
+	l = &grpcapi.Labels{Tag: cmp.Or(e.Tag, shared.Tag), Group: cmp.Or(e.MessageGroup, shared.Group), Properties: maps.Clone(shared.Properties), DeliverAt: shared.DeliverAt}
+	// Lists take many times their size once they are decoded. An escape takes three times that of its character.
+	if size, most := len(e.Keys)+len(e.Properties), 3*message.MaxPropertiesSize; size > most {
+		return nil, bad("properties", "with the keys they have %d bytes; put so much into the body", size)
+	}
+	if e.Keys == nil {
+		l.Keys = shared.Keys
+	} else if json.Unmarshal(e.Keys, &l.Keys) != nil {
+		return nil, bad("keys", "write an array of strings")
+	}
+	if e.Properties != nil && json.Unmarshal(e.Properties, &l.Properties) != nil {
+		return nil, bad("properties", "write an object whose values are strings")
+	}
+	if e.Delay != "" || e.DeliverAt != "" {
+		l.DeliverAt, err = deliveryTime(e.Delay, e.DeliverAt)
+	}
+	return l, err
+}
+
+// decodeStrictly refuses what encoding/json would drop or alter: unknown fields, further values, and bytes that are not UTF-8.
+func decodeStrictly(data []byte, into any) error {
+	if !utf8.Valid(data) {
+		return errors.New("it is not UTF-8")
+	}
+	d := json.NewDecoder(bytes.NewReader(data))
+	d.DisallowUnknownFields()
+	err := d.Decode(into)
+	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return fmt.Errorf("%s cannot be a JSON %s", cmp.Or(e.Field, "it"), e.Value)
+	} else if err != nil {
+		return err
+	}
+	return jsonscan.AtEnd(data, int(d.InputOffset()))
+}

@@ -1,0 +1,58 @@
+package httpapi
+
+import (
+	"path"
+	"reflect"
+	"slices"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/gantrymq/gantry/internal/base"
+)
+
+// The tests in package server check each response against the same file.
+func TestOpenAPIDescribesTheRequests(t *testing.T) {
+	type parameter struct {
+		Ref      string `yaml:"$ref"`
+		Name, In string
+		Schema   struct{ Type, Default string }
+	}
+	var spec struct {
+		Paths      map[string]map[string]struct{ Parameters []parameter }
+		Components struct {
+			Parameters map[string]parameter
+			Schemas    map[string]struct{ Properties map[string]any }
+		}
+	}
+	if err := yaml.Unmarshal(openAPI, &spec); err != nil || len(spec.Paths) != len(routes) {
+		t.Fatalf("%d paths for %d routes: %v", len(spec.Paths), len(routes), err)
+	}
+	same := func(what string, described, served []string) {
+		if !slices.Equal(slices.Sorted(slices.Values(described)), slices.Sorted(slices.Values(served))) {
+			t.Errorf("%s: the file has %v, and the server %v", what, described, served)
+		}
+	}
+	defaults := map[string]string{"wait": defaultWait.String(), "invisible": defaultInvisible.String(), "max": "1", "envelope": "false"}
+	for _, rt := range routes {
+		same(rt.path, base.SortedKeys(spec.Paths[rt.path]), []string{"post"})
+		var names []string
+		for _, p := range spec.Paths[rt.path]["post"].Parameters {
+			if p.Ref != "" {
+				p = spec.Components.Parameters[path.Base(p.Ref)]
+			}
+			if p.In == "query" {
+				names = append(names, p.Name)
+			}
+			if p.Name == "" || (p.Schema.Type == "array") != slices.Contains(repeatable, p.Name) || p.Schema.Default != defaults[p.Name] {
+				t.Errorf("%s: %+v", rt.path, p)
+			}
+		}
+		same(rt.path, names, rt.params)
+	}
+	var fields []string
+	for f := range reflect.TypeFor[envelope]().Fields() {
+		fields = append(fields, f.Tag.Get("json"))
+	}
+	same("Envelope", base.SortedKeys(spec.Components.Schemas["Envelope"].Properties), fields)
+}

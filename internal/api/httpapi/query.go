@@ -1,0 +1,83 @@
+package httpapi
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
+)
+
+// repeatable are the parameters that a request may have several times.
+var repeatable = []string{"key", "property", "receipt"}
+
+// parseQuery refuses a parameter that is not known, because a misspelt delay or filter would silently have no effect.
+func parseQuery(raw string, known []string) (url.Values, error) {
+	query, err := url.ParseQuery(raw)
+	if err != nil {
+		return nil, bad("query", "%v; write special characters as %%XX", err)
+	}
+	for _, name := range base.SortedKeys(query) {
+		switch values := query[name]; {
+		case !slices.Contains(known, name):
+			return nil, bad("query", "there is no parameter %.100q here, only %s", name, strings.Join(known, ", "))
+		case len(values) > 1 && !slices.Contains(repeatable, name):
+			return nil, bad(name, "give it only once")
+		case slices.ContainsFunc(values, func(v string) bool { return !utf8.ValidString(v) }):
+			return nil, bad(name, "it is not UTF-8")
+		}
+	}
+	return query, nil
+}
+
+func parseDuration(name, text string) (time.Duration, error) {
+	d, err := msgtext.ParseDuration(text)
+	if err != nil {
+		return 0, bad(name, "%.100q is no duration; write 500ms, 30s, 5m, 2h or 1d", text)
+	}
+	return d, nil
+}
+
+// duration returns the value of a parameter, or otherwise if it is absent.
+func (r *request) duration(name string, otherwise time.Duration) (time.Duration, error) {
+	if !r.query.Has(name) {
+		return otherwise, nil
+	}
+	return parseDuration(name, r.query.Get(name))
+}
+
+// deliveryTime returns the time that a delay or a date asks for, or zero if both are empty.
+func deliveryTime(delay, date string) (time.Time, error) {
+	switch {
+	case delay != "" && date != "":
+		return time.Time{}, bad("delay", "give either delay or deliverAt")
+	case delay != "":
+		d, err := parseDuration("delay", delay)
+		return time.Now().Add(d), err
+	case date == "":
+		return time.Time{}, nil
+	}
+	at, err := time.Parse(time.RFC3339, date)
+	if err != nil {
+		return at, bad("deliverAt", "%.100q is no time such as 2030-01-31T08:00:00Z; in a URL, write + as %%2B", date)
+	}
+	return at, nil
+}
+
+// labelsOf returns what the parameters of a send say about its messages.
+func labelsOf(query url.Values) (l *grpcapi.Labels, err error) {
+	l = &grpcapi.Labels{Tag: query.Get("tag"), Keys: query["key"], Group: query.Get("messageGroup"), Properties: make(map[string]string)}
+	for _, property := range query["property"] {
+		name, value, ok := strings.Cut(property, "=")
+		if _, isTwice := l.Properties[name]; !ok || isTwice {
+			return nil, bad("property", "%.100q: write property=NAME=VALUE, once for each name", property)
+		}
+		l.Properties[name] = value
+	}
+	l.DeliverAt, err = deliveryTime(query.Get("delay"), query.Get("deliverAt"))
+	return l, err
+}

@@ -1,0 +1,112 @@
+package httpapi
+
+import (
+	"cmp"
+	"net/http"
+	"strconv"
+	"time"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/message"
+)
+
+const defaultWait, defaultInvisible = 5 * time.Second, 30 * time.Second
+
+func (r *request) receive() error {
+	wanted, err := r.wanted()
+	if err != nil {
+		return err
+	}
+	// The server notices that a client has left only once the body is read. Some libraries cannot post without one.
+	hasBody := func() error { return bad("body", "a receive has none; put its parameters into the URL") }
+	if body, err := r.readBody(len("{}"), hasBody); err != nil {
+		return err
+	} else if len(body) > 0 && string(body) != "{}" {
+		return hasBody()
+	}
+	r.release()
+	err = r.exchange.Receive(wanted, r.deliver)
+	if err == nil && !r.out.hasBegun() {
+		r.out.begin(nil)
+		r.out.literal("messages", "[]")
+		r.out.end()
+	}
+	return err
+}
+
+func (r *request) wanted() (w grpcapi.Wanted, err error) {
+	most, err := strconv.Atoi(cmp.Or(r.query.Get("max"), "1"))
+	if err != nil || most < 1 || most > grpcapi.MaxReceived {
+		return w, bad("max", "write a number from 1 to %d", grpcapi.MaxReceived)
+	}
+	w.Max = int32(most)
+	if w.Wait, err = r.duration("wait", defaultWait); err != nil {
+		return w, err
+	}
+	switch tag, sql := r.query.Get("tag"), r.query.Get("sql"); {
+	case w.Wait > grpcapi.MaxPollingTime:
+		return w, bad("wait", "the longest is %v; receive again after that", grpcapi.MaxPollingTime)
+	case tag != "" && sql != "":
+		return w, bad("sql", "give either tag or sql; in SQL the tag is TAGS")
+	case sql != "":
+		w.Filter = &pb.FilterExpression{Type: pb.FilterType_SQL, Expression: sql}
+	case tag != "":
+		w.Filter = &pb.FilterExpression{Type: pb.FilterType_TAG, Expression: tag}
+	}
+	w.Invisible, err = r.duration("invisible", defaultInvisible)
+	return w, err
+}
+
+// deliver adds a message to the response. It fails if the client cannot get it.
+func (r *request) deliver(m *pb.Message, isLast bool) error {
+	if err := r.in.Context().Err(); err != nil {
+		return err
+	}
+	out := &r.out
+	if !out.hasBegun() {
+		out.begin(nil)
+		out.open("messages", '[')
+	}
+	out.message(m)
+	if !isLast {
+		return out.err
+	}
+	out.shut(']')
+	out.end()
+	return cmp.Or(out.err, http.NewResponseController(out.w).Flush())
+}
+
+func (r *response) message(m *pb.Message) {
+	sys := m.SystemProperties
+	r.open("", '{')
+	r.text("id", sys.MessageId)
+	r.body(m.Body)
+	if sys.BodyEncoding == pb.Encoding_GZIP {
+		r.literal("compressed", "true")
+	}
+	r.optional("tag", sys.GetTag())
+	if len(sys.Keys) > 0 {
+		r.open("keys", '[')
+		for _, key := range sys.Keys {
+			r.text("", key)
+		}
+		r.shut(']')
+	}
+	delete(m.UserProperties, message.PropShardingKey) // it is the message group
+	if len(m.UserProperties) > 0 {
+		r.open("properties", '{')
+		for _, name := range base.SortedKeys(m.UserProperties) {
+			r.pair(name, m.UserProperties[name])
+		}
+		r.shut('}')
+	}
+	r.optional("messageGroup", sys.GetMessageGroup())
+	r.optional("originalTopic", sys.DeadLetterQueue.GetTopic())
+	r.text("sentAt", sys.BornTimestamp.AsTime().Format("2006-01-02T15:04:05.000Z"))
+	r.number("attempt", int64(sys.GetDeliveryAttempt()))
+	r.text("receipt", formatReceipt(grpcapi.Settlement{Handle: sys.GetReceiptHandle(), Attempt: sys.GetDeliveryAttempt()}))
+	r.shut('}')
+}

@@ -1,0 +1,172 @@
+package httpapi
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+
+	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
+
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+)
+
+const (
+	// A batch has at most maxBatchSize bytes, and a batchShare of the budget.
+	maxBatchSize, batchShare = 16 << 20, 4
+	maxMessages              = ops.MaxBatch
+	maxEnvelopes             = grpcapi.MaxEntries
+
+	// These are about what a message, an envelope, and a key or a property take in memory beyond their text.
+	messageCost, envelopeCost, labelCost = 128, 1024, 64
+)
+
+func (r *request) sendOne() error {
+	labels, err := labelsOf(r.query)
+	if err != nil {
+		return err
+	}
+	limit := r.exchange.MaxBodySize()
+	body, err := r.readBody(limit, func() error {
+		return grpcapi.Refuse(pb.Code_MESSAGE_BODY_TOO_LARGE, "the body has more than %d bytes; send less, or raise maxMessageSize", limit)
+	})
+	if err != nil {
+		return err
+	}
+	return r.send([]grpcapi.Outgoing{{Body: body, Labels: labels}})
+}
+
+func (r *request) sendMany() (err error) {
+	b := batch{limit: int(min(cmp.Or(r.memory.Size()/batchShare, maxBatchSize), maxBatchSize))}
+	if b.shared, err = labelsOf(r.query); err != nil {
+		return err
+	}
+	if b.inEnvelopes, err = strconv.ParseBool(r.query.Get("envelope")); err != nil && r.query.Has("envelope") {
+		return bad("envelope", "write envelope=true or envelope=false")
+	}
+	data, err := r.readBody(b.limit, func() error { return tooLarge("the batch has more than %d bytes", b.limit) })
+	if err != nil {
+		return err
+	}
+	if len(data) == 0 {
+		return bad("body", "it is empty; send JSON lines or a JSON array")
+	}
+	b.data = base.CleanText(data)
+	b.format = formatOf(r.in.Header.Get("Content-Type"), b.data)
+	items := min(b.format.mostItems(b.data), b.mostMessages())
+	loan, err := r.memory.BorrowMore(r.in.Context().Done(), b.cost(items))
+	if err != nil {
+		return err
+	}
+	r.loans = append(r.loans, loan)
+	messages, err := b.parse(items)
+	if err != nil {
+		return err
+	}
+	return r.send(messages)
+}
+
+// A batch is the body of a request with many messages.
+type batch struct {
+	data        []byte
+	format      format
+	inEnvelopes bool
+	shared      *grpcapi.Labels
+	// limit bounds the data, and also the labels of all messages. Otherwise a small request with
+	// long parameters could fill the commit log.
+	limit int
+}
+
+func (b *batch) mostMessages() int {
+	if b.inEnvelopes {
+		return maxEnvelopes
+	}
+	return maxMessages
+}
+
+// cost returns the memory that it takes to parse and send up to so many messages.
+func (b *batch) cost(items int) int64 {
+	shared := int64(items) * int64(sizeOf(b.shared))
+	n := int64(items*messageCost) + min(int64(len(b.data)+items*messageCost)+shared, grpcapi.MaxPart)
+	if b.inEnvelopes {
+		own := int64(jsonArray.mostItems(b.data)) * labelCost // a comma follows each
+		n += int64(items*envelopeCost+len(b.data)) + min(shared+own, int64(b.limit))
+	}
+	return n
+}
+
+// sizeOf returns about what labels take in memory.
+func sizeOf(l *grpcapi.Labels) int {
+	n := len(l.Tag) + len(l.Group)
+	for _, key := range l.Keys {
+		n += labelCost + len(key)
+	}
+	for name, value := range l.Properties {
+		n += labelCost + len(name) + len(value)
+	}
+	return n
+}
+
+// parse returns the messages, of which there are no more than items unless there are too many.
+func (b *batch) parse(items int) ([]grpcapi.Outgoing, error) {
+	if b.format == jsonArray { // most of its commas are within its elements
+		items = min(items, 128)
+	}
+	messages := make([]grpcapi.Outgoing, 0, items)
+	each, labels := sizeOf(b.shared), 0
+	err := b.format.split(b.data, func(item []byte) (err error) {
+		if len(messages) == b.mostMessages() {
+			return tooLarge("the batch has more than %d messages", len(messages))
+		}
+		m := grpcapi.Outgoing{Body: item, Labels: b.shared}
+		if b.inEnvelopes {
+			if m, err = openEnvelope(item, b.shared); err != nil {
+				return fmt.Errorf("message %d: %w", len(messages)+1, err)
+			}
+			each = sizeOf(m.Labels)
+		}
+		messages, labels = append(messages, m), labels+each
+		if labels > b.limit {
+			return tooLarge("the tags, keys and properties of all messages take more than %d bytes", b.limit)
+		}
+		return nil
+	})
+	return messages, err
+}
+
+// send stores messages, and responds with the place of each. After a failure, those that are not confirmed are null.
+func (r *request) send(messages []grpcapi.Outgoing) error {
+	err := r.exchange.Send(messages)
+	var stored int64
+	for i := range messages {
+		if messages[i].Confirmed {
+			stored++
+		}
+	}
+	if err != nil && stored == 0 {
+		return err
+	}
+	out := &r.out
+	out.begin(err)
+	out.number("stored", stored)
+	out.open("messages", '[')
+	for i := range messages {
+		m := &messages[i]
+		if !m.Confirmed {
+			out.literal("", "null")
+			continue
+		}
+		out.open("", '{')
+		out.text("id", m.ID)
+		out.text("broker", m.Broker)
+		out.number("queue", int64(m.QueueID))
+		if m.Labels.DeliverAt.IsZero() {
+			out.number("offset", int64(m.Offset))
+		}
+		out.shut('}')
+	}
+	out.shut(']')
+	out.end()
+	return err
+}
