@@ -79,6 +79,11 @@ func newCluster(w World, p *Plan, o Options) *cluster {
 	if p.has(WithProxy) && (p.works("relayed") || p.works("rates")) {
 		c.openRelay()
 	}
+	if p.works(overHTTP) {
+		for _, h := range c.grpcServers() {
+			h.HTTP = h.ip + ":80"
+		}
+	}
 	return c
 }
 

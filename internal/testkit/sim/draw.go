@@ -93,6 +93,9 @@ func Draw(seed uint64, known []Known) *Plan {
 	if seed > regularSeeds {
 		p.drawBeside(rand.New(rand.NewPCG(seed, 1)), faultNamed("descriptors-short"), 6)
 		p.drawBeside(rand.New(rand.NewPCG(seed, 2)), faultNamed("listings-late"), 5)
+		if rand.New(rand.NewPCG(seed, 3)).IntN(20) == 0 {
+			p.Workloads = append(p.Workloads, overHTTP)
+		}
 	}
 	return p
 }
@@ -125,7 +128,7 @@ func (p *Plan) drawBeside(r *rand.Rand, f fault, oneIn int) {
 func (p *Plan) drawLong(r *rand.Rand) {
 	focus := pick(r, focuses...)
 	p.drawSetUp(r, focus, 1)
-	for _, w := range workloads {
+	for _, w := range drawnWorkloads() {
 		if (r.IntN(100) < w.percent || hasWord(focus.workloads, w.name)) && !hasWord(focus.workloads, "-"+w.name) && w.needs.isMet(p) {
 			p.Workloads = append(p.Workloads, w.name)
 		}

@@ -41,7 +41,7 @@ func (p *Plan) drawShort(r *rand.Rand) {
 		}
 		subject = new(pick(r, lots...))
 	}
-	w := pick(r, workloads...)
+	w := pick(r, drawnWorkloads()...)
 	for {
 		p.drawSetUp(r, noFocus, 2)
 		p.Workloads = []string{w.name}
@@ -49,7 +49,7 @@ func (p *Plan) drawShort(r *rand.Rand) {
 			break
 		}
 		if subject != nil { // it may need a certain workload
-			w = pick(r, workloads...)
+			w = pick(r, drawnWorkloads()...)
 		}
 	}
 	if p.isRedundant() && !p.works(forwardedSends) {

@@ -14,7 +14,10 @@ import (
 //
 // The message stays Indirect if it waits in another topic. It also does if members have it at two
 // places, as after a send that a server has repeated at a new master.
-func (g *group) acknowledgedByGRPC(m *model.Message, offset int64) {
+func (g *group) acknowledgedByGRPC(m *model.Message, offset int64) { g.acknowledgedAs(m, m.ID, offset) }
+
+// acknowledgedAs is acknowledgedByGRPC for a message whose unique key a server may have chosen.
+func (g *group) acknowledgedAs(m *model.Message, uniqKey string, offset int64) {
 	type place struct {
 		queue int
 		at    int64
@@ -22,7 +25,7 @@ func (g *group) acknowledgedByGRPC(m *model.Message, offset int64) {
 	found := map[place]bool{}
 	var only place
 	// The record of a timer or a half message has the offset of the queue in which it waits.
-	isStored := func(r *message.Ext) bool { return r.UniqKey() == m.ID && int64(r.QueueOffset) == offset }
+	isStored := func(r *message.Ext) bool { return r.UniqKey() == uniqKey && int64(r.QueueOffset) == offset }
 	records := g.recordsOf(m.ID, recentFiles, isStored)
 	for _, r := range records {
 		if r.Topic == m.Topic {

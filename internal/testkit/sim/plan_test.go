@@ -62,7 +62,8 @@ func TestSharesOfPlans(t *testing.T) {
 	}{
 		{"have the recommended set-up", 33, 40, func(p *Plan) bool { return p.Shape == ThreeBrokers && p.isRedundant() }},
 		{"are short, with one workload", 90, 96, func(p *Plan) bool {
-			return (len(p.Workloads) == 1 || len(p.Workloads) == 2 && p.works(forwardedSends)) && len(p.Steps) < stepsOfARun
+			own := slices.DeleteFunc(slices.Clone(p.Workloads), func(w string) bool { return w == overHTTP })
+			return (len(own) == 1 || len(own) == 2 && p.works(forwardedSends)) && len(p.Steps) < stepsOfARun
 		}},
 		{"have a spread", 4, 20, func(p *Plan) bool { return has(p, "spread-interrupted") }},
 		{"have a drain", 10, 35, func(p *Plan) bool { return has(p, "drained drained-under-consumers") }},

@@ -63,6 +63,12 @@ var workloads = []workload{
 	{name: "refused", percent: 40, aims: ofTables, needs: with(Users), virtual: true, topics: []topic{{name: guardedTopic}}, prepare: prepareGuest, start: startRefused},
 	{name: "changes", percent: 50, aims: ofTables, start: func(g *group, c *crews) { c.producers.start(root, g.administer) }},
 	{name: "spare-topics", percent: 70, aims: ofTables + ofArchive, prepare: prepareSpareTopics, start: func(*group, *crews) {}},
+	{name: overHTTP, virtual: true, byGRPC: true, topics: topicsOf(posted), prepare: poppingGroup(posted), start: startHTTP},
+}
+
+// drawnWorkloads returns those that have a share of the plans. Draw adds the others with random numbers of their own.
+func drawnWorkloads() []workload {
+	return slices.DeleteFunc(slices.Clone(workloads), func(w workload) bool { return w.percent == 0 })
 }
 
 // A topic is one that a workload needs.

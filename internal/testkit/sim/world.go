@@ -151,6 +151,8 @@ type Server struct {
 	// Relay is the address of a proxy's relay, and TrustedProxy the IP address whose preambles a
 	// broker believes. Only a VirtualWorld has them.
 	Relay, TrustedProxy string
+	// HTTP is the address at which it takes messages over HTTP, or "". Only a VirtualWorld has it.
+	HTTP string
 	// Logged sees the server's log, if the world can show it.
 	Logged func(slog.Record)
 }

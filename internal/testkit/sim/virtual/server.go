@@ -71,6 +71,7 @@ func (m *machine) options(s sim.Server, network vnet.Network) (o server.Options,
 			o.Proxy.UsersFrom = b.Config.ClusterName
 		}
 	}
+	o.HTTP = server.HTTPOptions{Listen: s.HTTP, Messages: s.HTTP != ""}
 	if s.Relay != "" {
 		o.Relay = &server.RelayOptions{Listen: s.Relay}
 	}
