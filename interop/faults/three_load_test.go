@@ -83,7 +83,7 @@ func (l *pageLoad) consume(group string) map[string]int {
 	got := make(map[string]int)
 	_, err := client.NewConsumer(l.t.Context(), l.connect(), client.ConsumerOptions{
 		Group: group, Subscriptions: map[string]client.Expression{"Orders": {}}, From: remoting.FromFirstOffset,
-		Handler: func(_ context.Context, m *message.Ext) client.Result {
+		Handler: func(_ context.Context, m message.Ext) client.Result {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			got[string(m.Body)]++
