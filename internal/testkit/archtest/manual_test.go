@@ -196,7 +196,7 @@ var generatedPages = []string{"docs/reference/settings.md", "docs/reference/metr
 // linksToInternals returns the links that send the reader of a task to the pages for developers.
 func linksToInternals(pages map[string]string) (faults []string) {
 	for page, text := range pages {
-		if !within(page, "docs/operating") && !within(page, "docs/clients") {
+		if !within(page, "docs/operating") && !within(page, "docs/clients") && !within(page, "docs/guides") {
 			continue
 		}
 		for _, m := range markdownLink.FindAllStringSubmatch(text, -1) {
@@ -268,7 +268,7 @@ func TestUserPagesDescribeThePresent(t *testing.T) {
 func TestBlocksNameTheirLanguage(t *testing.T) {
 	command := regexp.MustCompile(`(?m)^(\$ )?(gantry|docker|helm|kubectl|curl|go) \w`)
 	for page, text := range manualPages(t, os.DirFS(root(t))) {
-		if !slices.Contains([]string{"docs/operating", "docs/reference", "docs/clients"}, path.Dir(page)) || slices.Contains(generatedPages, page) {
+		if !slices.Contains([]string{"docs/operating", "docs/reference", "docs/clients", "docs/guides"}, path.Dir(page)) || slices.Contains(generatedPages, page) {
 			continue
 		}
 		for _, block := range indentedCode.FindAllString(fencedCode.ReplaceAllString(text, "code"), -1) {
