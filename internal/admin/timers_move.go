@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,7 +40,7 @@ type timerMove struct {
 
 // MoveTimers sends the timers of a topic at one broker to the topic's other brokers, with their ids and
 // times; see markMoved for an exception. It leaves those that are due within nearTimer. Each timer is
-// recalled only after its copy is stored, so a failure loses none, and has at most one delivered twice.
+// recalled only after its copy is stored, so a failure loses none, and has at most those of one id delivered twice.
 func (a *Admin) MoveTimers(ctx context.Context, topic, from string) (waitwire.Ended, error) {
 	m := &timerMove{a: a.everywhere(), topic: topic, handles: make(map[string]bool)}
 	if err := m.plan(ctx, from); err != nil {
@@ -49,6 +50,9 @@ func (a *Admin) MoveTimers(ctx context.Context, topic, from string) (waitwire.En
 		page, err := ownreq.ListDelayed.Call(ctx, a.Invoke, m.from.Addr, waitwire.Query{Topic: topic, Max: waitwire.MaxMax, OnlyTimers: true})
 		if err != nil {
 			return m.ended, err
+		}
+		if len(page.Gaps) > 0 { // a recall could end a timer that the list lacks
+			page.Messages = nil
 		}
 		before := m.ended.Count
 		if err := m.movePage(ctx, page.Messages); err != nil {
@@ -60,7 +64,7 @@ func (a *Admin) MoveTimers(ctx context.Context, topic, from string) (waitwire.En
 		case m.ended.Count > before:
 			advanced = time.Now()
 		case time.Since(advanced) >= recallPatience:
-			return m.ended, fmt.Errorf("broker %s has further timers of %s, but cannot list them beyond those that are recalled or nearly due; leave it running until they are due, or repeat the command later", from, topic)
+			return m.ended, fmt.Errorf("broker %s has further timers of %s, but too many to list, with those that are recalled or nearly due; leave it running until they are due, or repeat the command later", from, topic)
 		case !base.Sleep(ctx, recallInterval):
 			return m.ended, ctx.Err()
 		}
@@ -102,23 +106,39 @@ func (m *timerMove) plan(ctx context.Context, from string) error {
 	return nil
 }
 
-// movePage moves the timers of one list. Timers with one id and time share their handle, and the first
-// recall ends them all, so only the handles of earlier lists say that a timer has been moved.
+// movePage moves the timers of one list, but for those that it has only because their recall is on its way.
 func (m *timerMove) movePage(ctx context.Context, timers []waitwire.Delayed) error {
 	m.ended.Left = 0
-	for _, t := range slices.DeleteFunc(slices.Clone(timers), func(t waitwire.Delayed) bool { return m.handles[t.RecallHandle] || t.Level > 0 }) {
-		switch {
-		case time.Until(time.UnixMilli(t.Due)) < nearTimer:
-			m.ended.Left++
-			continue
-		case t.RecallHandle == "":
+	timers = slices.DeleteFunc(slices.Clone(timers), func(t waitwire.Delayed) bool { return m.handles[t.RecallHandle] || t.Level > 0 })
+	byTarget := func(a, b waitwire.Delayed) int {
+		x, y := a.RecallTarget(), b.RecallTarget()
+		return cmp.Or(cmp.Compare(x.Second, y.Second), cmp.Compare(x.MsgID, y.MsgID))
+	}
+	for _, same := range runs(timers, byTarget) {
+		if time.Until(time.UnixMilli(same[0].Due)) < nearTimer {
+			m.ended.Left += int64(len(same))
+		} else if err := m.moveTogether(ctx, same); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// moveTogether moves the timers of one waitwire.RecallTarget. The first recall ends them all, so all are copied before it.
+func (m *timerMove) moveTogether(ctx context.Context, timers []waitwire.Delayed) error {
+	for _, t := range timers {
+		if t.RecallHandle == "" {
 			return fmt.Errorf("broker %s gives no recall handle for timer %s, because it is an earlier release or the message has no id; leave it running until that is due", m.from.Name, t.OffsetMsgID)
 		}
 		if err := m.sendCopy(ctx, t); err != nil {
 			return fmt.Errorf("timer %s stays at %s: %w", t.MsgID, m.from.Name, err)
 		}
-		if err := m.a.recallAt(ctx, m.from, m.topic, t.RecallHandle); err != nil {
-			return fmt.Errorf("timer %s is copied, and is delivered twice unless you run %q: %w", t.MsgID, CommandLine("message recall", t.RecallHandle), err)
+	}
+	for _, t := range timers {
+		if !m.handles[t.RecallHandle] {
+			if err := m.a.recallAt(ctx, m.from, m.topic, t.RecallHandle); err != nil {
+				return fmt.Errorf("timer %s is copied, and is delivered twice unless you run %q: %w", t.MsgID, CommandLine("message recall", t.RecallHandle), err)
+			}
 		}
 		m.handles[t.RecallHandle] = true
 		m.ended.Count++

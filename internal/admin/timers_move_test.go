@@ -1,12 +1,18 @@
 package admin_test
 
 import (
+	"errors"
+	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/admin/admintest"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestTimerThatIsMovedBackIsDelivered(t *testing.T) {
@@ -31,5 +37,93 @@ func TestTimerThatIsMovedBackIsDelivered(t *testing.T) {
 		if n := delivered() - before; n != 1 {
 			t.Errorf("the timer was delivered %d times", n)
 		}
+	})
+}
+
+// bodiesOfT returns the bodies in the queues of T at some brokers, sorted.
+func bodiesOfT(t *testing.T, brokers ...*broker.Broker) (bodies []string) {
+	t.Helper()
+	for _, b := range brokers {
+		for _, q := range b.Store().TopicQueues("T") {
+			for offset := range q.MaxOffset {
+				at, err := b.Store().PhysicalOffsetOf("T", q.QueueID, offset)
+				m, readErr := b.Store().MessageAt(at)
+				if err = errors.Join(err, readErr); err != nil {
+					t.Fatal(err)
+				}
+				bodies = append(bodies, string(m.Body))
+			}
+		}
+	}
+	slices.Sort(bodies)
+	return bodies
+}
+
+func putTimer(c *admintest.Cluster, id, body string, due time.Time) {
+	c.Put(c.B, 0, body, message.PropUniqKey, id, message.PropTimerDeliverMS, fmt.Sprint(due.UnixMilli()))
+}
+
+// With a precision of 100 ms the two timers have different handles, and each ends both.
+func TestInterruptedMoveLosesNoTimerOfOneID(t *testing.T) {
+	t.Parallel()
+	for _, precision := range []string{"1000", "100"} {
+		for most, done := 0, false; !done && !t.Failed(); most++ {
+			synctest.Test(t, func(t *testing.T) {
+				c := growing{admintest.Start(t, "timerPrecisionMs="+precision), t}
+				second := time.Now().Add(70 * time.Second).Truncate(time.Second)
+				putTimer(c.Cluster, "same", "a", second.Add(time.Millisecond))
+				putTimer(c.Cluster, "same", "b", second.Add(time.Second))
+				time.Sleep(time.Second)
+				left := most
+				_, err := c.watched(func(req *remoting.Command) error {
+					if req.Code == remoting.ReqSendMessage || req.Code == remoting.ReqRecallMessage {
+						left--
+					}
+					if left < 0 {
+						return errors.New("interrupted")
+					}
+					return nil
+				}).MoveTimers(t.Context(), "T", "broker-b")
+				done = left >= 0
+				time.Sleep(75 * time.Second)
+				wantText(t, fmt.Sprint(slices.Compact(bodiesOfT(t, c.A, c.B))), "[a b]")
+				if done {
+					wantText(t, fmt.Sprint(bodiesOfT(t, c.A), bodiesOfT(t, c.B), err), "[a b] [] <nil>")
+				}
+			})
+		}
+	}
+}
+
+func TestTimersOfOneIDMoveTogetherWhenAListEndsBetweenThem(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, due := admintest.Start(t), time.Now().Add(90*time.Second)
+		putTimer(c, "same", "first", due)
+		for i := range waitwire.MaxMax {
+			putTimer(c, fmt.Sprint("other", i), fmt.Sprint("other", i), due)
+		}
+		putTimer(c, "same", "last", due)
+		time.Sleep(time.Second)
+		ended, err := c.MoveTimers(t.Context(), "T", "broker-b")
+		c.Must(err)
+		time.Sleep(100 * time.Second)
+		moved := bodiesOfT(t, c.A)
+		wantText(t, fmt.Sprint(ended.Count, len(moved), moved[:2], bodiesOfT(t, c.B)), "1002 1002 [first last] []")
+	})
+}
+
+func TestTimerStaysWithANearlyDueOneOfItsID(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := admintest.Start(t)
+		second := time.Now().Add(70 * time.Second).Truncate(time.Second)
+		putTimer(c, "same", "a", second.Add(100*time.Millisecond))
+		putTimer(c, "same", "b", second.Add(900*time.Millisecond))
+		time.Sleep(time.Until(second.Add(500*time.Millisecond - time.Minute)))
+		ended, err := c.MoveTimers(t.Context(), "T", "broker-b")
+		c.Must(err)
+		time.Sleep(65 * time.Second)
+		wantText(t, fmt.Sprint(ended.Left, bodiesOfT(t, c.A, c.B)), "2 [a b]")
 	})
 }

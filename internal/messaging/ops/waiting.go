@@ -66,7 +66,14 @@ func (l *listing) readQueued(topic string, queueID int32, off message.QueueOffse
 // ListDelayed lists the messages that wait for a timer or a delay level. The timers by which POP
 // keeps its own state are left out.
 func (b *Broker) ListDelayed(ctx context.Context, q waitwire.Query) (waitwire.Delays, error) {
+	if q.OnlyTimers && q.Topic != "" {
+		return list(ctx, b, q, (*listing).recallableTimers)
+	}
 	return list(ctx, b, q, (*listing).delays)
+}
+
+func (l *listing) coversTimersOf(topic string) bool {
+	return l.query.CoversDelayed(topic) && !metadata.IsReviveTopic(topic)
 }
 
 func (l *listing) delays() (waitwire.Delays, error) {
@@ -79,15 +86,11 @@ func (l *listing) delays() (waitwire.Delays, error) {
 			counts.Add(c)
 		}
 	}
-	match := func(topic string) bool { return l.query.CoversDelayed(topic) && !metadata.IsReviveTopic(topic) }
 	timers, anyWaits := st.Timers(), false
-	complete, err := st.UpcomingTimers(l.ctx, n, match, func(at message.PhysicalOffset, due int64) {
+	complete, err := st.UpcomingTimers(l.ctx, n, l.coversTimersOf, func(at message.PhysicalOffset, due int64) {
 		anyWaits = true
 		if m := l.read(at); m != nil {
 			if d, ok := l.query.Delayed(l.broker, m, due); ok {
-				if key := m.UniqKey(); l.query.OnlyTimers && l.query.Topic != "" && key != "" {
-					d.RecallHandle = l.b.recallHandle(d.Topic, key, due)
-				}
 				soonest.Add(d)
 			}
 		}
@@ -95,14 +98,11 @@ func (l *listing) delays() (waitwire.Delays, error) {
 	// The search skips recalled timers. It does not see those that the store has yet to count, or has rolled meanwhile.
 	allRecalled := err == nil && complete && !anyWaits && timers.Next >= st.Timers().End
 	for _, t := range timers.Topics {
-		if match(t.Topic) {
+		if l.coversTimersOf(t.Topic) {
 			count(waitwire.DelayCount{BrokerName: l.broker, Topic: t.Topic, Count: t.Pending, AllRecalled: allRecalled})
 		}
 	}
 	levels, _ := st.Delays()
-	if l.query.OnlyTimers {
-		levels = nil
-	}
 	found := make([]int64, len(levels))
 	for i := range levels {
 		p := &levels[i]

@@ -49,6 +49,18 @@ func (a Delayed) Compare(b Delayed) int {
 	return cmp.Or(cmp.Compare(a.Due, b.Due), cmp.Compare(a.OffsetMsgID, b.OffsetMsgID))
 }
 
+// A RecallTarget names the timers of a topic that one recall ends: those with one id that are due in one second.
+type RecallTarget struct {
+	MsgID  string
+	Second int64
+}
+
+// RecallSecond returns the Second of a time in ms. As in the timer wheel, a second includes its end.
+func RecallSecond(due int64) int64 { return (due - 1) / 1000 }
+
+// RecallTarget returns what the recall of a timer ends.
+func (a Delayed) RecallTarget() RecallTarget { return RecallTarget{a.MsgID, RecallSecond(a.Due)} }
+
 // CoversDelayed reports whether q asks for the delayed messages of a topic.
 func (q Query) CoversDelayed(topic string) bool {
 	return (q.Topic == "" || topic == q.Topic) && (q.Group == "" || topic == message.RetryPrefix+q.Group)

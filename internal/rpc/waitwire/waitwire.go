@@ -29,7 +29,8 @@ type Query struct {
 	// messages of a group are its retries. "": all.
 	Group string
 	Max   int // 0: DefaultMax
-	// OnlyTimers leaves out the delay levels, and gives each timer of Topic its recall handle.
+	// OnlyTimers needs a Topic. It leaves out the counts and the delay levels, and gives each timer its
+	// recall handle. A list without gaps then has all timers of each RecallTarget in it, also beyond Max.
 	OnlyTimers bool
 }
 
