@@ -57,7 +57,13 @@ func (a *Admin) checkMayConfigure(ctx context.Context, replicas []Broker) error 
 
 // isRouted reports whether any name server sends producers to a broker. It goes by a topic that all brokers have.
 func (a *Admin) isRouted(ctx context.Context, name string) (bool, error) {
-	routed, err := Gather(a.NameServers(), func(addr string) ([]bool, error) {
+	routed, err := a.routedAt(ctx, a.NameServers(), name)
+	return slices.Contains(routed, true), err
+}
+
+// routedAt is isRouted for each of some name servers that tells.
+func (a *Admin) routedAt(ctx context.Context, nameServers []string, name string) ([]bool, error) {
+	return Gather(nameServers, func(addr string) ([]bool, error) {
 		var route remoting.TopicRouteData
 		_, err := a.fetch(ctx, addr, nameservers.RouteRequest(metadata.SelfTestTopic), &route)
 		if IgnoreNotFound(err) != nil {
@@ -69,7 +75,6 @@ func (a *Admin) isRouted(ctx context.Context, name string) (bool, error) {
 		}
 		return []bool{route.QueueDatas[i].Perm&remoting.PermWrite != 0}, nil
 	})
-	return slices.Contains(routed, true), err
 }
 
 // setRouted gives or withdraws a broker's write permission at all name servers.

@@ -46,7 +46,9 @@ type Server struct {
 	// Release is "Gantry" or "RocketMQ" with a version, or "" for a server that has not responded.
 	Release string `json:"release,omitempty"`
 	// Draining says that a broker is being taken out, which is no fault.
-	Draining bool    `json:"draining,omitempty"`
+	Draining bool `json:"draining,omitempty"`
+	// ReadOnly says of a Java broker that is Draining that it refuses sends, as it does when its drain has finished.
+	ReadOnly bool    `json:"readOnly,omitempty"`
 	Relays   []Relay `json:"relays,omitempty"` // of a broker
 	// Load is nil unless it is a broker that has responded.
 	*Load
@@ -96,6 +98,7 @@ func (a *Admin) ClusterStatus(ctx context.Context) ([]Server, error) {
 	controllers, brokers := a.controllerStatus(ctx, brokers)
 	all := append(names, controllers...)
 	for _, group := range runs(brokers, func(a, b Server) int { return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Name, b.Name)) }) {
+		a.markJavaDrain(ctx, group, names)
 		all = append(all, judgeReplicas(group, listings)...)
 	}
 	var refusals []error
@@ -174,6 +177,28 @@ func (a *Admin) brokerStatus(ctx context.Context, b Broker) Server {
 		s.Relays = r.Runtime.Relays()
 	}
 	return s
+}
+
+// markJavaDrain marks the replicas of a Java broker that is withdrawn or closed. Java keeps no other
+// trace of a drain. An operator may have closed it with messages left, so it is not called drained.
+func (a *Admin) markJavaDrain(ctx context.Context, group, nameServers []Server) {
+	at := slices.IndexFunc(group, func(s Server) bool { return s.Role == "master" && s.Load != nil })
+	if at < 0 || IsGantry(group[at].config) {
+		return
+	}
+	master, detail := &group[at], "a finished drain, or an operator, has set "+settingPermission+"="+group[at].config[settingPermission]
+	if isOpen(master.config) {
+		responding := slices.DeleteFunc(slices.Clone(nameServers), func(s Server) bool { return s.err != nil })
+		routed, _ := a.routedAt(ctx, Map(responding, func(s Server) string { return s.Addr }), master.Name) // one that lacks the broker is Degraded
+		if !slices.Contains(routed, false) {
+			return
+		}
+		detail = `producers may return unless "gantry cluster drain" is running`
+	}
+	master.Detail = cmp.Or(master.Detail, detail)
+	for i := range group {
+		group[i].Draining, group[i].ReadOnly = true, !isOpen(group[i].config)
+	}
 }
 
 // addMissing adds a broker that somebody misses, unless it is among the brokers.

@@ -60,11 +60,19 @@ func (s *session) printServers(servers []admin.Server) {
 	out.Print()
 }
 
+// stateOfBroker shows a drain only if nothing is wrong.
+func stateOfBroker(m admin.Server) string {
+	if m.State != admin.Up {
+		return m.State
+	}
+	return cmp.Or(when(m.ReadOnly, "read-only"), when(m.Draining, "draining"), m.State)
+}
+
 // printBrokers prints the brokers of a cluster. What is wrong follows the table, which has no room for it.
 func (s *session) printBrokers(brokers []admin.Server) {
 	out, details := s.Table("BROKER", "ROLE", "ADDRESS", "STATE", "VERSION", "IN", "OUT", "DISK"), s.Table()
 	for _, m := range brokers {
-		cells := []any{m.Name, m.Role, cmp.Or(m.Addr, "-"), cmp.Or(when(m.Draining && m.State == admin.Up, "draining"), m.State), "-", "-", "-", "-"}
+		cells := []any{m.Name, m.Role, cmp.Or(m.Addr, "-"), stateOfBroker(m), "-", "-", "-", "-"}
 		if m.Load != nil {
 			cells = append(cells[:4], m.Release, fmt.Sprintf("%.0f", m.InTPS), fmt.Sprintf("%.0f", m.OutTPS), fmt.Sprintf("%.0f%%", 100*m.DiskRatio))
 		}

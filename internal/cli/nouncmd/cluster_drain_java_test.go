@@ -80,6 +80,23 @@ func TestJavaBrokerIsDrainedAndUndrained(t *testing.T) {
 	})
 }
 
+func TestStatusShowsTheDrainOfAJavaBroker(t *testing.T) {
+	withJava(t, func(r *rig, _ *admintest.Java) {
+		r.AsJava(r.StartBroker("broker-b", "brokerId=1", "brokerRole=SLAVE"))
+		time.Sleep(time.Minute)
+		states := func(ofB string) string {
+			return `(?s)broker-a master \S+ up .*broker-b master \S+ ` + ofB + ` .*broker-b slave \S+ ` + ofB
+		}
+		r.prints("cluster status", states("up"))
+		r.notYet("cluster drain broker-b --wait 0", "sends")
+		r.both("cluster status", states("draining")+".*producers may return", `"name":"broker-b".*"draining":true,"version"`)
+		r.prints("cluster drain broker-b", "can be switched off")
+		r.both("cluster status", states("read-only")+".*a finished drain", `"name":"broker-b".*"draining":true,"readOnly":true`)
+		r.prints("cluster undrain broker-b", "")
+		r.prints("cluster status", states("up"))
+	})
+}
+
 func TestJavaDrainCountsEveryStateOfAMessage(t *testing.T) {
 	withJava(t, func(r *rig, _ *admintest.Java) {
 		const look = "cluster drain broker-b --wait 0"
