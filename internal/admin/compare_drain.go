@@ -16,6 +16,8 @@ type departure struct {
 	topics []drainwire.Item // that the other brokers would not serve, or not in order
 	orders map[string]KeyOrder
 	lacks  []Lack
+	// handOvers has, by topic, the commands that give it to another broker.
+	handOvers map[string][]string
 }
 
 // departureOf compares one of the brokers with those that take sends. After an error, the result has what is known.
@@ -42,6 +44,12 @@ func (a *Admin) departureOf(ctx context.Context, name string, brokers []Broker) 
 		membersErr = c.AskMembers(ctx, c.Topics())
 	}
 	d.topics, d.orders = c.neededTopics(open), c.OrderedTopics()
+	d.handOvers = make(map[string][]string)
+	for _, item := range d.topics {
+		if item.Kind == drainwire.SoleTopic {
+			d.handOvers[item.Topic] = c.handOver(item.Topic, open)
+		}
+	}
 	for _, topic := range base.SortedKeys(d.orders) {
 		d.topics = append(d.topics, drainwire.Item{Kind: drainwire.KeyedTopic, Topic: topic, Why: string(d.orders[topic].Why)})
 	}
@@ -71,6 +79,29 @@ func (c *Comparison) neededTopics(open []string) (needed []drainwire.Item) {
 		}
 	}
 	return needed
+}
+
+// handOver returns the commands that make an open broker of the subject's cluster take a topic, or none if there
+// is no such broker. Creating the topic is not enough: a group that is stopped would begin the new queues at their end.
+func (c *Comparison) handOver(topic string, open []string) []string {
+	heirs := holdingsWith(c.others, func(h *holdings) bool { return slices.Contains(open, h.Name) && h.Cluster == c.subject.Cluster })
+	if len(heirs) == 0 {
+		return nil
+	}
+	heir, order := heirs[0], c.OrderOf(topic)
+	if t, exists := heir.topics[topic]; exists && !IsUnopened(t) {
+		return []string{CommandLine("topic update", topic, "--permission", "read-write", "--broker", heir.Name)}
+	}
+	if order.Why == "" || len(order.Readers) > 0 {
+		return []string{CommandLine("cluster spread", heir.Name, "--topic", topic)}
+	}
+	commands := []string{CommandLine("topic create", topic, "-c", heir.Cluster)} // a spread refuses an ordered topic
+	for _, group := range groupsReading([]*holdings{c.subject}, topic) {
+		for _, h := range holdingsWith(heirs, func(h *holdings) bool { return h.topics[topic].TopicName == "" }) {
+			commands = append(commands, CommandLine("group seek", group, "--topic", topic, "--to", "earliest", "--broker", h.Name))
+		}
+	}
+	return commands
 }
 
 // hasOlderPartAt reports whether the owner of a mapping, which may be nil, leads a queue with an older part at

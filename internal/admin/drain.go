@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 // Draining reports whether the broker is being taken out of its cluster.
@@ -151,6 +152,9 @@ func (a *Admin) lookAtDrain(ctx context.Context, name string, force bool, j *jav
 		if judged.Blocks && item.Kind == drainwire.KeyedTopic {
 			judged.nameOrderedReaders(leaving.orders[item.Topic].Readers)
 		}
+		if judged.Blocks && item.Kind == drainwire.SoleTopic {
+			judged.Commands = leaving.handOvers[item.Topic]
+		}
 		d.Items, d.Done = append(d.Items, judged), d.Done && !judged.Blocks
 	}
 	for _, lack := range leaving.items(own.Mode, force) {
@@ -252,7 +256,9 @@ func (a *Admin) BeginDrain(ctx context.Context, name string, force bool) (Drain,
 		// The mark is set again if it is there, because an earlier call may have ended before the slaves had it.
 		err = a.setDrain(ctx, name, drainwire.On)
 	}
-	if err != nil {
+	if HasCode(err, remoting.CodeNoPermission) {
+		return Drain{}, err
+	} else if err != nil {
 		return Drain{}, fmt.Errorf("broker %s may or may not drain now, so repeat the command: %w", name, err)
 	}
 	return a.lookAgainAtDrain(ctx, name, force), nil

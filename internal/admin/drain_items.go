@@ -104,8 +104,7 @@ func (i *DrainItem) describeOnlyHere(master Broker) bool {
 		i.advise(phrase.Of("No other broker takes sends, so all would fail. Add one."))
 	case drainwire.SoleTopic:
 		i.What = phrase.Of("topic only here")
-		i.advise(phrase.Of("No other broker takes %s, so its sends would fail. Create it on another broker, or delete it.", i.Topic),
-			CommandLine("topic create", i.Topic, "-c", master.Cluster))
+		i.advise(phrase.Of("No other broker takes %s, so its sends would fail. Give it to another broker with all of these commands, or delete it.", i.Topic))
 	case drainwire.KeyedTopic:
 		i.What = phrase.Of("keyed topic (%s)", i.Why)
 		if i.Why == "static" {

@@ -26,7 +26,8 @@ A Java broker refuses no send, and drains only while the command waits. At the e
 brokerPermission=4, and writes all its settings to its broker.conf.`
 
 const undrainSummary = `End a drain, so that producers use the broker again
-The keys of ordered topics change their queues once more.`
+The keys of ordered topics change their queues once more.
+For a Java broker, first end a drain command that still waits: it would withdraw the broker again.`
 
 const (
 	defaultDrainWait = 10 * time.Minute
@@ -68,7 +69,10 @@ func clusterDrain(f flags) action {
 		s.printDrain(d)
 		last, err := s.AwaitDrain(ctx, d, w)
 		if ctx.Err() != nil && d.Java {
-			s.Note("%s", admin.JavaDrainLapses)
+			for _, what := range last.Unknown {
+				s.Note("unknown: %s", what)
+			}
+			s.Note(`%s, or end the drain with "gantry cluster undrain %s"`, admin.JavaDrainLapses, admin.ShellWord(name))
 			return ctx.Err()
 		} else if ctx.Err() != nil {
 			s.Note(`broker %s goes on draining; "gantry cluster undrain %s" ends that`, name, admin.ShellWord(name))
@@ -177,7 +181,9 @@ func (s *session) printDrain(d admin.Drain) {
 			out.Print()
 		}
 	}
-	s.printRemedies(slices.DeleteFunc(d.Items, admin.DrainItem.EndsByItself))
+	// Other remedies may need a topic at another broker, as moving its timers does.
+	sole := slices.DeleteFunc(slices.Clone(d.Items), func(i admin.DrainItem) bool { return i.Kind != drainwire.SoleTopic })
+	s.printRemedies(append(sole, slices.DeleteFunc(d.Items, admin.DrainItem.EndsByItself)...))
 	for _, what := range d.Unknown {
 		s.Text("\n")
 		s.Wrapped("Unknown: %s", what)

@@ -165,7 +165,7 @@ func TestTopicThatIsCreatedDuringTheGraceStopsTheDrain(t *testing.T) {
 		r.notYet("cluster drain broker-b --wait 0", "sends")
 		r.Must(r.sendToB("New"))
 		r.commitAtB("G", "New", 1)
-		r.follow(r.notYet("cluster drain broker-b", "topic only here New"), "topic create")
+		r.follow(r.notYet("cluster drain broker-b", "topic only here New"), "cluster spread")
 		r.prints("cluster drain broker-b", "can be switched off")
 	})
 }

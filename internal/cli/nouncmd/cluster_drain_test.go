@@ -191,6 +191,25 @@ func TestSoleAndKeyedTopicsStopADrain(t *testing.T) {
 	}
 }
 
+func TestRemediesForASoleTopicWorkInOrderAndGiveItsGroupsOffsets(t *testing.T) {
+	for _, flags := range []string{"", "--type fifo"} {
+		withRig(t, func(r *rig) {
+			r.prints("topic delete T", "")
+			r.prints("topic create T --queues 2 --broker broker-b "+flags, "")
+			r.SetOffset("G", r.B, 0, 0)
+			r.PutDelayed(r.B, "far", message.PropTimerDelaySec, "7200")
+			out := r.refuses("cluster drain broker-b", "nothing was changed")
+			for _, command := range regexp.MustCompile(`gantry ((?:topic|group|cluster spread) .*)`).FindAllStringSubmatch(out, -1) {
+				r.prints(command[1], "")
+			}
+			all, err := admin.Ask[remoting.ConsumerOffsets](r.t.Context(), r.Admin, r.A.Addr(), remoting.ReqGetAllConsumerOffset, nil)
+			if err != nil || len(all.OffsetTable["T@G"]) != 2 {
+				t.Errorf("broker-a has the offsets %v, %v after\n%s", all.OffsetTable, err, out)
+			}
+		})
+	}
+}
+
 func TestDrainIsNeverDoneOnAnUnknown(t *testing.T) {
 	withRig(t, func(r *rig) {
 		mend := r.Cut(r.A.Addr())
