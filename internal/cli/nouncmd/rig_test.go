@@ -23,6 +23,8 @@ type rig struct {
 	t     *testing.T
 	stdin string
 	notes strings.Builder // of the last command
+
+	connect func() *client.Client // if not nil, the commands use it instead of the Cluster
 }
 
 // withRig runs a test in virtual time. The brokers have these settings, each "name=value".
@@ -37,6 +39,9 @@ func (r *rig) root(out io.Writer) *cobra.Command {
 		Note:    func(format string, args ...any) { fmt.Fprintf(&r.notes, format+"\n", args...) },
 		Connect: func() (*client.Client, error) { return r.Connect(), nil },
 		Exit:    func(err error) error { return err },
+	}
+	if r.connect != nil {
+		env.Connect = func() (*client.Client, error) { return r.connect(), nil }
 	}
 	root.PersistentFlags().StringArray("set", nil, "")
 	root.SetOut(out)
