@@ -7,7 +7,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/keyorder"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
@@ -94,9 +96,12 @@ func (a *Admin) askListeners(ctx context.Context, all []*holdings, topics []stri
 		}
 	}
 	orderly, _ := Gather(questions, func(q question) ([]question, error) {
-		members, _ := a.AskMembers(ctx, q.Consumers, false)
 		// Members that do not tell may hold locks, unless the broker would show those.
 		_, showsLocks := q.at.runtime[ownfield.LockingGroups]
+		members, _ := a.AskMembers(ctx, q.Consumers, false)
+		if len(members) == 0 && !showsLocks {
+			members = a.askGoMembersAgain(ctx, q.Consumers)
+		}
 		if len(members) == 0 && !showsLocks || slices.ContainsFunc(members, func(m Member) bool { return IsOrderly(&m.Info) }) {
 			return []question{q}, nil
 		}
@@ -108,6 +113,20 @@ func (a *Admin) askListeners(ctx context.Context, all []*holdings, topics []stri
 		}
 		q.at.orderly[q.Group] = true
 	}
+}
+
+// askGoMembersAgain waits for a member with rocketmq-client-go to tell about itself. That client responds
+// with an empty body while one of its rates has a single sample, because it cannot encode 0/0. That lasts
+// ten seconds, after the first pull, success and failure in each topic.
+func (a *Admin) askGoMembersAgain(ctx context.Context, c Consumers) (members []Member) {
+	const patience, interval = 35 * time.Second, 2 * time.Second
+	c.Connections = slices.DeleteFunc(slices.Clone(c.Connections), func(m remoting.Connection) bool { return m.Language != remoting.LanguageGo })
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for len(c.Connections) > 0 && len(members) == 0 && base.Sleep(ctx, interval) {
+		members, _ = a.AskMembers(ctx, c, false)
+	}
+	return members
 }
 
 // OrderedTopics returns the subject's topics that are ordered and that it takes messages for.

@@ -126,19 +126,26 @@ func (c *count) addTimers(ctx context.Context) error {
 	}
 	left := max(inWheel, 0) + max(int64(c.runtime.Number(entryBeforeWheel)), 0)
 	if left == 0 {
+		if c.isOn("timerWheelEnable") && c.isOn("recallMessageEnable") && !IsGantry(c.config) {
+			return c.addTimersBehindRecalls(ctx)
+		}
 		return nil
 	}
 	byTopic, err := c.a.timersOnJava(ctx, c.Broker)
 	for _, topic := range base.SortedKeys(byTopic) {
-		item := drainwire.Item{Kind: drainwire.Timers, Topic: topic}
-		if metadata.IsReviveTopic(topic) { // POP checkpoints and acks are timers until the invisible time ends
-			item = drainwire.Item{Kind: drainwire.InFlight}
-		}
-		c.add(item, byTopic[topic])
+		c.add(timersOf(topic), byTopic[topic])
 		left -= max(byTopic[topic], 0)
 	}
 	c.add(drainwire.Item{Kind: drainwire.Timers}, left)
 	return err
+}
+
+// timersOf returns the item for the timers of a topic. POP checkpoints and acks are timers until the invisible time ends.
+func timersOf(topic string) drainwire.Item {
+	if metadata.IsReviveTopic(topic) {
+		return drainwire.Item{Kind: drainwire.InFlight}
+	}
+	return drainwire.Item{Kind: drainwire.Timers, Topic: topic}
 }
 
 func (c *count) addDelayLevels(ctx context.Context) error {

@@ -48,11 +48,13 @@ type javaDrain struct {
 	readAt    map[string]time.Time // by group, when its offsets last moved
 	sentAt    map[string]time.Time // by topic, when a producer last ignored its route
 
-	last       *count
-	disturbed  bool  // something has happened since the count before the last
-	routesErr  error // of the last look at the name servers
-	members    javaMembers
-	mustReopen bool
+	last        *count
+	disturbed   bool  // something has happened since the count before the last
+	routesErr   error // of the last look at the name servers
+	members     javaMembers
+	mustReopen  bool
+	beganAsLast bool // no other broker took sends when the drain began, which takes force
+	isNeeded    bool // since then, the last other broker has stopped taking them
 }
 
 // javaDrainOf returns nil for a master that is Gantry.
@@ -84,13 +86,24 @@ func (j *javaDrain) begin(ctx context.Context, d Drain, force bool) (Drain, erro
 	}
 	now := time.Now()
 	j.began, j.routedAt, j.grewAt = now, now, now
+	j.beganAsLast = d.has(drainwire.LastBroker)
 	return j.advance(ctx, force), nil
 }
 
 // advance takes the drain one step further. It is Done only if all members are closed.
 func (j *javaDrain) advance(ctx context.Context, force bool) Drain {
-	j.withdraw(ctx)
+	// When the other brokers have failed, an operator gives this one back. Withdrawing it again would fail all sends.
+	if !j.isNeeded {
+		j.withdraw(ctx)
+	} else if routed, _ := j.a.isRouted(ctx, j.name); routed {
+		return Drain{Broker: j.name, Java: true, Items: []DrainItem{}, java: j}
+	}
 	d := j.look(ctx, force)
+	j.isNeeded = d.has(drainwire.LastBroker) && !j.beganAsLast
+	if d.Done && j.members.anyOpen && j.wasRoutedDuringCount(ctx) {
+		j.disturbed = true
+		d = j.look(ctx, force)
+	}
 	if d.Done && j.members.anyOpen {
 		err := j.a.setWritable(ctx, j.members.running, false)
 		if d = j.look(ctx, force); err != nil || j.members.anyOpen {
@@ -103,6 +116,18 @@ func (j *javaDrain) advance(ctx context.Context, force bool) Drain {
 		d.addUnknown(j.reopen(context.WithoutCancel(ctx))) // also if the command is interrupted
 	}
 	return d
+}
+
+func (d Drain) has(kind drainwire.Kind) bool {
+	return slices.ContainsFunc(d.Items, func(i DrainItem) bool { return i.Kind == kind })
+}
+
+// wasRoutedDuringCount reports whether a producer may have got a route to the broker since the last count
+// began. Closing the broker would hide that, and Java stores most sends even then.
+func (j *javaDrain) wasRoutedDuringCount(ctx context.Context) bool {
+	table, err := j.a.TopicConfigs(ctx, j.last.Addr)
+	routed, routesErr := j.a.isRouted(ctx, j.name)
+	return err != nil || routesErr != nil || routed || table.DataVersion != j.last.version
 }
 
 // look is LookAtDrain for a drain that has begun. A failure, as in a fail-over, is an unknown.
@@ -136,7 +161,8 @@ func (j *javaDrain) withdraw(ctx context.Context) {
 func (j *javaDrain) reopen(ctx context.Context) error {
 	err := j.a.setWritable(ctx, j.members.running, true)
 	j.withdraw(ctx)
-	if j.mustReopen = err != nil; err != nil {
+	j.mustReopen = err != nil || j.members.err != nil // a replica that is away may return closed
+	if err != nil {
 		return fmt.Errorf(`%s may be read-only and refuse retries; if this stays, run "gantry cluster undrain %s": %w`, j.name, ShellWord(j.name), err)
 	}
 	return nil
@@ -159,6 +185,10 @@ func (j *javaDrain) inventory(ctx context.Context, master Broker, l Listing, els
 		return all, nil
 	}
 	routed, err := j.a.isRouted(ctx, j.name)
+	if !routed && err == nil && isOpen(c.config) {
+		// A topic that has changed since an interrupted drain is writable again, so its producers have returned.
+		routed, err = j.a.isAnyRouted(ctx, j.name, c.applicationsTopics())
+	}
 	j.last, j.routesErr = c, err
 	if routed || err != nil {
 		all.Mode = drainwire.Off
@@ -210,7 +240,11 @@ func (j *javaDrain) amend(d *Drain, master Broker, force bool) {
 	d.Java, d.java = true, j
 	d.addUnknown(errors.Join(j.routesErr, j.checkNameServers(j.last.config), j.members.err))
 	for i := range d.Items {
-		j.explain(&d.Items[i], master)
+		j.explain(&d.Items[i], master, force)
+	}
+	if j.last.discoversNameServers() {
+		d.Items = append(d.Items, DrainItem{Item: drainwire.Item{Kind: drainwire.Uncounted}, What: phrase.Of("unknown name servers"), Blocks: !force,
+			Remedy: phrase.Of("The broker looks its name servers up, and does not tell them. One that this command lacks would still send producers here. See that --namesrv has them all, then use --force.")})
 	}
 	for _, topic := range base.SortedKeys(j.sentAt) {
 		if time.Since(j.sentAt[topic]) < drainwire.Grace {
@@ -235,7 +269,7 @@ func (j *javaDrain) amend(d *Drain, master Broker, force bool) {
 }
 
 // explain replaces the remedies that need a Gantry broker.
-func (j *javaDrain) explain(i *DrainItem, master Broker) {
+func (j *javaDrain) explain(i *DrainItem, master Broker, force bool) {
 	switch {
 	case i.Kind == drainwire.NoReader:
 		i.stick(phrase.Of("No group is known to read %s. Start its consumers, or delete it on this broker.", i.Topic),
@@ -245,6 +279,7 @@ func (j *javaDrain) explain(i *DrainItem, master Broker) {
 	case i.Kind == drainwire.Transactions && i.Abandoned:
 		i.stick(phrase.Of("No producer of group %s is connected to end its transactions in %s. Start one, or wait until the broker gives them up after its last check.", i.Group, i.Topic))
 	case i.Kind == drainwire.GRPCClients:
+		i.Blocks = !force
 		i.advise(phrase.Of("A proxy in this broker has gRPC clients, and sends all their messages here. Give them another endpoint first."))
 	case i.EndsByItself() && i.Topic == "" && i.Level == 0: // it has no name because Java tells none
 		i.advise(phrase.Of("It ends by itself."))
@@ -257,6 +292,11 @@ func (j *javaDrain) end(ctx context.Context, master Broker, l Listing) error {
 	if err != nil {
 		return err
 	}
+	if !isOpen(config) {
+		if err := j.checkGroupsHaveOffsets(ctx); err != nil {
+			return err
+		}
+	}
 	j.members.look(ctx, j.a, master, config, l)
 	if err := j.a.setWritable(ctx, j.members.running, true); err != nil {
 		return err // producers must not return to a broker that refuses their consumers' retries
@@ -268,6 +308,30 @@ func (j *javaDrain) end(ctx context.Context, master Broker, l Listing) error {
 		return fmt.Errorf("the drain of %s may not have ended everywhere, so repeat the command: %v", j.name, err)
 	}
 	return nil
+}
+
+// checkGroupsHaveOffsets refuses to open a broker at which a group would skip the first new messages. It lets
+// pass what it cannot find out, because the way back is needed most when the other brokers have failed.
+func (j *javaDrain) checkGroupsHaveOffsets(ctx context.Context) error {
+	p, err := j.a.PlanSpread(ctx, Spread{Broker: j.name, NoNewTopics: true})
+	if err != nil {
+		return ctx.Err()
+	}
+	for _, t := range p.topics {
+		for _, b := range t.begin {
+			isOldAndUnknown := func(q Queue) bool { return q.MinOffset > 0 && slices.Contains(b.queues, q.QueueID) }
+			if slices.ContainsFunc(t.ends, isOldAndUnknown) {
+				return fmt.Errorf("%w, and nothing was changed: group %s has no offsets in %s at %s, and would skip new messages there; first run %q",
+					ErrRefused, b.group, t.config.TopicName, j.name, CommandLine("cluster spread", j.name, "--no-new-topics"))
+			}
+		}
+	}
+	return nil
+}
+
+// discoversNameServers reports whether a Java broker gets its name servers from an address server or from DNS.
+func (c *count) discoversNameServers() bool {
+	return len(SplitAddrs(c.config[settings.NameServers])) == 0 || c.isOn("fetchNameSrvAddrByDnsLookup")
 }
 
 // checkNameServers fails if the broker has name servers that the command lacks. It compares only their

@@ -77,6 +77,18 @@ func (a *Admin) routedAt(ctx context.Context, nameServers []string, name string)
 	})
 }
 
+// isAnyRouted reports whether the producers of any of some topics are sent to a broker.
+func (a *Admin) isAnyRouted(ctx context.Context, name string, topics []string) (bool, error) {
+	queues, err := Gather(topics, func(topic string) ([]remoting.QueueData, error) {
+		route, err := a.Route(ctx, topic)
+		if err != nil {
+			return nil, IgnoreNotFound(err)
+		}
+		return route.QueueDatas, nil
+	})
+	return slices.ContainsFunc(queues, func(q remoting.QueueData) bool { return q.BrokerName == name && q.Perm&remoting.PermWrite != 0 }), err
+}
+
 // setRouted gives or withdraws a broker's write permission at all name servers.
 func (a *Admin) setRouted(ctx context.Context, name string, routed bool) error {
 	code := remoting.ReqWipeWritePermOfBroker

@@ -158,6 +158,9 @@ func (a *Admin) createClosed(ctx context.Context, addr string, t topicSpread) er
 // beginGroups gives the groups of a topic their offsets. Gantry does a group's queues at once and
 // durably. Other brokers get a commit for each queue, and the time javaLead to save them.
 func (a *Admin) beginGroups(ctx context.Context, addr string, t topicSpread) error {
+	if t.ends != nil {
+		return a.beginGroupsAtEnds(ctx, t)
+	}
 	topic := t.config.TopicName
 	for _, b := range t.begin {
 		req := remoting.NewRequest(remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: b.group, Topic: topic, QueueID: b.queues[0]})
@@ -174,6 +177,20 @@ func (a *Admin) beginGroups(ctx context.Context, addr string, t topicSpread) err
 		}
 		if err != nil {
 			return fmt.Errorf("offsets of group %s: %w", b.group, err)
+		}
+	}
+	return nil
+}
+
+func (a *Admin) beginGroupsAtEnds(ctx context.Context, t topicSpread) error {
+	for _, b := range t.begin {
+		for _, q := range t.ends {
+			if !slices.Contains(b.queues, q.QueueID) {
+				continue
+			}
+			if err := a.Commit(ctx, b.group, q.QueueRef, q.MaxOffset); err != nil {
+				return fmt.Errorf("offsets of group %s: %w", b.group, err)
+			}
 		}
 	}
 	return nil
@@ -202,6 +219,9 @@ const (
 	broadcastLead = time.Minute
 	// A Java broker saves its offsets every 5 s, and its slaves copy them every 10 s.
 	javaLead = 15 * time.Second
+	// rocketmq-client-go 2.1.2 takes up new queues before their broker's address, and fails a send in
+	// between. No send may fail in a move from Java, so producers first get a route (30 s) with the address.
+	moveLead = 35 * time.Second
 )
 
 // HasWork reports whether the plan changes anything.

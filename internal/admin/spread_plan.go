@@ -58,8 +58,9 @@ type SpreadItem struct {
 	Why    phrase.Phrase `json:"why,omitzero"`
 	// MayBeOrdered marks a topic that gets more queues, although a group reads it in order, or it has only one queue.
 	MayBeOrdered bool `json:"mayBeOrdered,omitempty"`
-	// Groups begin the topic's queues on the broker at their start.
-	Groups []string `json:"groups,omitempty"`
+	// Groups begin the topic's queues on the broker at their start, or with FromEnd at their present end.
+	Groups  []string `json:"groups,omitempty"`
+	FromEnd bool     `json:"fromEnd,omitempty"`
 }
 
 // Changes reports whether the broker is changed for the item.
@@ -94,7 +95,7 @@ func (a *Admin) PlanSpread(ctx context.Context, s Spread) (p SpreadPlan, err err
 	if err != nil {
 		return p, fmt.Errorf("broker %s: %w", p.Target.Name, err)
 	}
-	if target.runtime.Draining() {
+	if target.runtime.Draining() || target.isClosedJava() {
 		p.Notes = append(p.Notes, phrase.Of("Broker %s is draining, so producers do not use it until `gantry cluster undrain`.", p.Target.Name))
 	}
 	if p.NotNew = s.IfNew && !target.isNew(); p.NotNew || s.IfNew && len(sources) == 0 {

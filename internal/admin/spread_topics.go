@@ -28,6 +28,7 @@ type topicSpread struct {
 	forbidden []string // groups
 	modes     []remoting.RequestMode
 	begin     []groupBegin
+	ends      []Queue // if not nil, its groups begin at the ends of these queues instead of their start
 }
 
 // A groupBegin names the queues, at least one, that a group is to read from their start.
@@ -217,6 +218,8 @@ func (p topicPlanner) planClosed(model *holdings, name string, sharing, broadcas
 		t.lead = broadcastLead
 	case len(t.begin) > 0 && !IsGantry(p.subject.config):
 		t.lead = javaLead
+	case IsGantry(p.subject.config) && slices.ContainsFunc(p.holders(name), func(h *holdings) bool { return !IsGantry(h.config) }):
+		t.lead = moveLead
 	}
 	if len(broadcasting) > 0 {
 		p.Notes = append(p.Notes, phrase.Of("Members of %s broadcast %s and keep their own offsets. One that is not running may begin the new queues at their end.",
@@ -292,11 +295,12 @@ func (p topicPlanner) beginsIn(t remoting.TopicConfig, groups []string, offsets 
 // planPresent plans a topic that the target has. Its settings stay.
 func (p topicPlanner) planPresent(ctx context.Context, model *holdings, name string, groups []string) (SpreadItem, error) {
 	item := SpreadItem{Kind: SpreadTopic, Name: name, Action: SpreadNothing}
-	begins, err := p.planOpen(ctx, model, name, groups)
-	item.Groups = Map(begins, func(b groupBegin) string { return b.group })
+	t, err := p.planOpen(ctx, model, name, groups)
+	item.FromEnd = t.ends != nil
+	item.Groups = Map(t.begin, func(b groupBegin) string { return b.group })
 	if differences := topicDifferences(p.subject.topics[name], model.topics[name]); len(differences) > 0 && !model.static[name] {
 		item.Action, item.Why = SpreadKeep, phrase.Of("%s has %s", model.Name, wanted(differences))
-	} else if len(begins) > 0 {
+	} else if len(t.begin) > 0 {
 		item.Action, item.Why = SpreadComplete, phrase.Of("groups lack offsets")
 	}
 	return item, err
@@ -304,23 +308,34 @@ func (p topicPlanner) planPresent(ctx context.Context, model *holdings, name str
 
 // planOpen plans a topic that may take messages before its groups have offsets. They get only those that
 // they lack, and only while the queues have all their messages. Older queues are not new to anybody.
-func (p topicPlanner) planOpen(ctx context.Context, model *holdings, name string, groups []string) ([]groupBegin, error) {
+//
+// A drained Java broker is the exception. A group that has begun since would take its queues at their
+// end, possibly long after producers have returned. So it gets the end that they have now.
+func (p topicPlanner) planOpen(ctx context.Context, model *holdings, name string, groups []string) (topicSpread, error) {
 	t, err := p.copyOf(model, name)
 	if err != nil {
-		return nil, err
+		return t, err
 	}
 	t.begin = p.beginsIn(t.config, groups, p.subject.offsets[name])
 	if !t.missing && len(t.begin) > 0 {
 		queues, err := p.a.QueuesAt(ctx, p.subject.Addr, name)
-		if err != nil || slices.ContainsFunc(queues, func(q Queue) bool { return q.MinOffset > 0 }) {
-			return nil, err
+		switch {
+		case err != nil:
+			return topicSpread{}, err
+		case !slices.ContainsFunc(queues, func(q Queue) bool { return q.MinOffset > 0 }):
+		case p.subject.isClosedJava() && !IsOfGroup(name):
+			t.ends = queues
+		default:
+			return topicSpread{}, nil
 		}
 	}
 	if len(t.begin) > 0 {
 		p.topics = append(p.topics, t)
 	}
-	return t.begin, nil
+	return t, nil
 }
+
+func (h *holdings) isClosedJava() bool { return !IsGantry(h.config) && !isOpen(h.config) }
 
 // planGroupTopics plans the retry topics of groups, and those of their dead-letter topics that a group
 // reads. The target would create them at their first use, when a consumer that starts from a time

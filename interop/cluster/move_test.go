@@ -104,7 +104,7 @@ func (m *move) startPair() {
 	g, _ := startControllers(m.t, java540, 1)
 	m.useNameServer(g.namesrv)
 	set := map[string]string{"enableControllerMode": "true", "controllerAddr": g.controllers[0], "allAckInSyncStateSet": "true",
-		"controllerHeartBeatTimeoutMills": "60000", "haMaxTimeSlaveNotCatchup": "60000", "haSendHeartbeatInterval": "1000"}
+		"controllerHeartBeatTimeoutMills": "60000", "haMaxTimeSlaveNotCatchup": "60000", "haSendHeartbeatInterval": "1000", "recallMessageEnable": "true"}
 	m.startJava(java540, set, set)
 	g.awaitSet(2, "")
 	m.startClients(clientVersions[1], "timer", "popped")
@@ -233,7 +233,7 @@ func (m *move) spread() {
 	m.startAll(m.gantry, movedTo)
 	m.soon("cluster spread "+movedTo+" --topic "+m.streams[0].name, "ends the trial") // the slave may have yet to connect
 	m.awaitSendsAt(movedTo, m.streams[:1])
-	m.run("cluster spread "+movedTo+" --lead 35s", 0, "") // the Go client takes up new queues before their broker's address
+	m.run("cluster spread "+movedTo, 0, m.streams[len(m.streams)-1].name+" topic create")
 	m.awaitSendsAt(movedTo, slices.DeleteFunc(slices.Clone(m.streams), func(s stream) bool { return s.delay > 0 }))
 }
 
@@ -270,7 +270,9 @@ func (m *move) drain(name string, meanwhile func()) {
 // The new topic and the new master both make a Java name server forget the drain.
 func (m *move) drainJava() {
 	m.drain(defaultBroker, func() {
-		time.Sleep(drainwire.Grace)
+		grace := time.After(drainwire.Grace)
+		m.soon("cluster status --timeout 20s", defaultBroker+` master \S+ draining`)
+		<-grace
 		master := m.addrsOf(defaultBroker)[0]
 		m.java[slices.IndexFunc(m.java, func(s *server) bool { return s.broker == master })].kill(m.t)
 		await(m.t, time.Minute, "the name server to miss "+master, func() (bool, error) { return m.addrsOf(defaultBroker)[0] != master, nil })
@@ -304,8 +306,9 @@ func (m *move) goBack() {
 			m.t.Errorf("%s has not kept its permission", s.name)
 		}
 	}
-	m.soon("cluster undrain "+defaultBroker, "is not draining")
+	m.soon("cluster status --timeout 20s", defaultBroker+` master \S+ read-only`)
 	m.soon("cluster spread "+defaultBroker, "")
+	m.soon("cluster undrain "+defaultBroker, "is not draining")
 	m.awaitSendsAt(defaultBroker, m.streams[:1])
 	m.drain(movedTo, func() {})
 }

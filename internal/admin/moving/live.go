@@ -50,6 +50,6 @@ func (s *survey) planLive(nameServers []string) {
 		drain += " It is refused while the broker has topics that need a takeover."
 	}
 	add(drain, "cluster", "drain", old, "--wait", "6h")
-	s.Live.WayBack = fmt.Sprintf(`With the Java broker running: "gantry cluster undrain %s", "gantry cluster spread %[1]s", and "gantry cluster drain %s".`,
+	s.Live.WayBack = fmt.Sprintf(`With the Java broker running: "gantry cluster spread %s", "gantry cluster undrain %[1]s", and "gantry cluster drain %s".`,
 		admin.ShellWord(old), admin.ShellWord(name))
 }

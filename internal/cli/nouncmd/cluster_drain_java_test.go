@@ -12,7 +12,9 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/admintest"
+	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -43,6 +45,13 @@ func (r *rig) drainsWhile(after time.Duration, meanwhile func()) time.Duration {
 	r.prints("cluster drain broker-b --wait 1h", `can be switched off\.\n.*run:\n gantry cluster retire broker-b`)
 	defer wg.Wait()
 	return time.Since(began) - after
+}
+
+func (r *rig) newClient(o client.Options) *client.Client {
+	c, err := client.New(o)
+	r.Must(err)
+	r.t.Cleanup(func() { c.Close() })
+	return c
 }
 
 func isClosing(req *remoting.Command) bool {
@@ -146,9 +155,12 @@ func TestJavaDrainNamesWhatWouldWaitForEver(t *testing.T) {
 		r.prints("cluster drain broker-b --force", "can be switched off")
 		r.prints("cluster undrain broker-b", "")
 
-		r.PutDelayed(r.B, "far", "TIMER_DELIVER_MS", strconv.FormatInt(time.Now().Add(48*time.Hour).UnixMilli(), 10))
+		due := strconv.FormatInt(time.Now().Add(48*time.Hour).UnixMilli(), 10)
+		r.PutDelayed(r.B, "far", "TIMER_DELIVER_MS", due)
 		r.notYet("cluster drain broker-b --force", `timers T - 1 .*take its directory over`)
-		java.Show("timerCongestNum", "0") // the metrics still have the timer, as they may after a crash
+		java.Show("timerCongestNum", "0") // as after a repeated recall of another timer
+		r.notYet("cluster drain broker-b --force --wait 1m", `timers T - 1 `)
+		r.PutDelayed(r.B, "recall", "TIMER_DELIVER_MS", due, "TIMER_DEL_UNIQKEY", "T+far") // the metrics still have the timer
 		r.prints("cluster drain broker-b --force", "can be switched off")
 		java.Show("timerCongestNum", "")
 		r.refuses("cluster drain broker-b --force", "timerCongestNum is no number")
@@ -174,6 +186,7 @@ func TestJavaDrainNamesClientsThatIgnoreTheRoute(t *testing.T) {
 	withJava(t, func(r *rig, _ *admintest.Java) {
 		r.Must(r.Do(r.t.Context(), r.B.Addr(), remoting.ReqHeartBeat, nil, []byte(`{"clientID":"host@4711@0@5x1k9qz","producerDataSet":[{"groupName":"T"}]}`)))
 		r.prints("cluster drain broker-b --dry-run", "A proxy in this broker has gRPC clients")
+		r.notYet("cluster drain broker-b", "ONLY HERE .* gRPC clients") // they may send rarely
 		ctx, stop := context.WithCancel(r.t.Context())
 		var wg sync.WaitGroup
 		wg.Go(func() {
@@ -327,6 +340,7 @@ func TestOneTopicMovesAsATrial(t *testing.T) {
 		r.AddTopic("Other", 1, 1)
 		trial := r.StartBroker("gantry-a")
 		r.prints("cluster spread gantry-a --topic T", "topics 1")
+		r.noted("open only after 35s")
 		r.noted("`gantry cluster drain gantry-a` ends the trial")
 		if _, exists, err := r.TopicConfigAt(r.t.Context(), trial.Addr(), "Other"); exists || err != nil {
 			t.Errorf("the trial has taken another topic: %v", err)
@@ -336,5 +350,112 @@ func TestOneTopicMovesAsATrial(t *testing.T) {
 		r.SetOffset("G", trial, 0, 1)
 		r.prints("cluster drain gantry-a", "can be switched off")
 		r.wantPermission(r.B.Addr(), "6")
+	})
+}
+
+func TestGoConsumerThatTellsNothingForAWhileIsNotTakenForOrderly(t *testing.T) {
+	for silence, want := range map[time.Duration]string{20 * time.Second: "T topic create", time.Hour: "T topic leave-out ordered"} {
+		withJava(t, func(r *rig, java *admintest.Java) {
+			direct := r.newClient(client.Options{NameServers: r.NameServers(), Network: r.Network}) // the front passes no request to a client
+			_, err := client.NewConsumer(r.t.Context(), direct, client.ConsumerOptions{
+				Group: "G", Subscriptions: map[string]client.Expression{"T": {}}, Handler: func(context.Context, message.Ext) client.Result { return client.Consumed() },
+			})
+			r.Must(err)
+			r.StartBroker("gantry-a")
+			time.Sleep(time.Second)
+			until := time.Now().Add(silence)
+			java.Before(func(req *remoting.Command) error {
+				if req.Code == remoting.ReqGetConsumerRunningInfo && time.Now().Before(until) {
+					return &remoting.Error{Code: remoting.CodeSuccess, Remark: "json marshal error: json: unsupported value: NaN"}
+				}
+				return nil
+			})
+			r.prints("cluster spread gantry-a --broker broker-b --dry-run", want)
+		})
+	}
+}
+
+func TestWayBackGivesOffsetsToAGroupThatIsNewerThanTheMove(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.Put(r.B, 0, "expired")
+		r.prints("topic purge T --force", "")
+		r.Put(r.B, 0, "old")
+		r.SetOffset("G", r.B, 0, 2)
+		r.AsJava(r.B)
+		r.prints("cluster drain broker-b", "can be switched off")
+		r.prints("group create Newer --broker broker-a", "")
+		r.SetOffset("Newer", r.A, 0, 0)
+
+		r.refuses("cluster undrain broker-b", `first run "gantry cluster spread broker-b --no-new-topics"`)
+		r.wantPermOfB("T", 4)
+		r.prints("cluster spread broker-b --no-new-topics", "read from the end by .*Newer")
+		r.prints("cluster undrain broker-b", "is not draining")
+		all, err := admin.Ask[remoting.ConsumerOffsets](r.t.Context(), r.Admin, r.B.Addr(), remoting.ReqGetAllConsumerOffset, nil)
+		if got := all.OffsetTable["T@Newer"]; err != nil || len(got) != 2 || got[0] != 2 {
+			t.Errorf("its offsets are %v; %v", got, err)
+		}
+	})
+}
+
+func TestWaitingJavaDrainLeavesTheLastBrokerToItsProducers(t *testing.T) {
+	withJava(t, func(r *rig, _ *admintest.Java) {
+		d, err := r.BeginDrain(r.t.Context(), "broker-b", false)
+		r.Must(err)
+		r.Must(r.A.Shutdown(r.t.Context()))
+		d, _ = r.AwaitDrain(r.t.Context(), d, admin.DrainWait{Limit: 10 * time.Second, Patient: true})
+		r.prints("cluster undrain broker-b", "is not draining")
+		if d, err = r.AwaitDrain(r.t.Context(), d, admin.DrainWait{Limit: time.Minute, Patient: true}); err == nil || d.Draining {
+			t.Errorf("got %+v, %v", d, err)
+		}
+		r.wantPermOfB("T", 6)
+	})
+}
+
+func TestJavaDrainDoesNotTrustNameServersThatTheBrokerLooksUp(t *testing.T) {
+	for setting, value := range map[string]string{"namesrvAddr": "", "fetchNameSrvAddrByDnsLookup": "true"} {
+		withJava(t, func(r *rig, java *admintest.Java) {
+			java.Show(setting, value)
+			r.follow(r.notYet("cluster drain broker-b", "ONLY HERE .* unknown name servers"), "cluster drain broker-b --force")
+		})
+	}
+}
+
+func TestJavaDrainNoticesARouteDuringItsLastCount(t *testing.T) {
+	withJava(t, func(r *rig, java *admintest.Java) {
+		undisturbed := r.drainsWhile(0, func() {})
+		r.prints("cluster undrain broker-b", "")
+		var once sync.Once
+		lastCount := time.Now().Add(undisturbed - time.Second)
+		java.Before(func(req *remoting.Command) error {
+			if req.Code == remoting.ReqGetAllProducerInfo && time.Now().After(lastCount) {
+				once.Do(func() { r.AddTopic("New", 1, 1) })
+			}
+			return nil
+		})
+		if took := r.drainsWhile(0, func() {}); took < undisturbed+drainwire.Grace {
+			t.Errorf("it has ended after %v, and after %v without the new topic", took, undisturbed)
+		}
+	})
+}
+
+func TestJavaDrainIsRefusedForATopicThatIsNewerThanAnInterruptedOne(t *testing.T) {
+	withJava(t, func(r *rig, _ *admintest.Java) {
+		// A Java name server opens only the new topic, and the older ones stay withdrawn. Gantry's has no
+		// such state, so the route of T stands in for that of the system topic.
+		r.prints("topic update T --broker broker-b --permission read-only", "")
+		r.connect = func() *client.Client {
+			o := r.Client.Options()
+			o.Check = func(req *remoting.Command) error {
+				if req.Ext.Value("topic") == "SELF_TEST_TOPIC" {
+					req.Ext.Set("topic", "T")
+				}
+				return nil
+			}
+			return r.newClient(o)
+		}
+		r.notYet("cluster drain broker-b --dry-run", "sends, for 35s more")
+		r.prints("topic create X --broker broker-b", "")
+		r.refuses("cluster drain broker-b", "nothing was changed")
+		r.wantPermOfB("X", 6)
 	})
 }

@@ -75,7 +75,7 @@ func (s *session) spread(ctx context.Context, asked admin.Spread, dryRun bool) e
 		s.Note("%s: %v", cmp.Or(when(asked.Force, "forced"), "needs --force"), l.Text())
 	}
 	if p.Lead > 0 {
-		s.Note("some topics open only after %v, so that their consumers are ready first", p.Lead)
+		s.Note("some topics open only after %v, so that their clients are ready first", p.Lead)
 	}
 	if dryRun {
 		s.Note("dry run: nothing is changed")
@@ -93,6 +93,8 @@ func (s *session) spread(ctx context.Context, asked admin.Spread, dryRun bool) e
 	switch {
 	case p.NotNew:
 		s.Text("%s has topics already and was left as it is\n", p.Target.Name)
+	case p.Refusal() != nil:
+		s.Text("without --force, the spread to %s would be refused, with a remedy for each difference\n", p.Target.Name)
 	case !p.HasWork():
 		s.Text("there is nothing to spread to %s\n", p.Target.Name)
 	default:
@@ -115,7 +117,7 @@ func (s *session) printSpread(p admin.SpreadPlan) {
 			details = append(details, item.Why.String())
 		}
 		if len(item.Groups) > 0 {
-			details = append(details, "read from the start by "+joined(item.Groups))
+			details = append(details, "read from the "+cmp.Or(when(item.FromEnd, "end"), "start")+" by "+joined(item.Groups))
 		}
 		t.Row(item, item.Name, item.Kind, item.Action, strings.Join(details, "; "))
 		if item.MayBeOrdered {
