@@ -11,7 +11,9 @@
 #              network, whose name servers are mq-1:9876;mq-2:9876;mq-3:9876.
 # GANTRY_BIND  the address on which the ports are published. There is no access control.
 #
-# In the network, each server has /metrics on port 5557.
+# In the network, each server has /metrics on port 5557. The controllers are reached only there:
+#
+#   docker compose -f deploy/compose/three.yaml exec mq-1 gantry cluster status
 x-server: &server
   image: ${GANTRY_IMAGE:-gantry}
   read_only: true

@@ -58,6 +58,9 @@ func (f *serverFlags) clusterDefaults(n vnet.Network, src *settings.Source, isMa
 	src.Default("controllerAddr", strings.Join(c.machines.at(controllerPort), ";"))
 	src.Default("enableControllerMode", "true")
 	src.Default("minInSyncReplicas", "2")
+	// These two can change at run time. A reload must not put the default of a lone broker in their
+	// place, and a change must not add a line to the file that the next start refuses.
+	src.Overrides = append(src.Overrides, settings.NameServers, "minInSyncReplicas")
 	if f.tlsRequired || f.clientCA != "" { // the other machines require it too
 		f.client.tls = true
 	}
@@ -135,9 +138,8 @@ func (f *serverFlags) finishCluster(o *serverOptions) error {
 	if f.cluster.machines == nil {
 		return checkNotOfCluster(o)
 	}
-	c := &o.Broker.Config
 	if o.Controller != nil {
-		o.Controller.OwnBrokers, o.KeepNameServers = c.BrokerName, true
+		o.Controller.OwnBrokers, o.KeepNameServers = o.Broker.Config.BrokerName, true
 	}
 	switch hasUsers, _ := o.Access.Checks(); {
 	case hasUsers && f.cluster.noAuth:
@@ -145,10 +147,23 @@ func (f *serverFlags) finishCluster(o *serverOptions) error {
 	case !hasUsers && !f.cluster.noAuth && o.isBeyondLoopback():
 		return usagef("--cluster opens ports to other machines, so it needs users. Give each machine --config with these lines:\n%s\nOn a network that you trust, --no-auth waives that", usersSettings)
 	}
-	if c.MinInSyncReplicas < 2 {
-		o.Logger.Warn("with minInSyncReplicas below 2, the death of one machine can lose confirmed messages")
+	if setting := o.lossySetting(); setting != "" {
+		return usagef("with %s, the death of one machine of --cluster can lose confirmed messages: remove that setting", setting)
 	}
 	return nil
+}
+
+// lossySetting returns a setting under which a new master can lack confirmed messages, or "".
+func (o *serverOptions) lossySetting() string {
+	switch c := &o.Broker.Config; {
+	case c.MinInSyncReplicas < 2:
+		return "minInSyncReplicas below 2"
+	case c.NoAllAckInSyncStateSet:
+		return "allAckInSyncStateSet=false"
+	case o.Controller != nil && o.Controller.ElectUnclean:
+		return "enableElectUncleanMaster=true"
+	}
+	return ""
 }
 
 const usersSettings = `  authenticationEnabled=true
@@ -159,6 +174,9 @@ const usersSettings = `  authenticationEnabled=true
 // isBeyondLoopback reports whether other machines reach a port that takes messages.
 func (o *serverOptions) isBeyondLoopback() bool {
 	addrs := []string{cmp.Or(o.Broker.Config.BindAddress, everywhere), o.Broker.GRPCListen}
+	if o.HTTP.Messages && o.HTTP.User == "" {
+		addrs = append(addrs, o.HTTP.Listen)
+	}
 	if o.Relay != nil {
 		addrs = append(addrs, o.Relay.Listen)
 	}
@@ -177,8 +195,11 @@ func checkNotOfCluster(o *serverOptions) error {
 		return nil // opening the store reports a directory that cannot be read
 	}
 	group, err := consensus.GroupIn(fsys, dir)
+	if err != nil {
+		return fmt.Errorf("cannot tell whether %s belongs to a cluster; if it does not, move %s away: %w", o.Broker.Dir, dir, err)
+	}
 	if group == clusterRaftGroup {
 		return usagef("%s belongs to a cluster of three machines: give --cluster as before, or move %s away to leave that cluster for good", o.Broker.Dir, dir)
 	}
-	return err
+	return nil
 }

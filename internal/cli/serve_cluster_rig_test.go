@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"fmt"
+	"io"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -129,6 +131,21 @@ func (s *rack) joinAll() {
 		m.join()
 	}
 	s.awaitWhole()
+}
+
+// post sends a message to the topic Orders at the machine's HTTP port, and returns its body.
+func (m *rackMachine) post(body string) string {
+	t := m.rack.t
+	t.Helper()
+	resp, err := m.rack.operator.b.httpClient(nil).Post("http://"+m.ip+":5557/topics/Orders/messages", "text/plain", strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if text, err := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK {
+		t.Fatalf("%s: %s, %s, %v", m.ip, resp.Status, text, err)
+	}
+	return body
 }
 
 // A rackLoad sends numbered messages to the topic Orders.

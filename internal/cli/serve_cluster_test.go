@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -276,10 +277,13 @@ func TestClusterOfNamesWithPublishedPorts(t *testing.T) {
 		for i, m := range s.three {
 			n := string(rune('1' + i))
 			s.net.SetName("mq-"+n, m.ip)
-			m.join("--cluster", "mq-1,mq-2,mq-3", "--listen", "0.0.0.0:109"+n+"1", "--advertise", "127.0.0.1")
+			m.join("--cluster", "mq-1,mq-2,mq-3", "--listen", "0.0.0.0:109"+n+"1", "--advertise", "127.0.0.1", "--http", ":5557", "--http-messages")
 			m.awaitLog("waiting for")
 		}
 		s.awaitWhole()
+		for _, m := range s.three {
+			m.post("hello")
+		}
 	})
 }
 
@@ -294,27 +298,73 @@ func TestClusterOnLoopbackNeedsNoUsers(t *testing.T) {
 	})
 }
 
+func TestClusterTakesHTTPMessagesAtEachMachine(t *testing.T) {
+	inRack(t, func(t *testing.T, s *rack) {
+		s.flags = append(s.flags, "--http", ":5557", "--http-messages")
+		s.joinAll()
+		s.operator.must(exitOK, "topic", "create", "Orders")
+		var bodies []string
+		for _, m := range s.three {
+			bodies = append(bodies, m.post("before "+m.ip))
+		}
+		s.three[0].die(s.three[0].process.Kill)
+		s.await("a new master", func() bool {
+			return strings.Contains(s.three[1].stderr.String()+s.three[2].stderr.String(), `"isMaster":true`)
+		})
+		time.Sleep(2 * time.Second)
+		for _, m := range s.three[1:] {
+			bodies = append(bodies, m.post("after "+m.ip))
+		}
+		s.wantStored(bodies...)
+	})
+}
+
+func TestClusterSettingsSurviveReloadsAndChanges(t *testing.T) {
+	t.Chdir(t.TempDir())
+	rewrite(t, "broker.conf", "minInSyncReplicas=2\n")
+	inRack(t, func(t *testing.T, s *rack) {
+		m := s.three[0]
+		m.join("--config", "broker.conf")
+		m.awaitLog("waiting for")
+		rewrite(t, "broker.conf", "")
+		m.hangups <- syscall.SIGHUP
+		m.awaitLog("SIGHUP: reloaded")
+		config, err := admin.New(s.client()).Config(t.Context(), "10.0.0.1:10911", remoting.ReqGetBrokerConfig)
+		if got := config["minInSyncReplicas"]; got != "2" {
+			t.Errorf("minInSyncReplicas=%s, %v", got, err)
+		}
+		s.operator.must(exitOK, "admin", "updateBrokerConfig", "-b", "10.0.0.1:10911", "-k", "namesrvAddr", "-v", threeNameServers+";10.0.0.100:9876")
+		m.stop()
+		m.join("--config", "broker.conf")
+		m.awaitLog("waiting for")
+	})
+}
+
 func TestClusterRefusals(t *testing.T) {
 	const serve, local = "serve --cluster " + threeHosts, "serve --cluster 127.0.0.1,127.0.0.2,127.0.0.3"
 	inRack(t, func(t *testing.T, s *rack) {
 		for line, want := range map[string]string{
 			serve: "--no-auth waives",
-			serve + " --set controllerBootstrap=true":            "would found a new cluster",
-			serve + " --set namesrvAddr=10.0.0.1:9876":           "takes the place of namesrvAddr",
-			serve + " --controller":                              "takes the place of --controller",
-			serve + " --listen 127.0.0.1:10911":                  "cannot reach 127.0.0.1",
-			local:                                                "several are addresses",
-			local + " --advertise 127.0.0.1 --listen :10911":     "--no-auth waives",
-			local + " --advertise 127.0.0.1 --grpc-listen :8081": "--no-auth waives",
-			"serve --no-auth":                                    "without --cluster",
-			"serve --cluster=":                                   "there are 0",
-			"serve --cluster a,b":                                "there are 2",
-			"serve --cluster a,b,A":                              "listed twice",
-			"serve --cluster a:9876,b,c":                         "without a port",
-			"serve --cluster localhost,b,c":                      "loopback",
-			"serve --cluster 10.0.0.2,10.0.0.3,10.0.0.4":         "none is an address",
-			"broker --cluster " + threeHosts:                     "brokerName=broker-b",
-			"broker --set brokerName=b --cluster " + threeHosts:  "--no-auth waives",
+			serve + " --set controllerBootstrap=true":                     "would found a new cluster",
+			serve + " --set namesrvAddr=10.0.0.1:9876":                    "takes the place of namesrvAddr",
+			serve + " --controller":                                       "takes the place of --controller",
+			serve + " --listen 127.0.0.1:10911":                           "cannot reach 127.0.0.1",
+			local:                                                         "several are addresses",
+			local + " --advertise 127.0.0.1 --listen :10911":              "--no-auth waives",
+			local + " --advertise 127.0.0.1 --grpc-listen :8081":          "--no-auth waives",
+			serve + " --no-auth --set minInSyncReplicas=1":                "can lose confirmed",
+			serve + " --no-auth --set allAckInSyncStateSet=false":         "can lose confirmed",
+			serve + " --no-auth --set enableElectUncleanMaster=true":      "can lose confirmed",
+			local + " --advertise 127.0.0.1 --http :5557 --http-messages": "--no-auth waives",
+			"serve --no-auth":                                             "without --cluster",
+			"serve --cluster=":                                            "there are 0",
+			"serve --cluster a,b":                                         "there are 2",
+			"serve --cluster a,b,A":                                       "listed twice",
+			"serve --cluster a:9876,b,c":                                  "without a port",
+			"serve --cluster localhost,b,c":                               "loopback",
+			"serve --cluster 10.0.0.2,10.0.0.3,10.0.0.4":                  "none is an address",
+			"broker --cluster " + threeHosts:                              "brokerName=broker-b",
+			"broker --set brokerName=b --cluster " + threeHosts:           "--no-auth waives",
 		} {
 			m := s.three[0]
 			m.launch(strings.Fields(line)...)

@@ -67,8 +67,10 @@ func (n *Node[V]) imageToJoinWith(others []*image) (*image, error) {
 	switch {
 	case term == firstTerm && (present == all || bootstrap && present > all/2):
 		return firstImage(n.identity()), nil
+	case term == firstTerm && n.opts.Machines != "": // such members have no --bootstrap
+		return nil, errors.New("a new group begins when all its members run")
 	case term == firstTerm:
-		return nil, errors.New("a new group begins when all its members run; if the absent ones have never run, gantry controller --bootstrap lets a majority begin")
+		return nil, errors.New("a new group begins when all its members run; if the absent ones have never run, --bootstrap lets a majority begin")
 	case present < all:
 		return nil, errors.New("it copies the state when all other members respond")
 	}
