@@ -120,3 +120,8 @@ func (p permissions) refusal(who *principal, n Need, _ netip.Addr) string {
 	}
 	return fmt.Sprintf("No default permission for %s:%s", strings.ToLower(kindNames[n.kind]), n.shownName())
 }
+
+func (p permissions) denies(n Need, _ netip.Addr) bool {
+	has, listed := p[resource{n.name, literal, n.kind}]
+	return listed && has&n.actions == 0
+}

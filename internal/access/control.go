@@ -69,6 +69,8 @@ type principal struct {
 
 // rights are the permissions of an account or the policies of a user.
 type rights interface {
+	// denies reports whether an entry denies the need. An account's defaults are no entries.
+	denies(n Need, from netip.Addr) bool
 	// refusal returns the sentence that refuses n, or "".
 	refusal(who *principal, n Need, from netip.Addr) string
 }

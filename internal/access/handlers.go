@@ -72,11 +72,14 @@ var userChanges = map[int32]func(request, users) error{
 	ReqDeleteACL:  deleteACL,
 }
 
+// kinds names what each setting switches on.
+var kinds = map[string]string{"aclEnable": "accounts", "authenticationEnabled": "users"}
+
 func (c *Control) handle(m *remoting.Mux, on bool, setting string, operations map[int32]operation) {
 	for code, op := range operations {
 		m.Handle(func(_ context.Context, conn *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 			if !on {
-				return nil, remoting.Errorf(cmp.Or(failureCodes[code], remoting.CodeSystemError), "%s needs a server that is started with %s=true", remoting.RequestName(code), setting)
+				return nil, remoting.Errorf(cmp.Or(failureCodes[code], remoting.CodeSystemError), "access control by %s is off; start the server with %s=true, as the manual shows under \"Access control and TLS\"", kinds[setting], setting)
 			}
 			caller, err := c.Authenticate(cmd, conn.Source().Addr())
 			if err != nil {

@@ -184,6 +184,11 @@ func (p *policies) refusal(who *principal, n Need, from netip.Addr) string {
 	return fmt.Sprintf("User:%s has no permission to access %s:%s from %s, %s.", who.name, kindNames[n.kind], n.shownName(), source, why)
 }
 
+func (p *policies) denies(n Need, from netip.Addr) bool {
+	e := p.deciding(n, from)
+	return e != nil && e.Decision != allow
+}
+
 // deciding returns the best match of the first policy that has one, or nil.
 func (p *policies) deciding(n Need, from netip.Addr) (best *entry) {
 	for _, entries := range p {

@@ -25,7 +25,7 @@ var requests = withOwnRules(map[int32][]rule{
 	remoting.ReqGetConsumerListByGroup: {group("consumerGroup", Sub|Get)},
 	remoting.ReqLockBatchMQ:            {body(locks)},
 	remoting.ReqUnlockBatchMQ:          {body(locks)},
-	remoting.ReqPullMessage:            {topic(Sub), group("consumerGroup", Sub)},
+	remoting.ReqPullMessage:            {topic(Sub), pullingGroup},
 	remoting.ReqLitePullMessage:        {topic(Sub), group("consumerGroup", Sub)},
 	remoting.ReqQueryConsumerOffset:    {topic(Sub | Get), group("consumerGroup", Sub|Get)},
 	remoting.ReqUpdateConsumerOffset:   {topic(Sub | Update), group("consumerGroup", Sub|Update)},
@@ -71,7 +71,7 @@ var requests = withOwnRules(map[int32][]rule{
 	remoting.ReqGetMinOffset:               {topic(Get)},
 	remoting.ReqGetEarliestMsgStoreTime:    {topic(Get)},
 	remoting.ReqGetTopicStatsInfo:          {topic(Get)},
-	remoting.ReqGetTopicConfig:             {topic(Get)},
+	remoting.ReqGetTopicConfig:             {topicSettings},
 	remoting.ReqQueryTopicConsumeByWho:     {topic(Get)},
 	remoting.ReqQueryConsumeQueue:          {topic(Get), optional(Group, "consumerGroup", Get)},
 
