@@ -12,6 +12,8 @@ var (
 	// ErrNoQueue: the route of a topic names no queue that may be used for
 	// what was asked.
 	ErrNoQueue = errors.New("no queue with the permission")
+	// ErrBodyTooLarge: a message was not sent because of its size.
+	ErrBodyTooLarge = errors.New("the body is too large")
 	// ErrNoBroker: the route of a topic does not name the broker, or no
 	// address of it.
 	ErrNoBroker = errors.New("no address of the broker")

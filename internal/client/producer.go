@@ -161,6 +161,7 @@ type outgoing struct {
 	header remoting.SendMessageRequestV2
 	body   []byte
 	msgID  string
+	choose Selector // nil: any queue
 }
 
 // size returns the bytes that count against maxInFlightBytes.
@@ -208,7 +209,7 @@ func (p *Producer) checkSize(topic string, body int) error {
 	case topic == "":
 		return errors.New("message without a topic")
 	case body > p.maxBody:
-		return fmt.Errorf("body of %d bytes, limit %d", body, p.maxBody)
+		return fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrBodyTooLarge, body, p.maxBody)
 	}
 	return nil
 }

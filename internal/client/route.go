@@ -33,6 +33,7 @@ type Route struct {
 
 	brokers map[string]map[int64]string // addresses by name and id
 	write   []remoting.MessageQueue
+	keyed   []remoting.MessageQueue // write and the queues of brokers without a master, so that no key moves in a fail-over
 	read    []remoting.MessageQueue
 	next    *atomic.Uint32 // counts sends; shared by the routes of a topic
 }
@@ -57,18 +58,21 @@ func newRoute(topic string, data remoting.TopicRouteData, next *atomic.Uint32) (
 				return nil, err
 			}
 		}
-		// As upstream: a broker without a master takes no sends.
-		if q.Perm&remoting.PermWrite != 0 && r.brokers[q.BrokerName][masterID] != "" && data.OrderTopicConf == "" {
-			if r.write, err = r.appendQueues(r.write, q.BrokerName, q.WriteQueueNums); err != nil {
+		if q.Perm&remoting.PermWrite != 0 {
+			if r.keyed, err = r.appendQueues(r.keyed, q.BrokerName, q.WriteQueueNums); err != nil {
 				return nil, err
 			}
 		}
 	}
 	if data.OrderTopicConf != "" {
 		err = r.orderQueues(data.OrderTopicConf)
-	} else if len(data.TopicQueueMappingByBroker) > 0 {
+		return r, err
+	}
+	if len(data.TopicQueueMappingByBroker) > 0 {
 		err = r.logicalQueues(data.TopicQueueMappingByBroker)
 	}
+	// As upstream: a broker without a master takes no sends.
+	r.write = slices.DeleteFunc(slices.Clone(r.keyed), func(q remoting.MessageQueue) bool { return r.brokers[q.BrokerName][masterID] == "" })
 	return r, err
 }
 
@@ -82,11 +86,11 @@ func (r *Route) logicalQueues(mappings remoting.RawJSON) error {
 	if len(byBroker) == 0 {
 		return nil
 	}
-	writable := slices.CompactFunc(r.write, func(a, b remoting.MessageQueue) bool { return a.BrokerName == b.BrokerName })
-	r.write = nil
+	writable := slices.CompactFunc(r.keyed, func(a, b remoting.MessageQueue) bool { return a.BrokerName == b.BrokerName })
+	r.keyed = nil
 	for _, q := range writable {
 		for _, q.QueueID = range base.SortedKeys(byBroker[q.BrokerName].Leads) {
-			r.write = append(r.write, q)
+			r.keyed = append(r.keyed, q)
 		}
 	}
 	return nil

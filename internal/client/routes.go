@@ -188,6 +188,27 @@ func (c *Client) routeChanged(topic string) {
 	}
 }
 
+// RenewRoute looks up the route of a topic again if the client has asked for it before, and reports whether
+// it has changed. Unlike a refresh, it drops the route of a topic that no longer exists.
+func (c *Client) RenewRoute(ctx context.Context, topic string) (changed bool) {
+	c.routes.mu.Lock()
+	e := c.routes.mu.topics[topic]
+	if e == nil {
+		c.routes.mu.Unlock()
+		return false
+	}
+	before := e.route
+	e.stale, e.tried = true, time.Time{}
+	c.routes.mu.Unlock()
+	_, _ = c.Route(ctx, topic) // a failure leaves the route as it was
+	c.routes.mu.Lock()
+	defer c.routes.mu.Unlock()
+	if e.missing {
+		e.route = nil
+	}
+	return e.route != before
+}
+
 // doubtRoute has the route of a topic looked up before it is used again.
 func (c *Client) doubtRoute(topic string) {
 	c.routes.mu.Lock()

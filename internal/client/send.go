@@ -21,10 +21,19 @@ import (
 // After an error the message may be there nevertheless, and after a repeated
 // try twice.
 func (p *Producer) Send(ctx context.Context, m *message.Message) (SendResult, error) {
+	return p.SendSelected(ctx, m, nil)
+}
+
+// A Selector returns the index of one of a topic's queues, which are sorted by broker name and id.
+type Selector func(queues int32) int32
+
+// SendSelected is Send to the queue that choose selects, unless that is nil. No try takes another queue.
+func (p *Producer) SendSelected(ctx context.Context, m *message.Message, choose Selector) (SendResult, error) {
 	out, err := p.prepare(m, 0)
 	if err != nil {
 		return SendResult{}, fmt.Errorf("send to topic %s: %w", m.Topic, err)
 	}
+	out.choose = choose
 	return p.send(ctx, out)
 }
 
@@ -90,7 +99,7 @@ func (p *Producer) SendOneway(ctx context.Context, m *message.Message) error {
 	if err := p.waitWritten(ctx, out.size()); err != nil {
 		return err
 	}
-	route, q, err := p.pick(ctx, out.header.Topic, "", nil)
+	route, q, err := p.pick(ctx, out, "", nil)
 	if err != nil {
 		return err
 	}
@@ -157,7 +166,7 @@ func (p *Producer) sendAcquired(ctx context.Context, out *outgoing) (SendResult,
 	denied := denials{}
 	tries := 0
 	for tries <= sendRetries {
-		route, q, err := p.pick(ctx, out.header.Topic, broker, denied)
+		route, q, err := p.pick(ctx, out, broker, denied)
 		if err != nil {
 			last = errors.Join(last, err)
 			break
@@ -188,8 +197,14 @@ func (p *Producer) sendAcquired(ctx context.Context, out *outgoing) (SendResult,
 }
 
 // pick returns the queue for the next try; see Route.pick.
-func (p *Producer) pick(ctx context.Context, topic, lastBroker string, denied denials) (route *Route, q remoting.MessageQueue, err error) {
-	if route, err = p.c.publishRoute(ctx, topic); err == nil {
+func (p *Producer) pick(ctx context.Context, out *outgoing, lastBroker string, denied denials) (route *Route, q remoting.MessageQueue, err error) {
+	topic := out.header.Topic
+	route, err = p.c.publishRoute(ctx, topic)
+	switch {
+	case err != nil:
+	case out.choose != nil && len(route.write) > 0 && len(route.keyed) > 0:
+		q = route.keyed[out.choose(int32(len(route.keyed)))]
+	default:
 		q, err = route.pick(lastBroker, p.c.avoided(), denied)
 	}
 	if err != nil {
