@@ -148,7 +148,10 @@ func splitCells(record []byte, separator byte) ([]cell, error) {
 }
 
 // Parse converts a record; see FromJSON.
-func (c *CSV) Parse(record []byte) (m message.Ext, err error) {
+func (c *CSV) Parse(record []byte) (m message.Ext, err error) { return c.parse(record, 0) }
+
+// parse is Parse with the queue id for a row that has none.
+func (c *CSV) parse(record []byte, queueID int32) (m message.Ext, err error) {
 	if !utf8.Valid(record) {
 		return m, errNoUTF8
 	}
@@ -163,12 +166,12 @@ func (c *CSV) Parse(record []byte) (m message.Ext, err error) {
 	if slices.ContainsFunc(cells[n:], func(c cell) bool { return strings.TrimSpace(c.text) != "" }) {
 		return m, fmt.Errorf("%d cells in %s: put quotes around a cell that contains %q", len(cells), base.Plural(len(c.columns), "column"), c.separator)
 	}
-	var j Message
+	j := Message{QueueID: queueID}
 	for i, col := range c.columns[:n] {
 		switch text := col.text(cells[i]); {
 		case text == "":
 		case col.name == "json":
-			return FromJSON([]byte(text))
+			return fromJSON([]byte(text), queueID)
 		default:
 			if err := j.setCell(col.name, text); err != nil {
 				return m, fmt.Errorf("%s: %w", col.name, err)

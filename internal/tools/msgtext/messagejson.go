@@ -52,11 +52,14 @@ type Message struct {
 // FromJSON converts back. Of the offsets, ids and sizes only the place that the
 // message had in its log is part of the result. A body that was inflated is
 // compressed again.
-func FromJSON(data []byte) (m message.Ext, err error) {
+func FromJSON(data []byte) (m message.Ext, err error) { return fromJSON(data, 0) }
+
+// fromJSON is FromJSON with the queue id for a record that has none.
+func fromJSON(data []byte, queueID int32) (m message.Ext, err error) {
 	if !utf8.Valid(data) {
 		return m, errNoUTF8 // json.Unmarshal would put other characters there
 	}
-	var j Message
+	j := Message{QueueID: queueID}
 	// Files that were joined have a byte order mark in a later line.
 	if err := json.Unmarshal(bytes.TrimPrefix(data, []byte("\ufeff")), &j); err != nil {
 		if bad, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && bad.Field != "" {

@@ -19,9 +19,14 @@ type Records struct {
 	Notes []string
 	// Next returns the next record, as Lines.Next returns a line.
 	Next func() ([]byte, error)
-	// Parse converts a record. It may run on several goroutines.
-	Parse func([]byte) (message.Ext, error)
+	// DefaultQueue is the queue id of a record that names none.
+	DefaultQueue int32
+
+	parse func(record []byte, queueID int32) (message.Ext, error)
 }
+
+// Parse converts a record. It may run on several goroutines.
+func (r *Records) Parse(record []byte) (message.Ext, error) { return r.parse(record, r.DefaultQueue) }
 
 // The formats of export and import.
 const (
@@ -36,7 +41,7 @@ var spreadJSON = regexp.MustCompile(`^\s*(\[\s*[{\]]|\{\s*[\r\n]\s*")`)
 // a header near its beginning is CSV, and any other is JSON.
 func NewRecords(src io.Reader, format string, limit int) (*Records, error) {
 	lines := NewLines(src, limit)
-	r := &Records{Lines: lines, Unit: "line", Next: lines.Next, Parse: FromJSON}
+	r := &Records{Lines: lines, Unit: "line", Next: lines.Next, parse: fromJSON}
 	head, err := lines.head()
 	switch {
 	case err != nil:
@@ -48,7 +53,7 @@ func NewRecords(src io.Reader, format string, limit int) (*Records, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.Notes, r.Next, r.Parse = c.Notes, c.Next, c.Parse
+		r.Notes, r.Next, r.parse = c.Notes, c.Next, c.parse
 	}
 	return r, nil
 }
