@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
@@ -23,6 +24,9 @@ func (a *Admin) CallAccess(ctx context.Context, addr string, code int32, fields 
 		}
 	}
 	resp, err := a.Invoke(ctx, addr, req)
+	if e, ok := errors.AsType[*remoting.Error](err); ok && e.Code == remoting.CodeSystemError && e.Remark != "" {
+		return nil, remarkError{addr, e}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -31,6 +35,15 @@ func (a *Admin) CallAccess(ctx context.Context, addr string, code int32, fields 
 	}
 	return resp.Ext, err
 }
+
+// A remarkError leaves out the response code. Servers refuse most of these requests with SYSTEM_ERROR, although nothing is broken.
+type remarkError struct {
+	addr string
+	err  *remoting.Error
+}
+
+func (e remarkError) Error() string { return e.addr + " answers: " + e.err.Remark }
+func (e remarkError) Unwrap() error { return e.err }
 
 // An AccessChange is a request that changes users, policies or accounts.
 type AccessChange struct {

@@ -108,8 +108,13 @@ func PlainBody(m *message.Ext) []byte {
 	return m.Body
 }
 
-// Send sends a message to any queue of its topic.
+// Send sends one message as a Sender does.
 func (a *Admin) Send(ctx context.Context, m *message.Message) (client.SendResult, error) {
+	return a.Sender(nil).Send(ctx, m)
+}
+
+// SendInTurn sends a message to the next queue of its topic, whatever the topic and the message are.
+func (a *Admin) SendInTurn(ctx context.Context, m *message.Message) (client.SendResult, error) {
 	p, err := a.producer()
 	if err != nil {
 		return client.SendResult{}, err
@@ -138,7 +143,7 @@ func (a *Admin) TraceSend(ctx context.Context, m *message.Message, sent client.S
 	if _, err := a.Route(ctx, topic); err != nil { // a send would create it
 		return err
 	}
-	return confirmed(a.Send(ctx, &message.Message{
+	return confirmed(a.SendInTurn(ctx, &message.Message{
 		Topic: topic, Body: []byte(line), Properties: message.NewProperties(message.PropKeys, strings.TrimSpace(sent.MsgID+" "+keys)),
 	}))
 }

@@ -52,6 +52,8 @@ type Edit[T Config] func(Copy[T]) (request T, err error)
 type Revision[T Config] struct {
 	Copy[T]
 	Request, After T
+
+	withoutOffsets bool // a stake says that the groups of the topic get no first offsets
 }
 
 // A Plan is a change of a topic or group on some brokers. Each broker's own configuration is

@@ -19,7 +19,7 @@ type (
 
 // GroupKind describes consumer groups.
 var GroupKind = &Kind[groupConfig]{
-	Noun: "group", Properties: groupProperties, Valid: metadata.ValidGroup, Defaults: remoting.NewGroupConfig,
+	Noun: "group", Properties: groupProperties, Valid: nameCheck("group", metadata.ValidGroup), Defaults: remoting.NewGroupConfig,
 	Portable: func(g groupConfig) groupConfig { return g },
 	Names:    (*Admin).GroupNames, Copies: (*Admin).GroupCopies, configAt: (*Admin).GroupConfigAt,
 	Write: func(a *Admin, ctx context.Context, s Revision[groupConfig]) error {
@@ -81,7 +81,7 @@ var groupProperties = []*Property[groupConfig]{
 	},
 	{
 		Word: "rate", Attribute: metadata.AttrConsumeRate, OldName: "rate", Value: limit(Number(0, metadata.MaxRate)), unit: "messages",
-		Label: phrase.Of("Messages delivered a second"), Help: phrase.Of("messages a second from each broker, or unlimited"),
+		Label: phrase.Of("Delivery limit in messages/s"), Help: phrase.Of("messages a second from each broker, or unlimited"),
 	},
 	{
 		Word: "paused", Attribute: metadata.AttrConsumePaused, OldName: "paused", Value: Switch, NoFlag: true, // it has verbs of its own

@@ -22,8 +22,8 @@ type (
 
 // TopicKind describes topics.
 var TopicKind = &Kind[topicConfig]{
-	Noun: "topic", Properties: topicProperties, Valid: metadata.ValidTopic, Defaults: NewTopicConfig, Portable: portableTopic,
-	Names: (*Admin).TopicNames, Copies: (*Admin).TopicCopies, configAt: (*Admin).TopicConfigAt, Write: (*Admin).writeTopic,
+	Noun: "topic", Properties: topicProperties, Valid: nameCheck("topic", metadata.ValidTopic), Defaults: NewTopicConfig, Portable: portableTopic,
+	Names: (*Admin).TopicNames, Copies: (*Admin).TopicCopies, configAt: (*Admin).TopicConfigAt,
 	TableAt: func(a *Admin, ctx context.Context, addr string) (map[string]topicConfig, error) {
 		table, err := a.TopicConfigs(ctx, addr)
 		return table.Topics, err
@@ -31,8 +31,11 @@ var TopicKind = &Kind[topicConfig]{
 	name:       func(t *topicConfig) string { return t.TopicName },
 	attributes: func(t *topicConfig) *map[string]string { return &t.Attributes },
 	changes:    metadata.WantedAttributes.ForTopic,
-	harm:       weighTopicAttributes, review: (*Admin).reviewQueues,
+	harm:       weighTopicAttributes,
 }
+
+// These two read TopicKind, so they cannot stand in its initializer.
+func init() { TopicKind.Write, TopicKind.review = (*Admin).writeTopic, (*Admin).reviewQueues }
 
 // topicProperties is in the order in which properties are shown and applied.
 var topicProperties = []*Property[topicConfig]{
@@ -75,11 +78,11 @@ var topicProperties = []*Property[topicConfig]{
 	},
 	{
 		Word: "send-rate", Attribute: metadata.AttrSendRate, OldName: "sendRate", Value: limit(Number(1, metadata.MaxRate)), unit: "messages",
-		Label: phrase.Of("Messages taken a second"), Help: phrase.Of("messages a second to each broker, or unlimited"),
+		Label: phrase.Of("Send limit in messages/s"), Help: phrase.Of("messages a second to each broker, or unlimited"),
 	},
 	{
 		Word: "send-bytes", Attribute: metadata.AttrSendBytes, OldName: "sendBytes", Value: limit(bytesUpTo(metadata.MaxSendBytes)), unit: "bytes",
-		Label: phrase.Of("Bytes taken a second"), Help: phrase.Of("bytes a second to each broker, such as 10MiB, or unlimited"),
+		Label: phrase.Of("Send limit in bytes/s"), Help: phrase.Of("bytes a second to each broker, such as 10MiB, or unlimited"),
 	},
 	{
 		Word: "compaction", Attribute: metadata.AttrCleanupPolicy, Value: Switch,

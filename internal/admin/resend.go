@@ -17,6 +17,7 @@ type Resender struct {
 	a       *Admin
 	group   string
 	toTopic bool
+	sender  *Sender
 	paths   map[[2]string]RetryPath // by broker address and origin topic
 }
 
@@ -24,17 +25,19 @@ type Resender struct {
 // retry topic. With toTopic it sends them to their origin topic instead, where every
 // group gets them.
 func (a *Admin) Resender(group string, toTopic bool) *Resender {
-	return &Resender{a, group, toTopic, make(map[[2]string]RetryPath)}
+	return &Resender{a, group, toTopic, a.Sender(nil), make(map[[2]string]RetryPath)}
 }
 
-// Resend sends d again and returns the topic that it went to.
+// Resend sends d again, whatever Resends says of it, and returns the topic that it went to.
 func (r *Resender) Resend(ctx context.Context, d DeadLetter) (topic string, err error) {
 	origin := OriginTopic(&d.Ext)
 	if origin == "" {
 		return "", fmt.Errorf("dead letter %s does not name its topic: it has no property %s", d.MsgID(), propRetryTopic)
 	}
 	if r.toTopic {
-		return origin, confirmed(r.a.Send(ctx, FreshCopy(&d.Ext, origin)))
+		c := FreshCopy(&d.Ext, origin)
+		c.Properties = c.Properties.Set(propResentFrom, d.MsgID())
+		return origin, confirmed(r.sender.Send(ctx, c))
 	}
 	key := [2]string{d.Queue.Addr, origin}
 	path, known := r.paths[key]

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -86,7 +87,16 @@ func (a *Admin) TopicConfigs(ctx context.Context, addr string) (table remoting.T
 
 // TopicConfigAt returns a topic of the broker at addr; ok is false if it has none of that name.
 func (a *Admin) TopicConfigAt(ctx context.Context, addr, topic string) (t remoting.TopicConfig, ok bool, err error) {
-	t, err = Ask[remoting.TopicConfig](ctx, a, addr, remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: topic})
+	return a.topicConfigAt(ctx, addr, topic, false)
+}
+
+// topicConfigAt is TopicConfigAt. With asProducer, the right to send is enough for a Gantry broker.
+func (a *Admin) topicConfigAt(ctx context.Context, addr, topic string, asProducer bool) (t remoting.TopicConfig, ok bool, err error) {
+	req := remoting.NewRequest(remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: topic})
+	if asProducer {
+		req.Ext.Set(ownfield.WantsOwn, "true")
+	}
+	_, err = a.fetch(ctx, addr, req, &t)
 	if HasCode(err, remoting.CodeRequestCodeNotSupported) || HasCode(err, remoting.CodeSystemError) { // 4.x; early 5.x for a missing topic
 		table, err := a.TopicConfigs(ctx, addr)
 		t, ok = table.Topics[topic]

@@ -38,9 +38,9 @@ func (a *Admin) TopicNames(ctx context.Context) (names []string, err error) {
 }
 
 func (a *Admin) writeTopic(ctx context.Context, s Revision[topicConfig]) error {
-	err := a.UpdateTopic(ctx, s.Broker.Addr, s.Request)
+	err := a.updateOrExtend(ctx, s)
 	// Producers take the queues of an ordered topic from a list in the name servers.
-	if err == nil && s.After.Order && (!s.Exists || s.After.WriteQueueNums != s.Config.WriteQueueNums) {
+	if err == nil && s.After.Order && (!s.Exists || IsUnopened(s.Config) || s.After.WriteQueueNums != s.Config.WriteQueueNums) {
 		err = a.AddToOrder(ctx, s.Broker, s.After)
 	}
 	return err
@@ -133,10 +133,37 @@ func weighTopicAttributes(w *topicWeighing) {
 // which keeps every topic for fileReservedTime.
 func (a *Admin) RetentionAt(ctx context.Context, c TopicCopy) (p lifetime.Policy, honoured bool, err error) {
 	reserved, honoured, err := a.reservedAt(ctx, c.Broker)
-	if !honoured {
-		return lifetime.Policy{Hours: lifetime.Hours(reserved)}, false, err
+	return effectivePolicy(&c.Config, reserved, honoured), honoured, err
+}
+
+func effectivePolicy(t *topicConfig, reserved time.Duration, isGantry bool) lifetime.Policy {
+	if !isGantry {
+		return lifetime.Policy{Hours: lifetime.Hours(reserved)}
 	}
-	return lifetime.PolicyOf(&c.Config, reserved), true, nil
+	return lifetime.PolicyOf(t, reserved)
+}
+
+// KeptHours returns, by topic, the effective retention at each of its brokers that responds.
+func (a *Admin) KeptHours(ctx context.Context, topics []Topic) (map[string][]int64, error) {
+	byBroker := make(map[Broker][]topicConfig)
+	for _, t := range topics {
+		for i, b := range t.Brokers {
+			byBroker[b] = append(byBroker[b], t.Configs[i])
+		}
+	}
+	hours := make(map[string][]int64)
+	var errs []error
+	for b, configs := range byBroker {
+		reserved, isGantry, err := a.reservedAt(ctx, b)
+		if err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		for _, t := range configs {
+			hours[t.TopicName] = append(hours[t.TopicName], effectivePolicy(&t, reserved, isGantry).Hours)
+		}
+	}
+	return hours, joinDistinct(errs...)
 }
 
 func (a *Admin) reservedAt(ctx context.Context, b Broker) (reserved time.Duration, isGantry bool, err error) {
@@ -211,6 +238,7 @@ func (a *Admin) reviewQueues(ctx context.Context, p *Plan[topicConfig]) error {
 		return phrase.Errorf("the brokers would have %d queues together, and a topic has at most %d", after, client.MaxTopicQueues)
 	}
 	a.weighOrder(ctx, p)
+	a.weighExtensions(ctx, p)
 	return nil
 }
 

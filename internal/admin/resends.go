@@ -1,0 +1,92 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// propResentFrom has the offset id of the dead letter that a message in an ordinary topic is a copy of.
+const propResentFrom = "RESENT_FROM"
+
+// Resends tells which dead letters of a group were resent. It serves one action on one goroutine.
+//
+// The mark of a resend is the copy itself, which has the unique key of its dead letter. So no crash or
+// fail-over leaves a mark without a copy, and Java's brokers need not store anything for it.
+type Resends struct {
+	a       *Admin
+	group   string
+	origins map[string][]Broker // the brokers of each origin topic
+	refused map[place]bool      // the user may not query these
+}
+
+// Resends returns the Resends of a group.
+func (a *Admin) Resends(group string) *Resends {
+	return &Resends{a.everywhere(), group, make(map[string][]Broker), make(map[place]bool)}
+}
+
+// Last returns when the newest copy of d was stored, in ms, or 0 if there is none in the topics that the user may read.
+func (r *Resends) Last(ctx context.Context, d DeadLetter) (last int64, err error) {
+	origin := OriginTopic(&d.Ext)
+	if origin == "" || d.UniqKey() == "" {
+		return 0, nil
+	}
+	places, err := r.places(ctx, d, origin)
+	errs := []error{err}
+	for _, p := range places {
+		if r.refused[p] {
+			continue
+		}
+		found, err := r.a.c.QueryAt(ctx, p.Addr, p.topic, d.UniqKey(), client.QueryOptions{Unique: true, Max: maxCopies})
+		if HasCode(err, remoting.CodeNoPermission) {
+			r.refused[p] = true
+			continue
+		}
+		errs = append(errs, err)
+		for _, m := range found.Messages {
+			if r.isCopy(&m, d, origin) {
+				last = max(last, m.StoreTimestamp)
+			}
+		}
+	}
+	if err := joinDistinct(errs...); err != nil && last == 0 {
+		return 0, fmt.Errorf("cannot tell whether dead letter %s was resent: %w", d.MsgID(), err)
+	}
+	return last, nil
+}
+
+// places returns where a copy of d may be. One for a group that pulls first waits in the schedule topic.
+func (r *Resends) places(ctx context.Context, d DeadLetter, origin string) ([]place, error) {
+	popped := popwire.RetryTopics(r.group, origin)
+	places := placesOn(Broker{Addr: d.Queue.Addr}, message.ScheduleTopic, metadata.RetryTopic(r.group), popped[0], popped[1])
+	if _, known := r.origins[origin]; !known {
+		brokers, err := r.a.TopicBrokers(ctx, origin)
+		if IgnoreNotFound(err) != nil && !HasCode(err, remoting.CodeNoPermission) {
+			return places, err
+		}
+		r.origins[origin] = brokers
+	}
+	for _, b := range r.origins[origin] {
+		places = append(places, place{b, origin})
+	}
+	return places, nil
+}
+
+// isCopy reports whether m, which has the unique key of d, was resent from d. The retries that have led
+// to d lie before it in the log. A producer may give one unique key to several messages, so the bodies count too.
+func (r *Resends) isCopy(m *message.Ext, d DeadLetter, origin string) bool {
+	if m.Topic == origin {
+		from, _ := m.Properties.Get(propResentFrom)
+		return from == d.MsgID()
+	}
+	isForGroup := m.Topic != message.ScheduleTopic || destination(m) == metadata.RetryTopic(r.group)
+	named, _ := m.Properties.Get(propRetryTopic)
+	itsOrigin, _ := popwire.Origin(r.group, named)
+	return isForGroup && (named == "" || itsOrigin == origin) && m.PhysicalOffset > d.PhysicalOffset && bytes.Equal(m.Body, d.Body)
+}

@@ -1,0 +1,151 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/messaging/lifetime"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/sharding"
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A Sender sends messages to the queues that [sharding.Choose] gives them. It remembers what it
+// learns about their topics, so it serves one action on one goroutine.
+type Sender struct {
+	// Note, unless it is nil, is told of each topic that a send has created.
+	Note func(format string, args ...any)
+
+	a        *Admin
+	producer func() (*client.Producer, error)
+	topics   map[string]*sendTopic
+}
+
+// A sendTopic is what a Sender knows of a topic while that has one route.
+type sendTopic struct {
+	route     *client.Route // nil: the topic does not exist
+	kind      sharding.Topic
+	isHidden  bool  // the servers do not tell this user the kind
+	vanished  error // why the route may lack queues, so that keys would move
+	isCreated bool  // by this Sender; the name servers may not know it yet
+}
+
+// Sender returns a Sender. If p is nil, it sends with the Admin's own producer.
+func (a *Admin) Sender(p *client.Producer) *Sender {
+	s := &Sender{a: a.everywhere(), producer: a.producer, topics: make(map[string]*sendTopic)}
+	if p != nil {
+		s.producer = func() (*client.Producer, error) { return p, nil }
+	}
+	return s
+}
+
+// Send sends m, and does not change it.
+func (s *Sender) Send(ctx context.Context, m *message.Message) (client.SendResult, error) {
+	return s.Replay(ctx, m, -1)
+}
+
+// Replay is Send for a message that was in the queue with this id, unless the id is negative. Without a
+// message group or a compaction key, only that queue tells which messages its producer has kept in order.
+// Such a message goes to the queue of the same number.
+func (s *Sender) Replay(ctx context.Context, m *message.Message, queueID int32) (client.SendResult, error) {
+	sent, err := s.attempt(ctx, *m, queueID)
+	// A topic that has fewer queues by now refuses the others. RocketMQ 4 calls that a system error.
+	mayLackQueue := HasCode(err, remoting.CodeInvalidParameter) || HasCode(err, remoting.CodeSystemError)
+	if mayLackQueue && s.a.c.RenewRoute(ctx, m.Topic) {
+		return s.attempt(ctx, *m, queueID)
+	}
+	return sent, err
+}
+
+func (s *Sender) attempt(ctx context.Context, m message.Message, queueID int32) (sent client.SendResult, err error) {
+	p, err := s.producer()
+	if err != nil {
+		return sent, err
+	}
+	t, err := s.topic(ctx, m.Topic)
+	if err != nil {
+		return sent, err
+	}
+	var choose client.Selector
+	switch choice := t.choose(m.Properties, queueID >= 0); {
+	case choice.Fixed:
+		if t.vanished != nil {
+			return sent, fmt.Errorf("the queue of an ordered message depends on all brokers of topic %s: %v", m.Topic, t.vanished) // not wrapped: there is no partial result
+		}
+		if choice.Group != "" {
+			m.Properties = m.Properties.Set(message.PropShardingKey, choice.Group)
+		}
+		choose = choice.Index
+	case queueID >= 0:
+		choose = func(queues int32) int32 { return queueID % queues }
+	}
+	sent, err = p.SendSelected(ctx, &m, choose)
+	if err == nil && t.route == nil && !t.isCreated && s.Note != nil {
+		t.isCreated = true
+		s.Note("topic %q did not exist, and was created%s", m.Topic, TopicKind.Suggest(ctx, s.a, m.Topic))
+	}
+	return sent, err
+}
+
+func (t *sendTopic) choose(p message.Properties, hadQueue bool) sharding.Choice {
+	var m sharding.Message
+	m.Group, _ = p.Get(message.PropShardingKey)
+	m.LiteTopic, _ = p.Get(message.PropLiteTopic)
+	m.Keys, _ = p.Get(message.PropKeys)
+	kind := t.kind
+	switch {
+	case hadQueue:
+		kind.FIFO = false
+	case t.isHidden: // this keeps a key in one queue, whatever the topic is
+		kind.Compacted = m.Group == "" && m.LiteTopic == ""
+	}
+	return sharding.Choose(kind, m)
+}
+
+// topic asks for the kind of a topic whenever its route has changed.
+func (s *Sender) topic(ctx context.Context, name string) (*sendTopic, error) {
+	old := s.topics[name]
+	if old == nil {
+		s.a.c.RenewRoute(ctx, name) // the client may be much older than the Sender
+	}
+	route, err := s.a.c.Route(ctx, name)
+	if HasCode(err, remoting.CodeTopicNotExist) {
+		err = TopicKind.Valid(name)
+	}
+	if err != nil || old != nil && old.route == route {
+		return old, err
+	}
+	t := &sendTopic{route: route, vanished: s.a.CheckVanished(ctx, Reach{Topic: name})}
+	if HasCode(t.vanished, remoting.CodeRequestCodeNotSupported) { // a relay tells neither brokers nor settings
+		t.vanished, t.isHidden = nil, true
+	} else if route != nil {
+		if err := t.readKind(ctx, s.a); err != nil {
+			return nil, fmt.Errorf("send to topic %s: %w", name, err)
+		}
+	}
+	s.topics[name] = t
+	return t, nil
+}
+
+// readKind asks one master after the other. If there is none, the send reports that.
+func (t *sendTopic) readKind(ctx context.Context, a *Admin) (failure error) {
+	for _, broker := range t.route.Brokers() {
+		addr, err := t.route.Master(broker)
+		if err != nil {
+			continue
+		}
+		switch config, exists, err := a.topicConfigAt(ctx, addr, t.route.Topic, true); {
+		case HasCode(err, remoting.CodeNoPermission), HasCode(err, remoting.CodeRequestCodeNotSupported):
+			t.isHidden = true
+			return nil
+		case err != nil:
+			failure = err
+		case exists:
+			t.kind = sharding.Topic{Compacted: lifetime.IsCompacted(&config), FIFO: config.Order || metadata.MessageType(&config) == metadata.TypeFIFO}
+			return nil
+		}
+	}
+	return failure
+}
