@@ -27,6 +27,7 @@ in fewer words, and their updates change only what they name.`,
 	}
 	cmd.FParseErrWhitelist.UnknownFlags = true // a mistyped verb is reported, not its flags
 	cmd.Flags().StringVarP(&cf.namesrv, "namesrvAddr", "n", "", "mqadmin's name for --namesrv `ADDR`")
+	markConnection(cmd.Flags().Lookup("namesrvAddr"))
 	cf.add(cmd)
 	cmd.PersistentFlags().AddFlagSet(cmd.Flags())
 	cf.addTimeout(cmd)
@@ -41,7 +42,7 @@ in fewer words, and their updates change only what they name.`,
 
 func (a *app) verbEnv(cf *clientFlags) verbs.Env {
 	return verbs.Env{
-		In: a.stdin, Input: a.input, Out: a.console, Note: a.note, Now: a.now, JSON: &a.json, ScreenRows: a.height, Reach: a.reach,
+		In: a.stdin, Input: a.input, Out: a.console, Note: a.note, Now: a.now, JSON: &a.json, ScreenRows: a.height, IsTerminal: a.screen, Reach: a.reach,
 		Context: func() string { return a.context },
 		Connect: func() (*client.Client, error) { return a.connect(cf) },
 		Exit:    func(err error) error { return verbExit(a.forgiveBrokers(err)) },

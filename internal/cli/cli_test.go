@@ -290,7 +290,7 @@ func TestPutBody(t *testing.T) {
 	in := &zeros{}
 	a := &app{console: newConsole(io.Discard, &stderr), stdin: in, fs: b.fs, now: func() time.Time { return b.now }}
 	if code := a.main(context.Background(), []string{"store", "put", "/data", "Orders", "--set", "maxMessageSize=1000"}); code != exitFailed ||
-		!strings.Contains(stderr.String(), "1001 bytes, limit 1000") {
+		!strings.Contains(stderr.String(), "larger than 1000 B") {
 		t.Errorf("exit code %d, %q", code, stderr.String())
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -48,10 +49,13 @@ func (f *clientFlags) add(cmd *cobra.Command) {
 		short = ""
 		explainCount(cmd, other)
 	}
-	cmd.Flags().StringVarP(&f.namesrv, "namesrv", short, "", "name servers, `ADDR[;ADDR]` (default: "+namesrvEnv+", else the context's, else "+defaultNamesrvListen+")")
-	f.addContext(cmd, "use the name servers, credentials and TLS of the context `NAME` (default: "+contextEnv+", else the current one)")
-	f.addTLS(cmd, "use TLS")
-	f.addIdentity(cmd)
+	var own cobra.Command
+	own.Flags().StringVarP(&f.namesrv, "namesrv", short, "", "name servers, `ADDR[;ADDR]` (default: "+namesrvEnv+", else the context's, else "+defaultNamesrvListen+")")
+	f.addContext(&own, "use the name servers, credentials and TLS of the context `NAME` (default: "+contextEnv+", else the current one)")
+	f.addTLS(&own, "use TLS")
+	f.addIdentity(&own)
+	own.Flags().VisitAll(markConnection)
+	cmd.Flags().AddFlagSet(own.Flags())
 }
 
 // explainCount helps a user who gives an address to a command in which -n is a count.
@@ -76,6 +80,9 @@ func (f *clientFlags) addTLS(cmd *cobra.Command, use string) {
 
 // connect returns a client of the cluster. Close it.
 func (a *app) connect(given *clientFlags) (*client.Client, error) {
+	if _, err := strconv.Atoi(given.namesrv); err == nil {
+		return nil, usagef("the name server (-n, --namesrv) is HOST:PORT, not the number %s; --help lists the flags that take a number", given.namesrv)
+	}
 	src, err := a.settings()
 	if err != nil {
 		return nil, err

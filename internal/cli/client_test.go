@@ -326,10 +326,14 @@ func TestClientFails(t *testing.T) {
 				if got := b.run(append(args, "--namesrv", addr)...); got.code != exitFailed || got.stdout != "" || !strings.Contains(got.stderr, addr) || !strings.Contains(got.stderr, "refused") {
 					t.Errorf("no name server: exit code %d, %s", got.code, got.stderr)
 				}
-				if got := s.ask(args...); got.code != exitFailed || got.stdout != "" || !strings.Contains(got.stderr, "topic Orders: ") || strings.Count(got.stderr, "\n") != 1 {
+				noTopic := `topic "Orders" does not exist`
+				if args[0] == "send" {
+					noTopic = "topic Orders: "
+				}
+				if got := s.ask(args...); got.code != exitFailed || got.stdout != "" || !strings.Contains(got.stderr, noTopic) || strings.Count(got.stderr, "\n") != 1 {
 					t.Errorf("no topic: exit code %d, %s", got.code, got.stderr)
 				}
-				if got := b.run(append(args, "--namesrv", addr+";"+s.at.NameServer)...); got.code != exitFailed || !strings.Contains(got.stderr, "topic Orders: ") {
+				if got := b.run(append(args, "--namesrv", addr+";"+s.at.NameServer)...); got.code != exitFailed || !strings.Contains(got.stderr, noTopic) {
 					t.Errorf("the second name server: exit code %d, %s", got.code, got.stderr)
 				}
 				for from, run := range map[string]func() outcome{

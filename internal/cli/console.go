@@ -25,6 +25,7 @@ type console struct {
 	mu             base.Mutex // is held across writes, which wait for a slow reader
 	stdout, stderr io.Writer
 	terminal       bool  // stderr is one
+	screen         bool  // stdout is a terminal
 	colors         bool  // results may be colored: stdout is one
 	shown          bool  // a progress line stands there
 	err            error // of the first result that could not be written
@@ -32,7 +33,7 @@ type console struct {
 
 func newConsole(stdout, stderr io.Writer) *console {
 	colors := isTerminal(stdout) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
-	return &console{stdout: stdout, stderr: stderr, terminal: isTerminal(stderr), colors: colors}
+	return &console{stdout: stdout, stderr: stderr, terminal: isTerminal(stderr), screen: isTerminal(stdout), colors: colors}
 }
 
 // color is a color of text on a terminal.

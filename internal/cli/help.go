@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 const rootExamples = `  gantry serve                                              # run a broker
@@ -24,7 +25,34 @@ var helpSections = []struct {
 	{"Work on files, and measure:", []string{"store", "archive", "can-move", "bench"}},
 }
 
+// connectionMark is the annotation of the flags by which a command reaches its cluster.
+const connectionMark = "gantry_connection"
+
+func markConnection(f *pflag.Flag) { f.Annotations = map[string][]string{connectionMark: nil} }
+
+// withConnectionLast returns usage with the flags of the connection in a last section, where they hide no others.
+func withConnectionLast(usage func(*cobra.Command) error) func(*cobra.Command) error {
+	return func(cmd *cobra.Command) error {
+		connection := pflag.NewFlagSet("", pflag.ContinueOnError)
+		take := func(f *pflag.Flag) {
+			if _, marked := f.Annotations[connectionMark]; marked && !f.Hidden {
+				f.Hidden = true
+				connection.AddFlag(f)
+			}
+		}
+		cmd.LocalFlags().VisitAll(take)
+		cmd.InheritedFlags().VisitAll(take)
+		err := usage(cmd)
+		connection.VisitAll(func(f *pflag.Flag) { f.Hidden = false })
+		if connection.HasFlags() {
+			cmd.Print("\nConnection Flags:\n", connection.FlagUsages())
+		}
+		return err
+	}
+}
+
 func arrangeHelp(root *cobra.Command) {
+	root.SetUsageFunc(withConnectionLast(root.UsageFunc()))
 	for _, section := range helpSections {
 		root.AddGroup(&cobra.Group{ID: section.title, Title: section.title})
 		for _, cmd := range root.Commands() {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -16,6 +16,7 @@ import (
 type replayer struct {
 	c *client.Client
 	p *client.Producer
+	s *admin.Sender
 }
 
 // replayGroup is the producer group of import.
@@ -30,7 +31,9 @@ func (a *app) replay(cf *clientFlags) (*replayer, error) {
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	return &replayer{c, p}, nil
+	s := admin.New(c).Sender(p)
+	s.Note = a.note
+	return &replayer{c, p, s}, nil
 }
 
 func (r *replayer) close() error { return errors.Join(r.p.Close(), r.c.Close()) }
@@ -59,7 +62,13 @@ func (r *replayer) put(ctx context.Context, m *message.Ext) error {
 	for _, name := range brokerProps {
 		out.Properties = out.Properties.Delete(name)
 	}
-	err := r.send(ctx, &out)
+	sent, err := r.s.Replay(ctx, &out, m.QueueID)
+	if err == nil && sent.Status != client.SendOK {
+		return fmt.Errorf("the message is stored but not confirmed: %v", sent.Status)
+	}
+	if errors.Is(err, client.ErrBodyTooLarge) {
+		return lineError{err}
+	}
 	if code, ok := client.Code(err); ok && (code == remoting.CodeMessageIllegal || code == remoting.CodeSystemError && len(m.Body) == 0) {
 		return lineError{err}
 	}
@@ -69,34 +78,3 @@ func (r *replayer) put(ctx context.Context, m *message.Ext) error {
 // compressionFlags are the bits of the system flag that say how the body is
 // compressed.
 const compressionFlags message.SysFlag = 0x701
-
-// The template of topics that a send creates, and the queues that such a topic
-// gets on each broker.
-const (
-	templateTopic = "TBW102"
-	madeQueues    = 4
-)
-
-// send sends to the queue of the message's number, also when that is what makes
-// the topic.
-func (r *replayer) send(ctx context.Context, m *message.Message) error {
-	route, err := r.c.Route(ctx, m.Topic)
-	made := err != nil
-	if made {
-		route, err = r.c.Route(ctx, templateTopic)
-	}
-	if err == nil && m.QueueID >= 0 {
-		queues := route.WriteQueues()
-		if made {
-			queues = slices.DeleteFunc(queues, func(q remoting.MessageQueue) bool { return q.QueueID >= madeQueues })
-		}
-		if len(queues) > 0 {
-			q := queues[int(m.QueueID)%len(queues)]
-			q.Topic = m.Topic
-			_, err = r.p.SendTo(ctx, m, q)
-			return err
-		}
-	}
-	_, err = r.p.Send(ctx, m)
-	return err
-}

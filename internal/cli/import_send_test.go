@@ -77,3 +77,12 @@ func TestDeletionOfAKeyIsSentAndImported(t *testing.T) {
 		}
 	})
 }
+
+func TestImportStopsAtAnUnconfirmedMessage(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := newBench(t).serve("--set", "brokerRole=SYNC_MASTER")
+		if got := s.askIn("topic,body\nOrders,1\n", "store", "import"); got.code != exitFailed || !strings.Contains(got.stderr, "not confirmed") {
+			t.Errorf("%+v", got)
+		}
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -25,6 +26,7 @@ Exits with 1 when there is none.`,
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
 	from, to := a.windowFlags(cmd)
 	n := cmd.Flags().IntP("number", "n", 64, "at most `N` messages; 0 means all")
+	form := verbs.FormFlags(cmd)
 	cf.add(cmd)
 	unique := cmd.Flags().Bool("unique", false, "compare with UNIQ_KEY only")
 	return runs(cmd, func(ctx context.Context, args []string) error {
@@ -49,12 +51,12 @@ Exits with 1 when there is none.`,
 		defer c.Close()
 		res, err := c.Query(ctx, args[0], args[1], opts)
 		for _, m := range res.Messages {
-			if err := a.printMessage(m, false); err != nil {
+			if err := a.printInForm(m, *form); err != nil {
 				return err
 			}
 		}
 		if err == nil || admin.HasCode(err, remoting.CodeTopicNotExist) {
-			err = errors.Join(err, admin.New(c).CheckVanished(ctx, admin.Reach{Topic: args[0]}))
+			err = errors.Join(withTopicHint(ctx, c, args[0], err), admin.New(c).CheckVanished(ctx, admin.Reach{Topic: args[0]}))
 		}
 		switch {
 		case err != nil:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -44,22 +45,23 @@ is acknowledged when it is printed; otherwise it comes again after --invisible.
 Ends with Ctrl-C, after -n messages, or when --idle passes without one; exits with
 1 when there was none. A pull that a broker refuses is reported and repeated; if it
 still fails when --idle has passed, the exit code is 3.`,
-		Example: "  gantry receive Orders --oneline\n  gantry receive Orders --group audit --tag 'new || paid'\n  gantry receive Orders --from-earliest --idle 3s --json",
+		Example: "  gantry receive Orders --oneline\n  gantry receive Orders --group audit --tag 'new || paid'\n  gantry receive Orders --from-earliest --idle 3s --body-only | jq .",
 	}
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
 	f := cmd.Flags()
-	n := f.IntP("number", "n", 0, "stop after `N` messages; 0 means never")
-	cf.add(cmd)
+	f.SortFlags = false
 	group := f.StringP("group", "g", metadata.ReceiveGroup, "consumer group `NAME`; the default one is left out of lag, alerts and traces")
+	fromEarliest := f.Bool("from-earliest", false, "a new group begins with the messages that are there")
+	n := f.IntP("number", "n", 0, "stop after `N` messages; 0 means never")
+	idle := f.Duration("idle", 0, "stop when no message came for this `long` (5s, 1m); 0 means never")
+	form := verbs.FormFlags(cmd)
 	tag := f.String("tag", "", "only messages with one of these tags, `\"a || b\"`")
 	sql := f.String("sql", "", "only messages whose properties meet this SQL92 `condition`")
-	fromEarliest := f.Bool("from-earliest", false, "a new group begins with the messages that are there")
-	byPop := f.Bool("pop", false, "take single messages from all queues, and acknowledge each")
-	invisible := f.Duration("invisible", time.Minute, "with --pop: hide a message from other members for this `long`")
 	peek := f.Bool("peek", false, "print what the group has yet to consume, and take nothing from it")
 	join := f.Bool("join", false, "consume as a member also of somebody else's group, whose other members then miss these messages")
-	oneLine := f.Bool("oneline", false, "print each message in one line: time, queue:offset, tag, keys and body")
-	idle := f.Duration("idle", 0, "stop when no message came for this `long` (5s, 1m); 0 means never")
+	byPop := f.Bool("pop", false, "take single messages from all queues, and acknowledge each")
+	invisible := f.Duration("invisible", time.Minute, "with --pop: hide a message from other members for this `long`")
+	cf.add(cmd)
 	return runs(cmd, func(ctx context.Context, args []string) error {
 		switch {
 		case *n < 0:
@@ -90,17 +92,28 @@ still fails when --idle has passed, the exit code is 3.`,
 		defer c.Close()
 		// A consumer waits for a topic that does not exist yet; a person
 		// wants to know that they mistyped it.
-		err = checkMayReceive(ctx, c, *group, args[0])
+		_, err = c.Route(ctx, args[0])
 		if err == nil || admin.HasCode(err, remoting.CodeTopicNotExist) {
 			if missing := admin.New(c).CheckVanished(ctx, admin.Reach{Topic: args[0]}); missing != nil {
 				a.note("messages may be missing: %v", missing)
 			}
 		}
 		if err != nil {
+			return unanswered(withTopicHint(ctx, c, args[0], err))
+		}
+		probe, sign := groupProbe{c, *group, args[0], cf.idSuffix}, ""
+		start := probe.start(ctx)
+		if start.begun == 0 && start.fresh > 0 {
+			err = a.checkNewGroup(ctx, probe, *peek && !*fromEarliest)
+		}
+		if err == nil && !*peek { // its pull creates the group
+			err = checkMayReceive(ctx, c, *group, args[0])
+		}
+		if err != nil {
 			return unanswered(err)
 		}
 		a.noteWaits(ctx, c, args[0])
-		r := &receiver{a: a, oneLine: *oneLine && !a.json, max: *n, more: make(chan struct{}, 1), done: make(chan struct{}), interrupted: func() bool { return ctx.Err() != nil }}
+		r := &receiver{a: a, form: *form, max: *n, more: make(chan struct{}, 1), done: make(chan struct{}), interrupted: func() bool { return ctx.Err() != nil }}
 		opts := client.ConsumerOptions{
 			Group: *group, Subscriptions: map[string]client.Expression{args[0]: expr}, Handler: r.handle,
 			// By time and not the end: a queue may be found, and even made,
@@ -110,7 +123,7 @@ still fails when --idle has passed, the exit code is 3.`,
 			// where they are.
 			Orderly: true, CloseGrace: time.Millisecond, PullRefused: r.pullRefused,
 		}
-		if *fromEarliest {
+		if *fromEarliest || start.hasAddedQueues {
 			opts.From, opts.FromTime = remoting.FromFirstOffset, time.Time{}
 		}
 		begin := func() {
@@ -128,6 +141,7 @@ still fails when --idle has passed, the exit code is 3.`,
 				p.announce(ctx)
 				begin()
 				p.run(alone, *idle)
+				p.checkTopic(ctx)
 				return
 			}
 			cons, err := client.NewConsumer(ctx, c, opts)
@@ -144,7 +158,6 @@ still fails when --idle has passed, the exit code is 3.`,
 				r.err = r.stillRefused(ctx, c, client.PullRequest{Group: *group, Expression: expr, Max: 1})
 			}
 		}
-		probe, sign := groupProbe{c, *group, args[0], cf.idSuffix}, ""
 		switch {
 		case *join:
 			consume(ctx)
@@ -157,6 +170,7 @@ still fails when --idle has passed, the exit code is 3.`,
 			if sign != "" {
 				a.note("group %s %s, so this only looks at what it has yet to consume; --join consumes as a member", *group, sign)
 			}
+			a.noteFreshQueues(*group, start, *fromEarliest)
 			r.peek(ctx, admin.New(c), args[0], *group, admin.Filter{From: opts.FromTime, Expression: expr}, *idle)
 		}
 		return r.outcome()
@@ -257,11 +271,11 @@ func caughtUp(ctx context.Context, c *client.Client, group, topic string) bool {
 
 // receiver prints messages until it has enough.
 type receiver struct {
-	a       *app
-	max     int
-	oneLine bool
-	more    chan struct{} // something was printed
-	done    chan struct{} // closed when it is enough
+	a    *app
+	max  int
+	form verbs.Form
+	more chan struct{} // something was printed
+	done chan struct{} // closed when it is enough
 	// interrupted says that the user has had enough: nothing more is printed.
 	interrupted func() bool
 
@@ -318,7 +332,7 @@ func (r *receiver) handle(_ context.Context, m message.Ext) client.Result {
 
 // printLocked prints and counts a message, and ends after the last one or a failure.
 func (r *receiver) printLocked(m message.Ext) {
-	if err := r.print(m); err != nil {
+	if err := r.a.printInForm(m, r.form); err != nil {
 		r.err = err
 		r.endLocked()
 		return
@@ -329,15 +343,16 @@ func (r *receiver) printLocked(m message.Ext) {
 	base.Signal(r.more)
 }
 
-func (r *receiver) print(m message.Ext) error {
-	if r.oneLine {
-		return r.a.printOneLine(m)
+// printInForm prints a message as JSON, or else in a form.
+func (a *app) printInForm(m message.Ext, form verbs.Form) error {
+	if a.json {
+		return a.printMessage(m, false)
 	}
-	return r.a.printMessage(m, false)
+	return a.printf("%s", form.Text(&m, a.now().Location(), a.screen))
 }
 
 // outcome returns the error that the command ends with.
-func (r *receiver) outcome() error { return conclude(r.err, r.count == 0) }
+func (r *receiver) outcome() error { return conclude(unanswered(r.err), r.count == 0) }
 
 func (r *receiver) printed() bool {
 	r.mu.Lock()

@@ -139,7 +139,7 @@ func (r *receiver) peek(ctx context.Context, a *admin.Admin, topic, group string
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		err := r.printPeeked(ctx, a, topic, group, f)
-		// An application's user has no right to the tools' group. A pull in the group's own name moves
+		// A Java broker refuses the tools' group to an application's user. A pull in the group's own name moves
 		// no offset either, but counts against its rate.
 		if f.Group = group; admin.HasCode(err, remoting.CodeNoPermission) && !r.printed() {
 			err = r.printPeeked(ctx, a, topic, group, f)

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
@@ -85,9 +86,25 @@ func (p *popper) follow(ctx context.Context, broker string) {
 	}
 }
 
+// passingCodes refuse a popper only for a while. A deleted topic may be created again, and then lacks the
+// queue or the offset of a message that is acknowledged late.
+var passingCodes = []int32{
+	remoting.CodeSystemBusy, remoting.CodeServiceNotAvailable, remoting.CodeTopicNotExist, remoting.CodeMessageIllegal, remoting.CodeNoMessage,
+}
+
 func refusesPop(err error) bool {
 	e, ok := errors.AsType[*remoting.Error](err)
-	return ok && e.Code != remoting.CodeSystemBusy && e.Code != remoting.CodeServiceNotAvailable
+	return ok && !slices.Contains(passingCodes, e.Code)
+}
+
+// checkTopic fails a run that has ended for lack of messages while its topic is deleted.
+func (p *popper) checkTopic(ctx context.Context) {
+	if ctx.Err() != nil || p.max > 0 && p.count >= p.max {
+		return
+	}
+	if _, err := admin.New(p.c).Route(ctx, p.req.Topic); errors.Is(err, admin.ErrNotFound) {
+		p.fail(err)
+	}
 }
 
 // round pops once, and waits for messages if there were none.

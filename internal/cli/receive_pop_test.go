@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestReceivePop(t *testing.T) {
@@ -31,4 +32,21 @@ func TestReceivePop(t *testing.T) {
 		pop(exitUsage, "--invisible", "73h")
 		s.must(exitUsage, "receive", "Orders", "--invisible", "1m")
 	})
+}
+
+func TestPopOutlivesItsTopic(t *testing.T) {
+	for code, after := range map[int]string{exitOK: "send Q --body x", exitFailed: "topic list"} {
+		inBubble(t, func(t *testing.T) {
+			b, _ := startOpen(t)
+			b.says(exitOK, "topic create Q")
+			popping := b.start(strings.Fields("receive Q -g pops --pop -n 1 --idle 40s")...)
+			time.Sleep(time.Second)
+			b.says(exitOK, "topic delete Q --force")
+			time.Sleep(2 * popWait)
+			b.says(exitOK, after)
+			if got := popping.wait(); got.code != code || !strings.Contains(got.stderr, "trying again") {
+				t.Errorf("after %s: %+v", after, got)
+			}
+		})
+	}
 }

@@ -6,13 +6,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
+	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/client"
-	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -41,13 +43,14 @@ func (a *app) send() *cobra.Command {
 		Short: "Send messages to a topic",
 		Long: `Sends a message and prints where it was stored. The body is --body or what comes
 on the standard input; with --lines every line is a message of its own, without
-its end, and empty ones are passed over. A topic that does not exist is made,
-where the brokers allow that. With --lines nothing more is sent after a message
-that was refused.
+its end, and empty ones are passed over. A topic that does not exist is created
+with a note, where the brokers allow that. With --lines nothing more is sent
+after a message that was refused.
 
-In a compaction topic the key chooses the queue, as Java's SelectMessageQueueByHash
-does, and --body "" deletes the key. For a user without the right Get on the topic,
-the key always chooses the queue.
+The messages of one --message-group stay in order, in the queue that gRPC clients
+use for it. In a FIFO topic the first key is the message group by default. In a
+compaction topic the key chooses the queue, and --body "" deletes the key. Other
+messages take the queues in turn.
 
 With --delay or --at it also prints a recall handle, with which gantry message
 recall cancels the timer.
@@ -57,15 +60,17 @@ took too long, for instance.`,
 		Example: "  gantry send Orders --tag new --key order-4711 --body hello\n  gantry send Orders --delay 37m --body reminder\n  tail -f app.log | gantry send Logs --lines",
 	}
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
-	withTimer := a.timerFlags(cmd)
 	f := cmd.Flags()
-	cf.add(cmd)
-	group := f.String("group", sendGroup, "producer group `NAME`")
-	tag := f.String("tag", "", "`TAG` (property TAGS)")
-	keys := f.StringArrayP("key", "k", nil, "`KEY` (property KEYS); repeatable")
-	properties := f.StringArray("property", nil, "property as `NAME=VALUE`, DELAY=3 for instance; repeatable")
+	f.SortFlags = false
 	body := f.String("body", "", "`TEXT` of the body; default: the standard input")
 	lines := f.Bool("lines", false, "each line of the standard input is a message")
+	keys := f.StringArrayP("key", "k", nil, "a `KEY` by which the message can be found; repeatable")
+	tag := f.String("tag", "", "a `TAG` by which consumers can filter")
+	messageGroup := verbs.Flag(f, "message-group", "", "NAME", "", "keep the messages with this name in order", parseMessageGroup)
+	withTimer := a.timerFlags(cmd)
+	properties := f.StringArray("property", nil, "property as `NAME=VALUE`, DELAY=3 for instance; repeatable")
+	group := f.String("group", sendGroup, "producer group `NAME`; it has no effect on the order")
+	cf.add(cmd)
 	return runs(cmd, func(ctx context.Context, args []string) error {
 		props, err := putProperties(*tag, *keys, *properties)
 		if err == nil {
@@ -73,6 +78,9 @@ took too long, for instance.`,
 		}
 		if err != nil {
 			return err
+		}
+		if *messageGroup != "" {
+			props = props.Set(message.PropShardingKey, *messageGroup)
 		}
 		if *lines && cmd.Flags().Changed("body") {
 			return usagef("--lines reads the standard input; --body is one message")
@@ -86,13 +94,11 @@ took too long, for instance.`,
 		if err != nil {
 			return usagef("--group: %v", err)
 		}
-		send := p.Send
-		if q, ok := queueOfKey(ctx, c, args[0], props); ok {
-			send = func(ctx context.Context, m *message.Message) (client.SendResult, error) { return p.SendTo(ctx, m, q) }
-		}
+		sender := admin.New(c).Sender(p)
+		sender.Note = a.note
 		doubtful := false
 		one := func(ctx context.Context, body []byte) error {
-			res, err := send(ctx, &message.Message{Topic: args[0], Properties: props, Body: body, BornTimestamp: a.now().UnixMilli()})
+			res, err := sender.Send(ctx, &message.Message{Topic: args[0], Properties: props, Body: body, BornTimestamp: a.now().UnixMilli()})
 			if err != nil {
 				return err
 			}
@@ -118,6 +124,18 @@ took too long, for instance.`,
 	})
 }
 
+func parseMessageGroup(name string) (string, error) {
+	if strings.TrimSpace(name) == "" {
+		return "", errors.New("it is empty")
+	}
+	return name, message.CheckProperty(message.PropShardingKey, name)
+}
+
+// bodyTooLarge is the error for input that was not read to its end, so that its size is unknown.
+func bodyTooLarge(limit int) error {
+	return fmt.Errorf("the body is larger than %s, the limit of a message; split it, or store it elsewhere and send its address", humanize.IBytes(uint64(limit)))
+}
+
 // withSendAdvice adds what to do to the error of a topic that takes no messages.
 func withSendAdvice(topic string, err error) error {
 	switch topic = admin.ShellWord(topic); {
@@ -127,35 +145,6 @@ func withSendAdvice(topic string, err error) error {
 		return fmt.Errorf("%w; \"gantry topic create %s\" creates the topic", err, topic)
 	}
 	return err
-}
-
-// queueOfKey returns the queue for a message's keys if the topic is a compaction topic, or may be one.
-// Failures are left to the send.
-func queueOfKey(ctx context.Context, c *client.Client, topic string, props message.Properties) (q remoting.MessageQueue, ok bool) {
-	key, _ := props.Get(message.PropKeys)
-	if key == "" {
-		return q, false
-	}
-	route, err := c.Route(ctx, topic)
-	if err != nil || len(route.WriteQueues()) == 0 {
-		return q, false
-	}
-	queues := route.WriteQueues()
-	i := int(message.JavaHash(key)) % len(queues)
-	q = queues[max(i, -i)]
-	for _, broker := range route.Brokers() {
-		addr, err := route.Master(broker)
-		if err != nil {
-			continue
-		}
-		switch t, exists, err := admin.New(c).TopicConfigAt(ctx, addr, topic); {
-		case admin.HasCode(err, remoting.CodeNoPermission):
-			return q, true
-		case err == nil && exists:
-			return q, lifetime.IsCompacted(&t)
-		}
-	}
-	return q, false
 }
 
 func (a *app) sendLines(ctx context.Context, send func(context.Context, []byte) error) error {
@@ -175,7 +164,11 @@ func (a *app) sendLines(ctx context.Context, send func(context.Context, []byte) 
 			return fmt.Errorf("line %d: %w", n, err)
 		}
 	}
-	if err := s.Err(); err != nil {
+	err := s.Err()
+	if errors.Is(err, bufio.ErrTooLong) {
+		err = bodyTooLarge(message.DefaultMaxMessageSize)
+	}
+	if err != nil {
 		return fmt.Errorf("line %d: %w", n, err)
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
@@ -53,8 +54,8 @@ do not go backwards: a message older than the one before it gets that one's
 time, and the end says how many did.
 
 With --namesrv and without DIR the messages are sent to the brokers of a
-cluster, in the order of the lines, each to the queue of the same number as far
-as there is one: so that what a dead broker has left can be consumed. They get
+cluster, in the order of the lines. Queues are chosen as by gantry send, but a line
+without a message group or a compaction key keeps the queue that it names. They get
 the current time. Refused are messages that are a broker's own, such as delayed
 ones that were still waiting, and those that were not committed.
 
@@ -132,6 +133,9 @@ the command ends. One that was interrupted says how to go on.`,
 			a.note("%s", note)
 		}
 		i.unit, recs.Wanted = recs.Unit, *first
+		if len(args) == 0 {
+			recs.DefaultQueue = -1
+		}
 		done := func() error { return nil }
 		if len(args) > 0 {
 			if *keepTimes {
@@ -228,16 +232,23 @@ func (i *importer) record(ctx context.Context, r *record) error {
 	return nil
 }
 
+func validStoredTopic(name string) error {
+	if metadata.ValidStoredTopic(name) == nil {
+		return nil
+	}
+	return admin.TopicKind.Valid(name)
+}
+
 // checkServable refuses a message that no consumer could get from a broker, now or when
 // its delay or its transaction is over.
 func checkServable(m *message.Ext) error {
-	err := metadata.ValidStoredTopic(m.Topic)
+	err := validStoredTopic(m.Topic)
 	if m.StoreTimestamp > 0 && base.IsPlainName(m.Topic) {
 		err = nil // an export may have a topic that is too long to be created, and is served from topics.json
 	}
 	waits := m.Topic == message.ScheduleTopic || m.Topic == message.TimerTopic || m.Topic == message.HalfTopic
 	if topic, ok := m.Properties.Get(message.PropRealTopic); ok && waits {
-		err = metadata.ValidStoredTopic(topic)
+		err = validStoredTopic(topic)
 	}
 	if err == nil && m.QueueID >= metadata.MaxQueueNums {
 		err = fmt.Errorf("queueId %d is not below %d", m.QueueID, metadata.MaxQueueNums)

@@ -113,8 +113,7 @@ func putProperties(tag string, keys, pairs []string) (p message.Properties, err 
 	return p, err
 }
 
-// readBody reads the standard input, but not much more than a message can
-// hold: the store then refuses it with its reason.
+// readBody reads the standard input, and stops when that is more than a message can hold.
 func (a *app) readBody(ctx context.Context, limit int) ([]byte, error) {
 	limit = cmp.Or(limit, message.DefaultMaxMessageSize)
 	in := a.input(ctx, "the body")
@@ -122,6 +121,9 @@ func (a *app) readBody(ctx context.Context, limit int) ([]byte, error) {
 	body, err := io.ReadAll(io.LimitReader(in, int64(limit)+1))
 	if err != nil {
 		return nil, fmt.Errorf("read the body: %w", err)
+	}
+	if len(body) > limit {
+		return nil, bodyTooLarge(limit)
 	}
 	return body, nil
 }

@@ -1,8 +1,8 @@
 package admincmd
 
 import (
-	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -16,7 +16,7 @@ import (
 var deadLetterVerbs = []verb{
 	{"deadLetters", "Count the dead letters of all groups, or list those of one", "-g Billing --from -24h", deadLetters},
 	{"exportDeadLetters", "Write the dead letters of a group as JSON lines or CSV\nJSON lines hold every field exactly. CSV is for spreadsheets: an apostrophe\nprecedes text that would start a formula.", "-g Billing --out billing.csv", exportDeadLetters},
-	{"resendDeadLetters", "Give dead letters to their group again\nThey also stay among the dead letters, so a second call delivers them twice.", "-g Billing --all", resendDeadLetters},
+	{"resendDeadLetters", "Give dead letters to their group again\nThey stay in the list with a mark, and a second call skips them.", "-g Billing --all", resendDeadLetters},
 }
 
 // A letterChoice is the flags that choose dead letters of a group.
@@ -40,11 +40,6 @@ func (c letterChoice) value() admin.DeadLetterChoice {
 	return admin.DeadLetterChoice{Group: *c.group, IDs: *c.ids, Topic: *c.topic, Filter: c.period()}
 }
 
-// eachDeadLetter calls do for the chosen dead letters until it fails, or the output does.
-func (s *session) eachDeadLetter(ctx context.Context, c letterChoice, do func(admin.DeadLetter) error) error {
-	return s.EachDeadLetter(ctx, c.value(), func(d admin.DeadLetter) error { return cmp.Or(do(d), s.Err) })
-}
-
 func deadLetters(f flags) action {
 	choice := f.letterChoice(f.name("g,group", "list the dead letters of this group"))
 	return func(ctx context.Context, s *session) error {
@@ -54,13 +49,12 @@ func deadLetters(f flags) action {
 			}
 			return s.countDeadLetters(ctx)
 		}
-		const format = "%-32s  %-19s  %-24s  %5v  %s\n"
-		heading := sync.OnceFunc(func() { s.Text(format, "ID", "STORED", "TOPIC", "TRIES", "KEYS") })
-		err := s.eachDeadLetter(ctx, choice, func(d admin.DeadLetter) error {
+		const format = "%-32s  %-19s  %-24s  %5v  %-6s  %s\n"
+		heading := sync.OnceFunc(func() { s.Text(format, "ID", "STORED", "TOPIC", "TRIES", "RESENT", "KEYS") })
+		err := s.ListLetters(ctx, choice.value(), func(d admin.DeadLetter, object json.RawMessage, resent string) {
 			heading()
 			keys, _ := d.Properties.Get(message.PropKeys)
-			s.Row(verbs.MessageJSON(&d.Ext), format, d.MsgID(), s.Clock(d.StoreTimestamp, toSecond), admin.OriginTopic(&d.Ext), d.ReconsumeTimes, keys)
-			return nil
+			s.Row(object, format, d.MsgID(), s.Clock(d.StoreTimestamp, toSecond), admin.OriginTopic(&d.Ext), d.ReconsumeTimes, resent, keys)
 		})
 		return s.CheckLetters(ctx, admin.Reach{}, choice.value(), err)
 	}
@@ -92,23 +86,15 @@ func exportDeadLetters(f flags) action {
 func resendDeadLetters(f flags) action {
 	choice := f.letterChoice(f.group("group"))
 	all := f.toggle("all", "all dead letters of the group")
+	again := f.toggle("again", verbs.AgainHelp)
 	toTopic := f.toggle("to-topic", "send them to their topic, where every group gets them again")
 	return func(ctx context.Context, s *session) error {
 		if !*all && !slices.ContainsFunc(choiceFlags, f.given) {
 			return verbs.Usagef("choose dead letters with -i, -t, --from or --to, or give --all")
 		}
-		if err := s.CheckLetters(ctx, admin.Reach{}, choice.value(), nil); err != nil { // a second run would resend the others again
+		if err := s.CheckLetters(ctx, admin.Reach{}, choice.value(), nil); err != nil {
 			return fmt.Errorf("nothing was sent: %v", err) // not wrapped: there is no partial result
 		}
-		r := s.Resender(*choice.group, *toTopic)
-		defer func() {
-			for _, caveat := range r.Caveats() {
-				s.Note("%s", caveat)
-			}
-		}()
-		return s.eachDeadLetter(ctx, choice, func(d admin.DeadLetter) error {
-			topic, err := r.Resend(ctx, d)
-			return s.Report(err, object{"msgId": d.MsgID(), "topic": topic}, "%s sent to %s\n", d.MsgID(), topic)
-		})
+		return s.ResendLetters(ctx, choice.value(), verbs.Resend{ToTopic: *toTopic, Again: *again})
 	}
 }

@@ -54,7 +54,9 @@ func sendMessage(f flags) action {
 		case f.given("qid"):
 			err = verbs.Usagef("-i needs -b")
 		default:
-			sent, err = s.Send(ctx, m)
+			sender := s.Sender(nil)
+			sender.Note = s.Note
+			sent, err = sender.Send(ctx, m)
 		}
 		if err != nil {
 			return err
@@ -94,7 +96,7 @@ func (s *session) probe(ctx context.Context, topic string, n, size int32, visit 
 	m := &message.Message{Topic: topic, Body: bytes.Repeat([]byte("a"), int(size))}
 	for i := range n {
 		start := time.Now()
-		sent, err := s.Send(ctx, m)
+		sent, err := s.SendInTurn(ctx, m)
 		if err != nil {
 			return mean, err
 		}

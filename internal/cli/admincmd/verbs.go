@@ -93,6 +93,9 @@ func Respell(root *cobra.Command, args []string) []string {
 		respellVerb(cmd, args)
 		cmd, _, _ = root.Find(args)
 	}
+	if cmd.Name() == "tail" {
+		respellLast(args)
+	}
 	for i, arg := range args {
 		if long, ok := cmd.Annotations[arg]; ok {
 			args[i] = long

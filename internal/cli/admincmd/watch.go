@@ -3,6 +3,9 @@ package admincmd
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -86,22 +89,46 @@ func lag(f flags) action {
 	}
 }
 
+// respellLast gives -n the meaning that it has in tail(1) where its value is a number, which no name server is.
+func respellLast(args []string) {
+	isNumber := func(s string) bool {
+		_, err := strconv.Atoi(s)
+		return err == nil
+	}
+	for i, arg := range args {
+		rest, isN := strings.CutPrefix(arg, "-n")
+		switch value := strings.TrimPrefix(rest, "="); {
+		case arg == "--":
+			return
+		case arg == "-n" && i+1 < len(args) && isNumber(args[i+1]):
+			args[i] = "--last"
+		case isN && isNumber(value):
+			args[i] = "--last=" + value
+		}
+	}
+}
+
 func tail(f flags) action {
 	var (
-		last  = f.number("last", 10, "begin with so many stored messages")
+		last  = f.number("last", 10, "begin with so many stored messages; also -n NUMBER")
+		form  = verbs.FormFlags(f.cmd)
 		from  = f.moment("from", "begin with the messages stored since this time")
 		tags  = f.tags("tag")
 		count = f.offset("count", 0, "end after so many messages")
 	)
+	f.toggle("f,follow", "accepted as in tail(1); the command always follows")
+	f.cmd.Flags().SortFlags = false
 	f.cmd.MarkFlagsMutuallyExclusive("last", "from")
 	return func(ctx context.Context, s *session) error {
 		noted := make(map[string]bool) // a broker that is down fails again every few seconds
 		for m, err := range s.Follow(ctx, s.Args[0], admin.Filter{From: *from, Expression: client.Expression{Text: *tags}}, int(*last)) {
 			switch {
+			case admin.Failed(err) && errors.Is(err, admin.ErrNotFound):
+				return fmt.Errorf("%w%s", err, admin.TopicKind.Suggest(ctx, s.Admin, s.Args[0]))
 			case admin.Failed(err):
 				return err
 			case err == nil:
-				s.Message(&m)
+				s.Message(&m, *form)
 				if *count--; *count == 0 || s.Err != nil {
 					return nil
 				}

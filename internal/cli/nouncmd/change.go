@@ -11,7 +11,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/base/spelling"
 	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
@@ -79,9 +78,8 @@ func (k kind[T]) missing(ctx context.Context, s *session, name string) error {
 	if *s.scope.broker+*s.scope.cluster != "" {
 		where = " on these brokers"
 	}
-	names, _ := k.Names(s.Admin, ctx) // they are only for a hint
-	if like := spelling.Closest(name, names); like != "" && like != name {
-		return admin.NotFoundf("%s %q does not exist%s; did you mean %q?", k.Noun, name, where, like)
+	if hint := k.Suggest(ctx, s.Admin, name); hint != "" {
+		return admin.NotFoundf("%s %q does not exist%s%s", k.Noun, name, where, hint)
 	}
 	return admin.NotFoundf(`%s %q does not exist%s; see "gantry %[1]s list" and "gantry %[1]s create"`, k.Noun, name, where)
 }

@@ -3,6 +3,7 @@ package nouncmd
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"io"
 	"slices"
 
@@ -17,8 +18,8 @@ var deadLetterNoun = noun{
 	verbs: []verb{
 		{"list [GROUP]", "Count the dead letters of all groups, or list those of one", "\nbilling --from -24h", deadLetterList},
 		{"resend GROUP", `Give dead letters to their group again
-All of them, unless flags choose some. No other group gets them. They also stay among the
-dead letters, so a second call delivers them twice.`, "billing\nbilling --topic Orders --from -2h --dry-run", deadLetterResend},
+All of them, unless flags choose some. No other group gets them. They stay in the list
+with a mark, and a second call skips them.`, "billing\nbilling --topic Orders --from -2h --dry-run", deadLetterResend},
 		{"export GROUP", `Write the dead letters of a group as JSON lines or CSV
 JSON lines hold every field exactly. CSV is for spreadsheets: an apostrophe precedes text
 that would start a formula.`, "billing --out billing.csv", deadLetterExport},
@@ -56,14 +57,13 @@ func deadLetterList(f flags) action {
 		if err != nil {
 			return err
 		}
-		out, n := s.Table("ID", "STORED", "TOPIC", "TRIES", "KEYS"), 0
-		err = s.EachDeadLetter(ctx, choice, func(d admin.DeadLetter) error {
-			out.Row(verbs.MessageJSON(&d.Ext), d.MsgID(), s.clock(d.StoreTimestamp), cmp.Or(admin.OriginTopic(&d.Ext), "-"), d.ReconsumeTimes, keysOf(&d.Ext))
+		out, n := s.Table("ID", "STORED", "TOPIC", "TRIES", "RESENT", "KEYS"), 0
+		err = s.ListLetters(ctx, choice, func(d admin.DeadLetter, object json.RawMessage, resent string) {
+			out.Row(object, d.MsgID(), s.clock(d.StoreTimestamp), cmp.Or(admin.OriginTopic(&d.Ext), "-"), d.ReconsumeTimes, resent, keysOf(&d.Ext))
 			if n++; n%letterPage == 0 {
 				out.Print()
 				out = s.Table()
 			}
-			return s.Err
 		})
 		if n%letterPage != 0 {
 			out.Print()
@@ -88,6 +88,7 @@ func (s *session) countDeadLetters(ctx context.Context) error {
 func deadLetterResend(f flags) action {
 	choose := f.letterChoice()
 	f.Bool("all", false, "all dead letters of the group, as without a flag that chooses")
+	again := f.Bool("again", false, verbs.AgainHelp)
 	toTopic := f.Bool("to-topic", false, "send them to their topic, where every group gets them again")
 	dryRun := f.Bool("dry-run", false, "only list them")
 	f.cmd.MarkFlagsMutuallyExclusive("all", "id")
@@ -96,29 +97,16 @@ func deadLetterResend(f flags) action {
 		if err != nil {
 			return err
 		}
-		if err := s.CheckLetters(ctx, s.reach(nil, ""), choice, nil); err != nil { // a second run would resend the others again
+		if err := s.CheckLetters(ctx, s.reach(nil, ""), choice, nil); err != nil {
 			return unchanged(err)
 		}
 		if !*dryRun && !slices.ContainsFunc(letterFlags, f.Changed) {
 			queues, err := s.Queues(ctx, metadata.DLQTopic(choice.Group)) // the resending reports an error
 			if n := messagesIn(queues); n > 0 {
-				s.Note("about to resend all dead letters of group %s: %s", choice.Group, verbs.AtLeast(n, err != nil))
+				s.Note("about to resend all dead letters of group %s: %s%s", choice.Group, verbs.AtLeast(n, err != nil), when(!*again, ", less those that were resent before"))
 			}
 		}
-		r := s.Resender(choice.Group, *toTopic)
-		err = s.EachDeadLetter(ctx, choice, func(d admin.DeadLetter) error {
-			if *dryRun {
-				s.Row(object{"msgId": d.MsgID(), "dryRun": true}, "%s would be sent again\n", d.MsgID())
-				return s.Err
-			}
-			topic, err := r.Resend(ctx, d)
-			err = s.Report(err, object{"msgId": d.MsgID(), "topic": topic}, "%s sent to %s\n", d.MsgID(), topic)
-			return cmp.Or(err, s.Err)
-		})
-		for _, caveat := range r.Caveats() {
-			s.Note("%s", caveat)
-		}
-		return err
+		return s.ResendLetters(ctx, choice, verbs.Resend{ToTopic: *toTopic, Again: *again, DryRun: *dryRun})
 	}
 }
 

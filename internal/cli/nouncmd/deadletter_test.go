@@ -16,7 +16,7 @@ func TestDeadLetterListAndExport(t *testing.T) {
 		r.PutDeadLetter(r.A, "x", message.PropUniqKey, "U1", message.PropKeys, "k1")
 		r.PutDeadLetter(r.B, "y", message.PropUniqKey, "U2")
 		r.both("deadletter list", `\nG 2 `, `"count":2`)
-		r.both("dlq ls G", `^ID .*\n.* T 1 k1\n.* T 1 -\n$`, `"body":"y"`)
+		r.both("dlq ls G", `^ID .*\n.* T 1 no k1\n.* T 1 no -\n$`, `"body":"y"`)
 		r.refuses("deadletter list G --topic Other", "no such dead letters")
 		r.refuses("deadletter list --topic T", "needs GROUP")
 		r.prints("deadletter export G --id U2", `^\{.*"body":"y".*\}\n$`)
@@ -37,12 +37,43 @@ func TestDeadLetterResend(t *testing.T) {
 		r.both("deadletter resend G --dry-run", `^(\w+ would be sent again\n){2}$`, `"dryRun":true`)
 		r.prints("deadletter resend G --id U1", `^\w+ sent to %RETRY%G\n$`)
 		r.noted("No member of G is connected")
+		r.refuses("deadletter resend G --id U1", "--again")
 		got := r.Consume(false)
 		time.Sleep(30 * time.Second)
-		r.prints("deadletter resend G", `^(\w+ sent to %RETRY%G\n){2}$`)
+		r.prints("deadletter resend G --again", `^(\w+ sent to %RETRY%G\n){2}$`)
 		time.Sleep(30 * time.Second)
 		if len(got) != 2+1+2 || r.notes.String() != "about to resend all dead letters of group G: 2\n" {
 			t.Errorf("the group got %d messages; notes: %s", len(got), r.notes.String())
 		}
+	})
+}
+
+func TestDeadLettersAreResentOnce(t *testing.T) {
+	for target, flags := range map[string]string{"%RETRY%G": "", "%RETRY%G_T": "", "T": " --to-topic"} {
+		withRig(t, func(r *rig) {
+			r.AddTopic(target, 2, 2)
+			r.PutDeadLetter(r.A, "x", message.PropUniqKey, "U1")
+			r.PutDeadLetter(r.A, "another message with that id", message.PropUniqKey, "U1")
+			r.prints("deadletter resend G"+flags, `^(\w+ sent to `+target+`\n){2}$`)
+			for range 2 { // the first time, a copy for a group that pulls still waits for its delay
+				r.prints("deadletter resend G", `^$`)
+				r.noted("skipped 2 dead letters")
+				time.Sleep(5 * time.Second)
+			}
+			r.PutDeadLetter(r.A, "x", message.PropUniqKey, "U1") // it has failed again
+			r.both("deadletter list G", ` yes -\n.* yes -\n.* no -\n$`, `"resentTimestamp":[1-9].*\n.*"resentTimestamp":0}\n$`)
+			r.prints("deadletter resend G"+flags, `^\w+ sent to \S+\n$`)
+		})
+	}
+}
+
+func TestResendKeepsAMessageGroupInOneQueue(t *testing.T) {
+	withRig(t, func(r *rig) {
+		for _, body := range []string{"x", "y", "z"} {
+			r.PutDeadLetter(r.A, body, message.PropShardingKey, "g")
+		}
+		r.prints("topic purge T --force", "")
+		r.prints("deadletter resend G --to-topic", `^(\w+ sent to T\n){3}$`)
+		r.prints("topic describe T", `\nbroker-. \d \d \d 3 `)
 	})
 }

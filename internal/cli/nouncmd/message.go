@@ -62,13 +62,13 @@ func keysOf(m *message.Ext) string {
 }
 
 func messageGet(f flags) action {
-	topic := f.topicOfMessage()
+	topic, form := f.topicOfMessage(), verbs.FormFlags(f.cmd)
 	return func(ctx context.Context, s *session) error {
 		m, err := s.Original(ctx, *topic, s.Args[0])
 		if err != nil {
 			return err
 		}
-		s.Message(&m)
+		s.Message(&m, *form)
 		return nil
 	}
 }

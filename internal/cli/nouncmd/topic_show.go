@@ -26,14 +26,16 @@ func topicList(f flags) action {
 		}
 		list = slices.DeleteFunc(list, func(t admin.Topic) bool { return !*all && !t.IsUsers() })
 		sums, err := s.TopicSummaries(ctx, list)
-		err = errors.Join(listErr, err, s.checkVanished(ctx, nil, ""))
+		kept, keptErr := s.KeptHours(ctx, list)
+		err = errors.Join(listErr, err, keptErr, s.checkVanished(ctx, nil, ""))
 		out := s.Table("TOPIC", "TYPE", "TOTAL QUEUES", "MESSAGES", "SIZE", "RETENTION", "LAST MESSAGE")
 		for _, t := range list {
 			sum, kind, retention := sums[t.Name], agreed(t.Configs, "type"), agreed(t.Configs, "retention")
+			least, keptFor := retentionOf(kept[t.Name])
 			out.Row(object{
-				"topic": t.Name, "type": kind, "retention": retention, "queues": t.ReadQueues, "writeQueues": t.WriteQueues, "brokers": namesOf(t.Brokers),
+				"topic": t.Name, "type": kind, "retention": retention, "retentionHours": least, "queues": t.ReadQueues, "writeQueues": t.WriteQueues, "brokers": namesOf(t.Brokers),
 				"messages": sum.Messages, "bytes": sum.Bytes, "lastTimestamp": sum.LastTimestamp, "system": !t.IsUsers(), "incomplete": err != nil,
-			}, t.Name, strings.Replace(kind, "unspecified", "-", 1), t.ReadQueues, verbs.AtLeast(sum.Messages, err != nil), size(sum.Bytes), retention, s.clock(sum.LastTimestamp))
+			}, t.Name, strings.Replace(kind, "unspecified", "-", 1), t.ReadQueues, verbs.AtLeast(sum.Messages, err != nil), size(sum.Bytes), keptFor, s.clock(sum.LastTimestamp))
 		}
 		out.Print()
 		if len(list) == 0 && err == nil {
@@ -41,6 +43,15 @@ func topicList(f flags) action {
 		}
 		return err
 	}
+}
+
+// retentionOf returns the shortest of the times for which brokers keep a topic, and all of them in words.
+func retentionOf(hours []int64) (least int64, text string) {
+	if len(hours) == 0 {
+		return 0, "?"
+	}
+	least, most := slices.Min(hours), slices.Max(hours)
+	return least, admin.HoursText(least) + when(most > least, " to "+admin.HoursText(most))
 }
 
 // agreed returns the value that a setting has on all brokers, or "differs".

@@ -73,12 +73,12 @@ func (s *Session) Report(err error, v any, format string, args ...any) error {
 	return err
 }
 
-// Message prints a message with all its fields, as the commands outside of "gantry admin" do.
-func (s *Session) Message(m *message.Ext) {
+// Message prints a message in a form, as the commands outside of "gantry admin" do.
+func (s *Session) Message(m *message.Ext, form Form) {
 	if *s.JSON {
 		s.Object(MessageJSON(m))
 	} else {
-		s.Verbatim(msgtext.Text(*m, false, s.Now().Location()))
+		s.Verbatim(form.Text(m, s.Now().Location(), s.IsTerminal))
 	}
 }
 

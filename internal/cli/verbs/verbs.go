@@ -28,6 +28,7 @@ type Env struct {
 	Now        func() time.Time                 // its zone is that of all printed times
 	JSON       *bool
 	ScreenRows func() int // 0 unless Out is a terminal
+	IsTerminal bool       // Out is one
 	FitTables  bool       // tables are squeezed to columns.Width
 	Connect    func() (*client.Client, error)
 	Exit       func(error) error // adds the exit code to the result of a verb

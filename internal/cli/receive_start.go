@@ -1,0 +1,107 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// A groupStart counts the queues of a topic in which a group has an offset, and those in which it has none.
+type groupStart struct {
+	begun, fresh int
+	// hasAddedQueues says that the group has begun the topic, and that the brokers would give an application's
+	// consumer all messages of the other queues, as they do when a topic has gained queues.
+	hasAddedQueues bool
+}
+
+// start leaves out the queues of a broker that fails. Reading them reports that.
+func (p groupProbe) start(ctx context.Context) (s groupStart) {
+	route, err := p.c.Route(ctx, p.topic)
+	if err != nil {
+		return s
+	}
+	failing := make(map[string]bool)
+	var fresh []remoting.MessageQueue
+	for _, q := range route.ReadQueues() {
+		if failing[q.BrokerName] {
+			continue
+		}
+		switch _, ok, err := p.c.CommittedOffset(ctx, p.group, q); {
+		case err != nil:
+			failing[q.BrokerName] = true
+		case ok:
+			s.begun++
+		default:
+			fresh = append(fresh, q)
+		}
+	}
+	maySkip := func(q remoting.MessageQueue) bool {
+		_, isOwed, err := p.c.ConsumerOffset(ctx, p.group, q)
+		return err == nil && !isOwed
+	}
+	s.fresh = len(fresh)
+	s.hasAddedQueues = s.begun > 0 && s.fresh > 0 && !slices.ContainsFunc(fresh, maySkip)
+	return s
+}
+
+// isMissing reports whether all masters of the topic say that they lack the group.
+func (p groupProbe) isMissing(ctx context.Context) bool {
+	a, masters := admin.New(p.c), p.masters(ctx)
+	for _, addr := range masters {
+		_, ext, err := admin.AskWithAdditions[remoting.ConsumeStats](ctx, a, addr, remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: p.group, Topic: p.topic})
+		if err != nil {
+			return false
+		}
+		has, isGantry := ext.Get(ownfield.HasGroup)
+		exists := has == "true"
+		if !isGantry {
+			_, exists, err = a.GroupConfigAt(ctx, addr, p.group)
+		}
+		if exists || err != nil {
+			return false
+		}
+	}
+	return len(masters) > 0
+}
+
+// checkNewGroup tells the user of a group name that may be mistyped. If the group must exist, its absence is an error.
+func (a *app) checkNewGroup(ctx context.Context, p groupProbe, mustExist bool) error {
+	if p.group == metadata.ReceiveGroup || !p.isMissing(ctx) {
+		return nil
+	}
+	if err := admin.GroupKind.Valid(p.group); err != nil {
+		return err
+	}
+	hint := admin.GroupKind.Suggest(ctx, admin.New(p.c), p.group)
+	if mustExist {
+		return &exitError{exitFound, fmt.Errorf("group %q does not exist%s", p.group, hint)}
+	}
+	if hint != "" {
+		a.note("group %q is new%s", p.group, hint)
+	}
+	return nil
+}
+
+// noteFreshQueues says what a look shows of the queues in which the group has no offset.
+func (a *app) noteFreshQueues(group string, s groupStart, fromEarliest bool) {
+	switch {
+	case s.hasAddedQueues:
+		a.note("group %s has no offset in %d of %d queues; they are shown from their start, but an application may begin them at their end", group, s.fresh, s.begun+s.fresh)
+	case s.fresh > 0 && !fromEarliest:
+		a.note("group %s has no offset in %d of %d queues, so only their new messages are shown; --from-earliest shows all", group, s.fresh, s.begun+s.fresh)
+	}
+}
+
+// withTopicHint replaces a name server's refusal of a topic by words for somebody who has mistyped it.
+func withTopicHint(ctx context.Context, c *client.Client, topic string, err error) error {
+	if !admin.HasCode(err, remoting.CodeTopicNotExist) {
+		return err
+	}
+	return fmt.Errorf("topic %q does not exist%s", topic, admin.TopicKind.Suggest(ctx, admin.New(c), topic))
+}

@@ -1,0 +1,38 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestALookCreatesNoGroup(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		b, _ := startOpen(t)
+		b.says(exitOK, "send O --body x")
+		b.says(exitOK, "group create billing")
+		b.says(exitFound, "receive O -g biling --peek --idle 2s", `group "biling" does not exist; did you mean "billing"?`)
+		b.says(exitOK, "receive O -g biling --peek --from-earliest -n 1")
+		b.says(exitOK, "group list", "!biling")
+		b.says(exitFound, "receive O -g billing --peek --idle 2s", "has no offset in 4 of 4 queues")
+		b.says(exitFound, "receive O -g biling --idle 2s", `is new; did you mean "billing"?`)
+	})
+}
+
+func TestReceiveSkipsNothingInAddedQueues(t *testing.T) {
+	for _, change := range []string{"topic update O --queues 4 --force", "admin updateTopic -c DefaultCluster -t O -r 2 -w 2"} {
+		inBubble(t, func(t *testing.T) {
+			b, s := startOpen(t)
+			s.addBroker()
+			b.says(exitOK, "topic create O --queues 2 -b broker-b")
+			b.says(exitFound, "receive O -g billing --idle 2s")
+			b.says(exitOK, change)
+			s.mustIn(exitOK, strings.Repeat("x\n", 8), "send", "O", "--lines")
+			time.Sleep(time.Second)
+			peeked := b.says(exitOK, "receive O -g billing --idle 2s --body-only --peek", "no offset in 2 of 4 queues")
+			if got := b.says(exitOK, "receive O -g billing -n 8 --idle 30s --body-only"); got != strings.Repeat("x\n", 8) || peeked != got {
+				t.Errorf("%s: peeked %q, and got %q", change, peeked, got)
+			}
+		})
+	}
+}

@@ -1,0 +1,65 @@
+package verbs
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/tools/msgtext"
+	"github.com/gantrymq/gantry/message"
+)
+
+// A Form says how much of a message is printed without --json. The zero Form prints all fields.
+type Form struct{ bodyOnly, oneLine bool }
+
+// FormFlags declares the flags that choose a Form.
+func FormFlags(cmd *cobra.Command) *Form {
+	f := new(Form)
+	cmd.Flags().BoolVar(&f.bodyOnly, "body-only", false, "print only each body and a line end, as for jq")
+	cmd.Flags().BoolVar(&f.oneLine, "oneline", false, "print each message in one line: time, queue:offset, tag, keys and body")
+	cmd.MarkFlagsMutuallyExclusive("body-only", "oneline")
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if isJSON, _ := cmd.Flags().GetBool("json"); isJSON && f.bodyOnly {
+			return Usagef("--body-only and --json exclude each other")
+		}
+		return nil
+	}
+	return f
+}
+
+// Text returns the lines of a message, with times in loc. A body alone keeps its bytes, except
+// for a terminal, which its control characters could steer.
+func (f Form) Text(m *message.Ext, loc *time.Location, forTerminal bool) string {
+	switch {
+	case f.oneLine:
+		return oneLine(m, loc)
+	case !f.bodyOnly:
+		return msgtext.Text(*m, false, loc)
+	case !forTerminal:
+		return string(admin.PlainBody(m)) + "\n"
+	}
+	var b strings.Builder
+	for line := range bytes.SplitSeq(admin.PlainBody(m), []byte{'\n'}) {
+		b.WriteString(msgtext.Printable(string(line)) + "\n")
+	}
+	return b.String()
+}
+
+// oneLine returns time, queue and offset, tag, keys and the whole body. The fields before the body
+// have no spaces, so that cut and awk can take them apart.
+func oneLine(m *message.Ext, loc *time.Location) string {
+	word := func(text string) string { return strings.ReplaceAll(msgtext.Printable(cmp.Or(text, "-")), " ", ",") }
+	keys, _ := m.Properties.Get(message.PropKeys)
+	head := fmt.Sprintf("%s %d:%d %s %s", m.StoreTime().In(loc).Format("2006-01-02T15:04:05"), m.QueueID, m.QueueOffset, word(m.Tags()), word(keys))
+	body := admin.PlainBody(m)
+	if !utf8.Valid(body) {
+		return fmt.Sprintf("%s 0x%x\n", head, body)
+	}
+	return fmt.Sprintf("%s %s\n", head, msgtext.Printable(string(body)))
+}
