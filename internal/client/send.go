@@ -207,6 +207,10 @@ func (p *Producer) pick(ctx context.Context, out *outgoing, lastBroker string, d
 	default:
 		q, err = route.pick(lastBroker, p.c.avoided(), denied)
 	}
+	// No broker gets such a send, so no response would tell that the route is outdated, as after an election.
+	if errors.Is(err, ErrNoQueue) || err == nil && route.brokers[q.BrokerName][masterID] == "" {
+		p.c.doubtRoute(topic)
+	}
 	if err != nil {
 		p.tellNameServer(ctx, topic, err)
 	}
