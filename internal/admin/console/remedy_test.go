@@ -76,8 +76,8 @@ func TestRemediesChangeOnlyWhatTheyName(t *testing.T) {
 		r.post("topic-settings", "name=Orders&broker=broker-a&readQueueNums=3&writeQueueNums=3&messageType=FIFO&attributes=reserve.time%3D100").confirmed(200)
 		r.post("group-settings", "name=billing&broker=broker-a&consumeEnable=false&consumeMessageOrderly=true&retryMaxTimes=3&groupRetryPolicy=1s+2m&attributes=keep.unread%3Dtrue").confirmed(200)
 
-		r.act(doctor.Action{Kind: doctor.CreateTopic, Topic: "Orders", Brokers: both[1:], Like: "broker-a"}).want(200, "Create Orders?", "fifo").confirmed(200)
 		r.act(doctor.Action{Kind: doctor.CreateGroup, Group: "billing", Brokers: both[1:], Like: "broker-a"}).want(200, "Create billing?").confirmed(200)
+		r.act(doctor.Action{Kind: doctor.CreateTopic, Topic: "Orders", Brokers: both[1:], Like: "broker-a"}).want(200, "Create Orders?", "fifo").confirmed(200)
 		r.act(doctor.Action{Kind: doctor.ChangeTopic, Topic: "Orders", Brokers: both, Settings: map[string]string{"readQueueNums": "5"}}).confirmed(200)
 		r.act(doctor.Action{Kind: doctor.ChangeTopic, Topic: "Orders", Brokers: both, Attributes: map[string]string{"reserve.time": "200"}}).confirmed(200)
 		r.act(doctor.Action{Kind: doctor.ChangeGroup, Group: "billing", Brokers: both, Settings: map[string]string{"consumeEnable": "true"}}).confirmed(200)
