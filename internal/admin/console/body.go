@@ -3,6 +3,7 @@ package console
 import (
 	"bytes"
 	"encoding/hex"
+	"encoding/json"
 	"strings"
 	"unicode/utf8"
 
@@ -86,7 +87,7 @@ func viewOf(m *message.Message, limits bodyLimits) bodyView {
 	switch {
 	case damaged:
 		return binaryView(body, phrase.Of("%s, cannot be decompressed", length), limits)
-	case isText(body):
+	case isText(body) && (!isPrintableProtobuf(body) || json.Valid(body)):
 		preview := phrase.Verbatim(shorten(strings.Join(strings.Fields(string(body)), " "), previewLength))
 		if len(body) == 0 {
 			preview = phrase.Of("(empty)")

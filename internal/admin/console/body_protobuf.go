@@ -49,6 +49,12 @@ func isProtobuf(b []byte, cut bool) bool {
 	return true
 }
 
+// isPrintableProtobuf reports whether a text is more likely a message. Short words such as "hi" are valid
+// messages too. But the tags of field 1 are a tab, a line feed and a carriage return, with which few texts begin.
+func isPrintableProtobuf(text []byte) bool {
+	return len(text) > 0 && text[0] < ' ' && isProtobuf(text, false)
+}
+
 // protobufTree returns the whole fields at the beginning of b, by their numbers.
 func protobufTree(b []byte, depth int, budget *nodeBudget) node {
 	n := node{Open: "{", Close: "}"}
@@ -77,12 +83,9 @@ func (f wireField) node(depth int, budget *nodeBudget) node {
 		return node{Value: fmt.Sprint(math.Float64frombits(v)), Class: "numeral", Note: fmt.Sprint("double · fixed64 ", v)}
 	}
 	content, _ := protowire.ConsumeBytes(f.value)
-	// Short words such as "hi" are valid messages too, so text comes first. But the tags of field 1 are
-	// a tab, a line feed and a carriage return, with which few strings begin.
 	text := isText(content)
-	likelyText := text && (len(content) == 0 || content[0] >= ' ')
 	switch {
-	case !likelyText && depth < maxTreeDepth && isProtobuf(content, false):
+	case depth < maxTreeDepth && (text && isPrintableProtobuf(content) || !text && isProtobuf(content, false)):
 		return protobufTree(content, depth+1, budget)
 	case text:
 		return node{Value: strconv.Quote(string(content)), Class: "string"}

@@ -38,6 +38,7 @@ var sampleBodies = []struct {
 	{"text that is valid Protobuf", "hi", "text", "", false},
 	{"Protobuf", "\x08\x96\x01\x12\x02hi\x1a\x0b\x0a\x09Earl Grey\x21\x00\x00\x00\x00\x00\x00\x29\x40\x2d\x00\x00\xc0\x3f\x32\x02\xff\x00\x3a\x00", "Protobuf",
 		`{1: 150, 2: "hi", 3: {1: "Earl Grey"}, 4: 12.5, 5: 1.5, 6: ff 00, 7: ""}`, false},
+	{"Protobuf that is valid text", "\x0a\x0bhello world", "Protobuf", `{1: "hello world"}`, false},
 	{"negative", "\x08" + strings.Repeat("\xff", 9) + "\x01", "Protobuf", "{1: -1}", false},
 	{"deep Protobuf", nestedProtobuf(3000), "Protobuf", "{2: {2: ", false},
 	{"endless fields", strings.Repeat("\x08\x96\x01", 6000), "Protobuf", "{1: 150, 1: 150", true},
