@@ -35,8 +35,8 @@ func TestConsole(t *testing.T) {
 
 func sendMarkup(b *tab) {
 	const markup = `</pre></textarea><script>document.title="run"</script><img src=x>`
-	b.follow(`[href=send]`).fill("topic", "Audit").fill("body", markup).fill("keys", markup).see("send")
-	b.follow(primary).see("send-preview", markup, "does not exist")
+	b.follow(`[href=send]`).fill("topic", "Audit").fill("body", markup).fill("keys", markup).fill("messageGroup", "account-1").see("send")
+	b.follow(primary).see("send-preview", markup, "account-1", "does not exist")
 	b.follow(primary).see("sent", "Sent to Audit")
 	b.await("messages?topic=Audit", markup).follow(firstRow).see("markup", markup)
 
@@ -59,6 +59,8 @@ func resendAndReset(b *tab) {
 	b.open("dead-letters").follow(firstRow).tick("[name=id]").see("dead-letters", "order-4700")
 	b.follow(primary).see("resend-preview", "Send 1 dead letter of billing again?")
 	b.follow(primary).open("").fill("key", "order-4700").follow("main button").follow(firstRow).see("message", "dead letter", "retry scheduled")
+
+	b.open("dead-letters?group=billing").see("resent", " ago").follow("[name=all]").follow(primary).see("resent-twice", "1 skipped as already resent")
 
 	b.open("group?name=billing").see("group", "peak")
 	b.follow(`[href^=reset][href$=Orders]`).tick("[value=end]").see("reset")

@@ -24,10 +24,47 @@ func (v *visit) deadLettersOf(group string) {
 	topic, d := metadata.DLQTopic(group), data{"Group": group, "Count": int64(0), "Messages": v.listing("", messagePage{})}
 	if v.need(v.mayRead(topic)) {
 		if queues, err := v.admin.Queues(v.ctx(), topic); !errors.Is(err, admin.ErrNotFound) && v.need(err) {
-			d["Count"], d["Messages"] = contentsOf(queues).Messages, v.listing("", v.listTopic(topic))
+			list := v.listing("", v.listTopic(topic))
+			v.markResent(group, queues, list.Rows)
+			d["Count"], d["Messages"] = contentsOf(queues).Messages, list
 		}
 	}
 	v.render("dead letters of", "dead-letters", phrase.Verbatim(group), d)
+}
+
+// markResent looks up when dead letters were last resent. After an error the remaining marks are
+// unknown, so that a silent broker costs one timeout.
+func (v *visit) markResent(group string, queues []admin.Queue, rows []messageRow) {
+	resends := v.admin.Resends(group)
+	var err error
+	for i := range rows {
+		if err == nil {
+			rows[i].Resent, err = v.lastResend(resends, queues, &rows[i])
+		}
+		if err != nil {
+			rows[i].Resent = -1
+		}
+	}
+	v.note(err)
+}
+
+// lastResend reads the dead letter of a row again, since the row has neither its broker nor its body.
+func (v *visit) lastResend(resends *admin.Resends, queues []admin.Queue, row *messageRow) (int64, error) {
+	for _, q := range queues {
+		if q.QueueID != row.Queue {
+			continue
+		}
+		q.MinOffset, q.MaxOffset = int64(row.Offset), int64(row.Offset)+1
+		for m, err := range v.admin.Read(v.ctx(), q, admin.Filter{}) {
+			if err != nil {
+				return 0, err
+			}
+			if m.MsgID() == row.ID {
+				return resends.Last(v.ctx(), admin.DeadLetter{Ext: m, Queue: q.QueueRef})
+			}
+		}
+	}
+	return -1, nil
 }
 
 // export answers with all dead letters of a group as a file.

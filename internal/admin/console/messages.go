@@ -54,6 +54,7 @@ type messageRow struct {
 	Stored int64               `json:"storeTimestamp"`
 	Queue  int32               `json:"queueId"`
 	Offset message.QueueOffset `json:"queueOffset"`
+	Resent int64               `json:"resentTimestamp,omitempty"` // of a dead letter; -1: unknown
 
 	View       bodyView `json:"-"`
 	Properties []pair   `json:"-"`

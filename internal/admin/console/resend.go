@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"net/url"
 	"slices"
 
@@ -9,7 +10,7 @@ import (
 )
 
 func (v *visit) askResend() {
-	group, toTopic := v.required("group"), v.Field("target") == "topic"
+	group, toTopic, again := v.required("group"), v.Field("target") == "topic", v.Field("again") != ""
 	ranges := v.chosenDeadLetters(group)
 	count := contentsOf(ranges).Messages
 	if v.OK() && count == 0 {
@@ -23,10 +24,17 @@ func (v *visit) askResend() {
 		Question: phrase.Of("Send %s of %s again?", letters, group), Button: phrase.Of("Send again"),
 		long: true, Back: "dead-letters?group=" + url.QueryEscape(group),
 		run: func(v *visit) (phrase.Phrase, error) {
-			sent, err := v.resend(v.admin.Resender(group, toTopic), ranges)
-			return phrase.Of("%d of %s sent again.", sent, letters), err
+			r := resending{resender: v.admin.Resender(group, toTopic)}
+			if !again {
+				r.earlier = v.admin.Resends(group)
+			}
+			err := v.resend(&r, ranges)
+			if r.skipped > 0 {
+				return phrase.Of("%d of %s sent again; %d skipped as already resent.", r.sent, letters, r.skipped), err
+			}
+			return phrase.Of("%d of %s sent again.", r.sent, letters), err
 		},
-	}, data{"ToTopic": toTopic})
+	}, data{"ToTopic": toTopic, "Again": again})
 }
 
 // chosenDeadLetters returns the form's choice as ranges of queues. "All" means those
@@ -45,19 +53,43 @@ func (v *visit) chosenDeadLetters(group string) (ranges []admin.Queue) {
 	return ranges
 }
 
+// A resending is one confirmed resend.
+type resending struct {
+	resender      *admin.Resender
+	earlier       *admin.Resends // nil: dead letters are sent whether or not they were resent before
+	sent, skipped int
+}
+
+func (r *resending) take(ctx context.Context, d admin.DeadLetter) error {
+	if r.earlier != nil {
+		last, err := r.earlier.Last(ctx, d)
+		if err != nil {
+			return err
+		}
+		if last != 0 {
+			r.skipped++
+			return nil
+		}
+	}
+	if _, err := r.resender.Resend(ctx, d); err != nil {
+		return err
+	}
+	r.sent++
+	return nil
+}
+
 // resend sends the dead letters in ranges again, up to the first error.
-func (v *visit) resend(r *admin.Resender, ranges []admin.Queue) (sent int, err error) {
+func (v *visit) resend(r *resending, ranges []admin.Queue) error {
 	for _, q := range ranges {
 		for m, err := range v.admin.Read(v.ctx(), q, admin.Filter{}) {
 			if err != nil {
-				return sent, err
+				return err
 			}
 			v.keepWriting()
-			if _, err := r.Resend(v.ctx(), admin.DeadLetter{Ext: m, Queue: q.QueueRef}); err != nil {
-				return sent, phrase.Errorf("stopped at offset %d on %s: %w", m.QueueOffset, q.BrokerName, err)
+			if err := r.take(v.ctx(), admin.DeadLetter{Ext: m, Queue: q.QueueRef}); err != nil {
+				return phrase.Errorf("stopped at offset %d on %s: %w", m.QueueOffset, q.BrokerName, err)
 			}
-			sent++
 		}
 	}
-	return sent, nil
+	return nil
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 )
@@ -19,10 +20,35 @@ func TestResend(t *testing.T) {
 		r.get("message?id="+first.OffsetMsgID).want(200, "!retry scheduled")
 		r.get("message?id="+second.OffsetMsgID).want(200, "billing retry scheduled")
 
-		asked := list.submit("resend", "all=1&target=topic").want(200, "Send 2 dead letters", "Every group")
+		asked := list.submit("resend", "all=1&target=topic&again=on").want(200, "Send 2 dead letters", "Every group")
 		r.giveUp(r.send("after the question"))
 		asked.submit("confirm", "").want(200, "2 of 2")
 		r.logEnd()
 		r.get("topic?name=Orders").want(200, "Messages 5")
+	})
+}
+
+// operator.md, row 25
+func TestResentDeadLettersAreMarkedAndSkipped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{}).orders()
+		r.giveUp(r.send("short"))
+		r.giveUp(r.send(strings.Repeat("lengthy ", inRow.bytes)))
+		const path = "dead-letters?group=billing"
+		list := r.get(path).want(200, "!s ago")
+		resend := func(form, want string) {
+			t.Helper()
+			list.submit("resend", form).submit("confirm", "").want(200, want)
+			r.logEnd()
+		}
+		resend("id="+list.all(`name="id" value="(\w+)`)[0], "1 of 1")
+		for filter, want := range map[string]int{"": 1, "&text=lengthy": 1, "&text=short": 0} {
+			if got := r.get(path+filter).want(200, "!may have been").all(`(resent \d+ s ago)`); len(got) != want {
+				t.Errorf("%q: the marks are %q", filter, got)
+			}
+		}
+		resend("all=1&target=topic", "1 of 2 dead letters sent again; 1 skipped")
+		resend("all=1", "0 of 2 dead letters sent again; 2 skipped")
+		resend("all=1&again=on", "2 of 2")
 	})
 }

@@ -58,6 +58,9 @@ func (v *visit) typedMessage() *message.Message {
 	if keys := v.Field("keys"); keys != "" {
 		set(message.PropKeys, keys)
 	}
+	if group := v.Field("messageGroup"); group != "" {
+		set(message.PropShardingKey, group)
+	}
 	for i, line := range strings.Split(v.Field("properties"), "\n") {
 		if name, value, ok := strings.Cut(line, "="); ok {
 			set(strings.TrimSpace(name), strings.TrimSpace(value))

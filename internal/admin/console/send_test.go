@@ -1,9 +1,13 @@
 package console
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestSend(t *testing.T) {
@@ -26,5 +30,24 @@ func TestSend(t *testing.T) {
 			t.Errorf("stored %+v", m)
 		}
 		form.submit("send", "topic=SCHEDULE_TOPIC_XXXX&body=x").submit("confirm", "").want(403, "Not completed", "!Sent to")
+	})
+}
+
+// operator.md, row 22
+func TestMessageGroupKeepsItsQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{})
+		r.call(remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{
+			Topic: "Ledger", ReadQueueNums: 16, WriteQueueNums: 16, Perm: 6, TopicFilterType: remoting.FilterTypeSingle, Attributes: "+message.type=FIFO",
+		}, nil)
+		form := r.get("send").want(200, "Message group")
+		for _, fields := range []string{"messageGroup=account-1", "messageGroup=account-1&keys=a", "messageGroup=account-1&keys=b", "keys=account-1"} {
+			form.submit("send", "topic=Ledger&body=x&"+fields).submit("confirm", "").want(200)
+		}
+		r.logEnd()
+		queues := r.get("messages?topic=Ledger&property=" + message.PropShardingKey + "=account-1").all(`>(\d+) / \d+<`)
+		if len(queues) != 4 || len(slices.Compact(slices.Clone(queues))) != 1 {
+			t.Errorf("the messages of the group are in the queues %v", queues)
+		}
 	})
 }
