@@ -51,6 +51,7 @@ func TestLookingAtMessages(t *testing.T) {
 	s.run(s.command("send", "Orders", "--tag", "paid", "--body", "meanwhile"))
 	b.see("tail", "paused while a row is open", "4701").lacks("meanwhile").tick(firstBody).watch("meanwhile")
 	b.holds(`document.querySelectorAll("td.body").length == 5`)
+	b.tick("#tail-pause").see("paused", "paused Resume").holds(`document.querySelector("[name=text]").value == "half typed"`).tick("#tail-pause")
 	b.holds(`document.head.append(Object.assign(document.createElement("script"), {text: "window.ran = true"})); !window.ran`)
 
 	check(t, s.process.Kill())

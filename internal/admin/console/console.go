@@ -108,7 +108,7 @@ func (c *Console) Close() {
 
 // weights has the pages that read messages.
 var weights = map[string]weight{
-	"GET /topic": previews, "GET /messages": previews, "GET /tail": previews, "GET /dead-letters": previews,
+	"GET /topic": mixed, "GET /messages": previews, "GET /tail": previews, "GET /dead-letters": previews,
 	"GET /search": bodies, "GET /delayed": bodies, "GET /transactions": bodies, // the last two read messages of Java's brokers
 	"GET /message": bodies, "GET /body": bodies, "GET /export": bodies, "POST /resend": bodies, "POST /redeliver": bodies, "POST /confirm": bodies,
 }

@@ -16,6 +16,7 @@ type weight int
 const (
 	tables   weight = iota // of topics, groups or clients
 	previews               // messages of which it shows the beginning
+	mixed                  // tables, and previews if their memory is free
 	bodies                 // whole messages, one response at a time
 )
 
@@ -24,18 +25,20 @@ const (
 	tablesMemory, messagesMemory = 4 << 20, 24 << 20
 	// visitPatience is how long a visit waits for memory.
 	visitPatience = 20 * time.Second
+	// mixedPatience is how long a mixed page waits for the memory of its previews.
+	mixedPatience = 2 * time.Second
 )
 
 // borrow waits for the memory of a visit. The console as a whole gets only a borrower's share of
 // the budget, since the broker that it asks may need the rest to respond. Pages with tables have
 // a share of their own, so that they do not wait for a long export.
-func (v *visit) borrow(w weight) (*base.Loan, error) {
+func (v *visit) borrow(w weight, patience time.Duration) (*base.Loan, error) {
 	n, as := int64(messagesMemory), &v.c.forMessages
-	if w == tables {
+	if w == tables || w == mixed {
 		n, as = tablesMemory, &v.c.forTables
 	}
 	memory := v.c.opts.Memory
-	return memory.Borrow(v.ctx().Done(), as, min(n, memory.Size()/3), visitPatience)
+	return memory.Borrow(v.ctx().Done(), as, min(n, memory.Size()/3), patience)
 }
 
 // maxPlain returns up to how many bytes the bodies of one response are decompressed.

@@ -43,10 +43,20 @@ func (v *visit) topic() {
 		"Bytes": whole[0].Bytes, "StoredPerSecond": whole[0].TPS, "Settings": topicKind.cardsOf(copies),
 		"Type": distinctValues(copies, typeOf), "Retention": distinctValues(copies, v.retentionOf),
 	}
-	if hasAllQueues { // a chart cannot say that a figure is too small
+	var list listing
+	if loan, err := v.borrow(previews, mixedPatience); err == nil {
+		defer loan.Return()
+		list, d["MessagesRefused"] = v.topicMessages(name)
+	} else {
+		list = v.listing("messages", messagePage{})
+		v.addProblem(phrase.Of("The server is short of memory. Load the page again in a moment."))
+	}
+	d["NewestMessages"] = list
+	// A chart takes many requests, so later pages and scripts get it only if they ask.
+	wantsChart := v.Field("minutes") != "" || list.Newest() == "" && !wantsJSON(v.r)
+	if wantsChart && hasAllQueues { // a chart cannot say that a figure is too small
 		d["History"] = v.topicChart(queues)
 	}
-	d["NewestMessages"], d["MessagesRefused"] = v.topicMessages(name)
 	v.render("topic", "topics", phrase.Verbatim(name), d)
 }
 
@@ -107,7 +117,8 @@ func (v *visit) retentionOf(c admin.TopicCopy) phrase.Phrase {
 	return phrase.Count(hours, "%s hour", "%s hours")
 }
 
-// A topic's chart takes a request for each interval of each queue, so a topic with many queues gets fewer intervals.
+// A topic's chart takes a request for each interval of each queue. It gets fewer intervals if that
+// would exceed chartRequests, but at least five; chartPatience bounds the rest.
 const (
 	chartRequests = 1024
 	chartPatience = 2 * time.Second

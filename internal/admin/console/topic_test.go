@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -30,6 +31,17 @@ func TestTopicOpensOnItsMessages(t *testing.T) {
 			Topic: "Ledger", ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6, TopicFilterType: remoting.FilterTypeSingle, Attributes: "+message.type=FIFO,+reserve.time=5",
 		}, nil)
 		r.get("topic?name=Ledger").want(200, "Type fifo Retention 5 hours")
+	})
+}
+
+func TestTopicDoesNotWaitForAnExport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, Options{Memory: base.NewBudget(64 << 20)}).orders()
+		r.send("the newest")
+		export := must(r.opts.Memory.Borrow(nil, &r.forMessages, r.opts.Memory.Size()/3, time.Second))
+		r.get("topic?name=Orders").want(200, "short of memory", "billing", "!the newest", "!No messages")
+		export.Return()
+		r.get("topic?name=Orders").want(200, "the newest", "!incomplete")
 	})
 }
 

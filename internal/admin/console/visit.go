@@ -64,7 +64,7 @@ func (v *visit) run(page func(*visit), holds weight) {
 		v.fail(invalidf("The request cannot be read: %v. In an address, write %% as %%25; a form may have %d KiB.", err, maxForm>>10))
 		return
 	}
-	loan, err := v.borrow(holds)
+	loan, err := v.borrow(holds, visitPatience)
 	if err != nil {
 		v.fail(refusef(http.StatusServiceUnavailable, "The server is short of memory. Load the page again in a moment."))
 		return
@@ -72,7 +72,7 @@ func (v *visit) run(page func(*visit), holds weight) {
 	defer loan.Return()
 	opts := v.c.opts.Client
 	opts.MaxPlain = v.c.maxPlain()
-	if holds == previews && v.Field("text") == "" { // a search for text needs whole bodies, and trims its matches
+	if (holds == previews || holds == mixed) && v.Field("text") == "" { // a search for text needs whole bodies, and trims its matches
 		opts.Trim = keepPreview
 	}
 	if u := v.user; u.rights != nil {

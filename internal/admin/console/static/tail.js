@@ -5,7 +5,8 @@ const maxRows = 200;
 const timeoutMs = 60_000;
 
 const table = document.querySelector("table.messages");
-const rowIsOpen = () => table.querySelector("td.body details[open]") !== null;
+const pausedBadge = document.getElementById("tail-paused");
+const isPaused = () => !pausedBadge.hidden || table.querySelector("td.body details[open]") !== null;
 const state = () => document.getElementById("tail-state");
 
 function addRows(page) {
@@ -22,8 +23,8 @@ async function refresh() {
   document.querySelector("[role=alert]")?.remove();
   document.querySelector("main").prepend(...page.querySelectorAll("[role=alert]"));
   const next = page.getElementById("tail-state");
-  // If a row was opened meanwhile, the next request gets these messages again.
-  if (next && !rowIsOpen()) {
+  // If the tail was paused meanwhile, the next request gets these messages again.
+  if (next && !isPaused()) {
     addRows(page);
     state().replaceWith(next);
     document.getElementById("as-of").replaceWith(page.getElementById("as-of"));
@@ -31,9 +32,17 @@ async function refresh() {
   return next !== null;
 }
 
+// Following the link would replace the rows that were collected.
+document.getElementById("tail-pause").addEventListener("click", event => {
+  event.preventDefault();
+  const button = event.currentTarget;
+  [button.textContent, button.dataset.other] = [button.dataset.other, button.textContent];
+  pausedBadge.hidden = !pausedBadge.hidden;
+});
+
 for (;;) {
   await new Promise(resolve => setTimeout(resolve, 1000 * state().dataset.seconds));
-  if (!rowIsOpen()) {
+  if (!isPaused()) {
     document.getElementById("tail-failed").hidden = await refresh().catch(() => false);
   }
 }
