@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"crypto/tls"
 	"net/http"
 	"slices"
 	"strings"
@@ -251,7 +252,20 @@ func TestClusterWithUsersTLSAndAFurtherGroup(t *testing.T) {
 		as("root", exitOK, "user allow worker --topic Orders --actions pub")
 		s.operator.must(exitFailed, "send", "Orders", "--body", "without TLS")
 		s.three[0].wipe()
-		s.three[0].join()
+		s.three[0].join("--http", ":5557", "--http-messages")
+		s.three[0].awaitLog("name server started")
+		web := s.operator.b.httpClient(&tls.Config{InsecureSkipVerify: true})
+		s.await("the wiped machine to take a message", func() bool {
+			resp, err := web.Post("https://worker:workersecret@10.0.0.1:5557/topics/Orders/messages", "text/plain", strings.NewReader("hello"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer resp.Body.Close()
+			if resp.StatusCode/100 == 4 {
+				t.Fatalf("%s, which a sender does not repeat", resp.Status)
+			}
+			return resp.StatusCode == http.StatusOK
+		})
 		s.awaitWhole()
 		as("worker", exitOK, "send Orders --body hello")
 

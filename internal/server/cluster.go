@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
@@ -38,6 +39,15 @@ func (c *ClusterState) String() string {
 // controller and replica. It then becomes ready only in WaitInCluster.
 func (p *Process) InCluster() bool {
 	return p.opts.Controller != nil && p.opts.Controller.OwnBrokers != ""
+}
+
+// gatewayOnceReady returns nil while a machine waits for its cluster. A wiped one lacks the users
+// until then. It would refuse them, and senders do not repeat a request that was refused.
+func (p *Process) gatewayOnceReady() *grpcapi.Server {
+	if p.awaited.Load() != nil {
+		return nil
+	}
+	return p.gateway()
 }
 
 // WaitInCluster is Wait for such a machine. Meanwhile it logs what the machine waits for, and calls
