@@ -15,7 +15,7 @@ import (
 // A Sender sends messages to the queues that [sharding.Choose] gives them. It remembers what it
 // learns about their topics, so it serves one action on one goroutine.
 type Sender struct {
-	// Note, unless it is nil, is told of each topic that a send has created.
+	// Note, unless it is nil, is told of each topic that a send has created, or in which a delay breaks the order.
 	Note func(format string, args ...any)
 
 	a        *Admin
@@ -29,6 +29,7 @@ type sendTopic struct {
 	kind      sharding.Topic
 	isHidden  bool  // the servers do not tell this user the kind
 	vanished  error // why the route may lack queues, so that keys would move
+	hasDelays bool // Note has been told of one
 	isCreated bool  // by this Sender; the name servers may not know it yet
 }
 
@@ -77,6 +78,10 @@ func (s *Sender) attempt(ctx context.Context, m message.Message, queueID int32) 
 		if choice.Group != "" {
 			m.Properties = m.Properties.Set(message.PropShardingKey, choice.Group)
 		}
+		if t.kind.FIFO && IsDelayed(m.Properties) && !t.hasDelays && s.Note != nil {
+			t.hasDelays = true
+			s.Note("topic %q is a FIFO topic, but later messages overtake a delayed one", m.Topic)
+		}
 		choose = choice.Index
 	case queueID >= 0:
 		choose = func(queues int32) int32 { return queueID % queues }
@@ -87,6 +92,12 @@ func (s *Sender) attempt(ctx context.Context, m message.Message, queueID int32) 
 		s.Note("topic %q did not exist, and was created%s", m.Topic, TopicKind.Suggest(ctx, s.a, m.Topic))
 	}
 	return sent, err
+}
+
+// IsDelayed reports whether a message asks for a timer or a delay level.
+func IsDelayed(p message.Properties) bool {
+	r := p.Reserved()
+	return r.Timed || r.Delay != "" && r.Delay != "0"
 }
 
 func (t *sendTopic) choose(p message.Properties, hadQueue bool) sharding.Choice {

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
@@ -108,6 +109,9 @@ still fails when --idle has passed, the exit code is 3.`,
 		}
 		if err == nil && !*peek { // its pull creates the group
 			err = checkMayReceive(ctx, c, *group, args[0])
+		}
+		if admin.HasCode(err, remoting.CodeNoPermission) && !f.Changed("group") {
+			err = fmt.Errorf("%w\nreceive needs sub on the topic and on a group, which --group names; \"gantry tail\" needs no group", err)
 		}
 		if err != nil {
 			return unanswered(err)

@@ -47,6 +47,7 @@ func TestBodiesAlone(t *testing.T) {
 		}
 		b.says(exitOK, "tail Orders --count 1 --oneline", " 0:0 - - 1\n")
 		b.says(exitUsage, "tail Orders --count 1 --body-only --json", "exclude each other")
+		b.says(exitFailed, "receive Orders -n 1 --access-key worker --secret-key secret", "--group")
 		var screen strings.Builder
 		a := b.app(&screen, io.Discard)
 		a.screen = true

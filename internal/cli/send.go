@@ -80,6 +80,9 @@ took too long, for instance.`,
 			return err
 		}
 		if *messageGroup != "" {
+			if admin.IsDelayed(props) {
+				return usagef("--message-group does not go with a delay: later messages would overtake this one")
+			}
 			props = props.Set(message.PropShardingKey, *messageGroup)
 		}
 		if *lines && cmd.Flags().Changed("body") {

@@ -53,6 +53,8 @@ func TestAllSendersKeepAMessageGroupInItsQueue(t *testing.T) {
 		if bodies != "12345678" {
 			t.Errorf("the order is %s", bodies)
 		}
+		b.says(exitUsage, "send P --message-group g --delay 1h --body x", "overtake")
+		b.says(exitOK, "send P --key g --delay 1h --body x", "overtake")
 		b.says(exitUsage, "send P --message-group= --body x", "empty")
 		b.mustIn(exitOK, `{"topic":"P","queueId":13,"keys":"own-selector","body":"x"}`, "store", "import", "--context", "root")
 		b.says(exitOK, "query P own-selector --oneline", " 13:")
