@@ -29,7 +29,7 @@ type sendTopic struct {
 	kind      sharding.Topic
 	isHidden  bool  // the servers do not tell this user the kind
 	vanished  error // why the route may lack queues, so that keys would move
-	hasDelays bool // Note has been told of one
+	hasDelays bool  // Note has been told of one
 	isCreated bool  // by this Sender; the name servers may not know it yet
 }
 
