@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/api/httpapi"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/base/rawio"
 )
 
 // httpIdleTimeout is longer than clients keep idle connections, so that no send meets a closing one.
@@ -44,13 +45,13 @@ func (p *Process) checkMessages() error {
 func (h *httpServer) routeMessages(p *Process, mux *http.ServeMux) {
 	o := &p.opts
 	if !o.HTTP.Messages {
-		mux.Handle(httpapi.Pattern, h.secured(o.Connections, http.HandlerFunc(httpapi.ServeOff)))
+		httpapi.Mount(mux, h.secured(o.Connections, http.HandlerFunc(httpapi.ServeOff)))
 		return
 	}
 	users := h.users(o)
 	own, _, _ := net.SplitHostPort(o.HTTP.Listen) // the port listens on it
 	mux.Handle("GET /openapi.yaml", h.secured(o.Connections, http.HandlerFunc(httpapi.ServeOpenAPI)))
-	mux.Handle(httpapi.Pattern, httpapi.New(httpapi.Options{
+	httpapi.Mount(mux, httpapi.New(httpapi.Options{
 		Gateway: p.gatewayOnceReady, Memory: o.Memory,
 		AdmitsHost: func(host string) bool { return !h.loopback || users.AdmitsHost(host, own) },
 		Identify:   func(r *http.Request, from netip.Addr) (access.Caller, error) { return h.identify(o, r, from) },
@@ -84,5 +85,17 @@ type limitedListener struct {
 func (l limitedListener) Accept() (net.Conn, error) {
 	nc, err := l.Listener.Accept()
 	l.memory.LimitSocket(nc)
+	if tcp, ok := nc.(*net.TCPConn); ok {
+		return rawConn{rawio.Wrap(tcp), tcp}, nil
+	}
 	return nc, err
 }
+
+// A rawConn reads and writes past the scheduler, as the connections of the other edges do.
+type rawConn struct {
+	net.Conn
+	tcp *net.TCPConn
+}
+
+// CloseWrite lets a client read the refusal of a body that it is still sending.
+func (c rawConn) CloseWrite() error { return c.tcp.CloseWrite() }

@@ -40,6 +40,7 @@ func TestHTTPBatches(t *testing.T) {
 			{"", "application/json", "[\n {\"a\":[1,2]},\n 3\n]\n", []string{`{"a":[1,2]}`, "3"}},
 			{"", "application/x-ndjson", "[1,2]", []string{"[1,2]"}},
 			{"", "", "[]", nil},
+			{"delay=0s", "text/plain;charset=UTF-8", "[1,\n2]", []string{"1", "2"}},
 			{"", "text/plain; charset=utf-8", "[a\n" + strings.Repeat(long+"\n", 3) + " z", []string{"[a", long, long, long, " z"}},
 			{"envelope=true", "", `[{"body":"a\n\ud83d\ude00"},{"body":{"b":1}},{"bodyBase64":"/w=="}]`, []string{"a\n😀", `{"b":1}`, "\xff"}},
 		} {
@@ -145,6 +146,23 @@ func TestHTTPPartialFailureIsNoSuccess(t *testing.T) {
 	})
 }
 
+func TestHTTPBatchIsNotPacked(t *testing.T) {
+	atEachEdge(t, func(s *webSite) {
+		s.topicT("+queue.type=BatchCQ", "a")
+		s.post(200, "T/batch", "[1,2]")
+		s.same(s.drain("G", ""), "[1 2]")
+	})
+}
+
+// A shipper would drop its batch after a 403.
+func TestHTTPReadOnlyBrokerIsUnavailable(t *testing.T) {
+	withWebSite(t, func(s *webSite) {
+		s.serve("a", nil, "brokerPermission=4")
+		s.topicT("", "a")
+		s.post(503, "T/batch", "[1,2]")
+	})
+}
+
 func TestHTTPUnreplicatedSendIsNoSuccess(t *testing.T) {
 	withWebSite(t, func(s *webSite) {
 		s.serve("a", nil, "brokerRole=SYNC_MASTER", "inSyncReplicas=2")
@@ -170,7 +188,8 @@ func TestHTTPBadRequestsStoreNothing(t *testing.T) {
 			{400, "T/messages?property=INNER_MULTI_DISPATCH=q", "m", "", "INNER_"},
 			{400, "SCHEDULE_TOPIC_XXXX/messages", "m", "", "system topic"},
 			{404, "Missing/messages", "m", "", "Missing"},
-			{404, "T/records", "m", "", "/messages"},
+			{413, "T/batch?delay=1s", strings.Repeat("1\n", 1025), "", "1024"},
+			{404, "T", "m", "", "/messages"},
 			{413, "T/messages", long, "", "maxMessageSize"},
 			{413, "T/messages", gzipped(long), "gzip", "maxMessageSize"},
 			{415, "T/messages", "m", "br", "gzip"},

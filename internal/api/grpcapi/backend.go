@@ -50,6 +50,8 @@ type Route struct {
 	FIFO bool
 	// Ordered is the flag "order" of a topic, which RocketMQ 4 has in place of the type FIFO.
 	Ordered bool
+	// Packs is set for a topic that stores a batch as one record, which only remoting clients unpack.
+	Packs bool
 	// TypeUnknown is set if no broker has told the topic's attributes yet.
 	TypeUnknown bool
 }

@@ -165,5 +165,5 @@ func StatusOf(err error) *pb.Status { return statusOf(err) }
 
 // IsUnavailable reports whether err says that no broker can serve a request at present. gRPC has no code for that.
 func IsUnavailable(err error) bool {
-	return isFailOver(err) || errors.Is(err, ErrNoBroker) || errors.Is(err, ops.NotStored(store.ServiceNotAvailable))
+	return isFailOver(err) || errors.Is(err, errClosed) || errors.Is(err, ErrNoBroker) || errors.Is(err, ops.NotStored(store.ServiceNotAvailable))
 }

@@ -34,8 +34,9 @@ type Labels struct {
 	DeliverAt  time.Time // zero: at once
 
 	// Send fills these in.
-	choice  sharding.Choice
-	encoded message.Properties
+	choice    sharding.Choice
+	encoded   message.Properties
+	goesAlone bool // such a message is not put into a batch
 }
 
 // An Outgoing is a message for Exchange.Send, which fills in where it is stored.
@@ -66,9 +67,16 @@ func (x *Exchange) Send(messages []Outgoing) error {
 				err = s.retry(ctx, attempt)
 			}
 		}
+		if codeOf(err) == pb.Code_FORBIDDEN { // Admit has checked the rights
+			return fmt.Errorf("%w: %w", errClosed, err)
+		}
 		return err
 	})
 }
+
+// errClosed is in the error of a send to a read-only broker or topic. That ends with the maintenance
+// for which it is usual, so a shipper must keep its messages.
+var errClosed = errors.New("closed for sends")
 
 // A sending is the state of one Exchange.Send across its attempts.
 type sending struct {
@@ -131,6 +139,10 @@ func (s *sending) prepare(m *Outgoing, route Route) error {
 		return refuse(pb.Code_ILLEGAL_MESSAGE_KEY, "topic %s is compacted, so each message needs a key", s.by.Topic)
 	}
 	l.choice = sharding.Choose(sharding.Topic{Compacted: route.Compacted, FIFO: route.FIFO || route.Ordered}, sharding.Message{Group: l.Group, Keys: keys})
+	l.goesAlone = route.Packs || !l.DeliverAt.IsZero()
+	if l.goesAlone && len(s.messages) > maxEntries { // each waits for disk and slaves, so more might never finish in time
+		return refuse(pb.Code_PAYLOAD_TOO_LARGE, "with a delay, or for a BatchCQ topic, a batch has at most %d messages", maxEntries)
+	}
 	l.encoded = toStored(s.asGRPC(m, l.choice.Group), s.by.From).Properties
 	if route.FIFO && l.DeliverAt.IsZero() { // the choice keeps it in order, also without a message group
 		route.Type = ""
@@ -192,12 +204,12 @@ func compareQueues(a, b *Outgoing) int {
 	return cmp.Or(strings.Compare(a.Broker, b.Broker), cmp.Compare(a.QueueID, b.QueueID))
 }
 
-// partLength returns how many of the first messages can be stored together. A delayed one goes alone.
+// partLength returns how many of the first messages can be stored together.
 func (s *sending) partLength(pending []*Outgoing) int {
 	room := min(MaxPart, s.MaxBodySize())
 	for i, m := range pending {
 		room -= recordCost + len(s.by.Topic) + len(m.Body) + len(m.Labels.encoded)
-		if room < 0 || !m.Labels.DeliverAt.IsZero() || compareQueues(m, pending[0]) != 0 {
+		if room < 0 || m.Labels.goesAlone || compareQueues(m, pending[0]) != 0 {
 			return max(i, 1)
 		}
 	}

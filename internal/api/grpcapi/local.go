@@ -79,8 +79,16 @@ func (l *Local) Route(_ context.Context, topic string) (Route, error) {
 	if l.Ops.Drain().IsClosed() { // this route is used when no other broker is known, so the grace counts
 		queues.Perm &^= remoting.PermWrite
 	}
-	kind := metadata.MessageType(t)
-	return Route{Type: kind, Brokers: []remoting.QueueData{queues}, Compacted: lifetime.IsCompacted(t), FIFO: kind == metadata.TypeFIFO, Ordered: t.Order}, nil
+	route := Route{Brokers: []remoting.QueueData{queues}}
+	route.Describe(t)
+	return route, nil
+}
+
+// Describe fills in what the configuration of its topic says about r.
+func (r *Route) Describe(t *remoting.TopicConfig) {
+	r.Type, r.TypeUnknown = metadata.MessageType(t), false
+	r.FIFO, r.Ordered = r.Type == metadata.TypeFIFO, t.Order
+	r.Compacted, r.Packs = lifetime.IsCompacted(t), t.Attributes[metadata.AttrQueueType] == metadata.QueueTypeBatch
 }
 
 // KnownRoute implements Cluster.

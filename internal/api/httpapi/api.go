@@ -18,8 +18,11 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 )
 
-// Pattern matches all paths of the API, and none of the console.
-const Pattern = "/topics/{topic}/{rest...}"
+// Mount gives h all paths of the API. They do not include /topics, which is a page of the console.
+func Mount(mux *http.ServeMux, h http.Handler) {
+	mux.Handle("/topics/{topic}", h)
+	mux.Handle("/topics/{topic}/", h)
+}
 
 // Options are what an API is made of.
 type Options struct {
@@ -32,7 +35,7 @@ type Options struct {
 	Memory     *base.Budget // nil: requests are not bounded
 }
 
-// An API is the handler of Pattern.
+// An API is the handler for Mount.
 type API struct {
 	opts Options
 	mux  *http.ServeMux
@@ -95,7 +98,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// ServeOff is the handler of Pattern on a port that takes no messages.
+// ServeOff is the handler for Mount on a port that takes no messages.
 func ServeOff(w http.ResponseWriter, _ *http.Request) {
 	turnAway(w, http.StatusNotFound, pb.Code_NOT_FOUND, "this port takes no messages; start gantry serve, broker or proxy with --http-messages")
 }

@@ -19,6 +19,9 @@ import (
 // bodyTime is how long a client may take to send a body.
 const bodyTime = time.Minute
 
+// mediumBody is enough for the batches of most shippers.
+const mediumBody = 1 << 20
+
 // readBody returns the body, decompressed, or tooMuch if it has more than limit bytes. The result is valid until release.
 func (r *request) readBody(limit int, tooMuch func() error) ([]byte, error) {
 	encoding := strings.ToLower(strings.Join(r.in.Header.Values("Content-Encoding"), ","))
@@ -61,12 +64,12 @@ func (r *request) readBody(limit int, tooMuch func() error) ([]byte, error) {
 
 // fill reads up to one byte more than limit into r.body, under a loan. size is negative if it is unknown.
 //
-// A request must not wait for a loan while it has one. So a body of unknown size that turns out to be
-// large returns its first loan, borrows for the limit, and gives back the rest at its end.
+// A request must not wait for a loan while it has one. So a body of unknown size that outgrows its
+// loan returns it, borrows for the next step, and gives back the rest at its end.
 func (r *request) fill(src io.Reader, size, limit int) error {
 	steps := []int{size}
 	if size < 0 {
-		steps = []int{min(base.LargeRequest, limit), limit}
+		steps = []int{min(base.LargeRequest, limit), min(mediumBody, limit), limit}
 	}
 	for _, most := range steps {
 		loan, err := r.memory.Borrow(r.in.Context().Done(), nil, base.Copies*int64(most), base.Patience)

@@ -50,14 +50,17 @@ func (r *request) duration(name string, otherwise time.Duration) (time.Duration,
 	return parseDuration(name, r.query.Get(name))
 }
 
-// deliveryTime returns the time that a delay or a date asks for, or zero if both are empty.
+// deliveryTime returns the time that a delay or a date asks for, or zero for at once.
 func deliveryTime(delay, date string) (time.Time, error) {
 	switch {
 	case delay != "" && date != "":
 		return time.Time{}, bad("delay", "give either delay or deliverAt")
 	case delay != "":
 		d, err := parseDuration("delay", delay)
-		return time.Now().Add(d), err
+		if d == 0 {
+			return time.Time{}, err
+		}
+		return time.Now().Add(d), nil
 	case date == "":
 		return time.Time{}, nil
 	}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"strconv"
@@ -52,7 +53,7 @@ func (r *request) sendMany() (err error) {
 	if len(data) == 0 {
 		return bad("body", "it is empty; send JSON lines or a JSON array")
 	}
-	b.data = base.CleanText(data)
+	b.data = base.CleanText(bytes.TrimPrefix(data, []byte("\ufeff"))) // this way only UTF-16 is copied
 	b.format = formatOf(r.in.Header.Get("Content-Type"), b.data)
 	items := min(b.format.mostItems(b.data), b.mostMessages())
 	loan, err := r.memory.BorrowMore(r.in.Context().Done(), b.cost(items))

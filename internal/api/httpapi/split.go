@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"encoding/json"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
@@ -22,13 +23,16 @@ const topDepth = jsonscan.MaxDepth - 1000
 // formatOf looks at the data unless the media type names lines, because shippers and curl send JSON under any type.
 func formatOf(contentType string, data []byte) format {
 	media, _, _ := strings.Cut(strings.ToLower(contentType), ";")
+	hasBracket := bytes.HasPrefix(data[jsonscan.SkipSpace(data, 0):], []byte("["))
 	switch strings.TrimSpace(media) {
-	case "text/plain":
-		return textLines
+	case "text/plain": // JavaScript's fetch sends JSON under this type by default
+		if !hasBracket || !json.Valid(data) {
+			return textLines
+		}
 	case "application/x-ndjson", "application/ndjson", "application/jsonl":
 		return jsonLines
 	}
-	if bytes.HasPrefix(data[jsonscan.SkipSpace(data, 0):], []byte("[")) {
+	if hasBracket {
 		return jsonArray
 	}
 	return jsonLines

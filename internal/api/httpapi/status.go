@@ -25,6 +25,7 @@ var statuses = map[pb.Code]int{
 // advice ends the errors whose own text is written for gRPC's clients, which know what to do.
 var advice = map[int]string{
 	http.StatusUnauthorized:       "; give a user and its password by basic authentication, as curl -u does",
+	http.StatusNotFound:           "; check the name, or create it with gantry topic create or gantry group create",
 	http.StatusGone:               "; the message is settled already, or will be redelivered with a new receipt",
 	http.StatusServiceUnavailable: "; try again, here or at another server",
 	http.StatusGatewayTimeout:     "; try again, which may store a message twice",

@@ -8,8 +8,6 @@ import (
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/base"
-	"github.com/gantrymq/gantry/internal/messaging/lifetime"
-	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -83,7 +81,7 @@ func (c *Cluster) fetchRoute(ctx context.Context, topic string) (grpcapi.Route, 
 		return grpcapi.Route{}, err
 	}
 	last := c.routes.last(topic)
-	route := grpcapi.Route{Type: last.Type, Compacted: last.Compacted, FIFO: last.FIFO, Ordered: last.Ordered, TypeUnknown: last.TypeUnknown || last.Brokers == nil, Brokers: data.QueueDatas}
+	route := grpcapi.Route{Type: last.Type, Compacted: last.Compacted, FIFO: last.FIFO, Ordered: last.Ordered, Packs: last.Packs, TypeUnknown: last.TypeUnknown || last.Brokers == nil, Brokers: data.QueueDatas}
 	for _, q := range last.Brokers {
 		listed := slices.ContainsFunc(data.QueueDatas, func(other remoting.QueueData) bool { return other.BrokerName == q.BrokerName })
 		if listed {
@@ -117,9 +115,8 @@ func (c *Cluster) describe(ctx context.Context, topic string, route *grpcapi.Rou
 			route.Away = append(route.Away, q.BrokerName)
 		} else if !typed {
 			if config, err := c.topicAt(ctx, q.BrokerName, topic); err == nil {
-				route.Type, typed = metadata.MessageType(&config), true
-				route.FIFO, route.TypeUnknown = route.Type == metadata.TypeFIFO, false
-				route.Compacted, route.Ordered = lifetime.IsCompacted(&config), config.Order
+				route.Describe(&config)
+				typed = true
 			}
 		}
 	}
