@@ -195,6 +195,7 @@ func TestHTTPBadRequestsStoreNothing(t *testing.T) {
 			{415, "T/messages", "m", "br", "gzip"},
 			{400, "T/batch", gzipped("1\n2\n")[:20], "gzip", "cut off"},
 			{400, "T/batch", "1\n{\n", "", "line 2"},
+			{400, "T/batch", gzipped("1"), "", "Content-Encoding"},
 			{400, "T/batch", "[1,2", "", "array"},
 			{413, "T/batch", "1\n" + long, "", "message 2"},
 			{413, "T/batch", strings.Repeat("1\n", 1<<16+1), "", "65536"},

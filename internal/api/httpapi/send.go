@@ -53,6 +53,9 @@ func (r *request) sendMany() (err error) {
 	if len(data) == 0 {
 		return bad("body", "it is empty; send JSON lines or a JSON array")
 	}
+	if bytes.HasPrefix(data, []byte("\x1f\x8b")) {
+		return bad("body", "it is compressed; add the header Content-Encoding: gzip")
+	}
 	b.data = base.CleanText(bytes.TrimPrefix(data, []byte("\ufeff"))) // this way only UTF-16 is copied
 	b.format = formatOf(r.in.Header.Get("Content-Type"), b.data)
 	items := min(b.format.mostItems(b.data), b.mostMessages())

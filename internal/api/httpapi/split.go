@@ -64,7 +64,9 @@ func (f format) split(data []byte, add func([]byte) error) error {
 			if err == nil {
 				err = jsonscan.AtEnd(line, end)
 			}
-			if err != nil {
+			if err != nil && number > 1 {
+				return bad("body", "line %d is not one JSON value (%v); correct it, and send the batch again", number, err)
+			} else if err != nil {
 				return bad("body", "line %d is not one JSON value (%v); lines of text need Content-Type: text/plain, and curl keeps line ends only with --data-binary", number, err)
 			}
 		}
