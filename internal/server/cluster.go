@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -130,8 +131,14 @@ func (p *Process) examineCluster(ctx context.Context, asker *admin.Admin) (*Clus
 		}
 	}
 	known, err := admin.Ask[remoting.ClusterInfo](ctx, asker, locally(s.NameServer.Addr()).String(), remoting.ReqGetBrokerClusterInfo, nil)
-	if err != nil || known.BrokerAddrTable[p.opts.Controller.OwnBrokers].BrokerAddrs[0] != master {
+	registered := known.BrokerAddrTable[p.opts.Controller.OwnBrokers].BrokerAddrs
+	if err != nil || registered[0] != master {
 		return nil, &controller.Wait{For: "the master " + master + " to register with this name server", Why: err}
+	}
+	for _, addr := range inSync {
+		if !slices.Contains(slices.Collect(maps.Values(registered)), addr) {
+			return nil, &controller.Wait{For: "the replica " + addr + " to register with this name server"}
+		}
 	}
 	return &ClusterState{NameServers: p.opts.Broker.Config.NameServers, Master: master, InSync: inSync}, nil
 }
