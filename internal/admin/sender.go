@@ -129,9 +129,10 @@ func (s *Sender) topic(ctx context.Context, name string) (*sendTopic, error) {
 		return old, err
 	}
 	t := &sendTopic{route: route, vanished: s.a.CheckVanished(ctx, Reach{Topic: name})}
-	if HasCode(t.vanished, remoting.CodeRequestCodeNotSupported) { // a relay tells neither brokers nor settings
-		t.vanished, t.isHidden = nil, true
-	} else if route != nil {
+	if HasCode(t.vanished, remoting.CodeRequestCodeNotSupported) { // a relay does not list the brokers
+		t.vanished = nil
+	}
+	if route != nil {
 		if err := t.readKind(ctx, s.a); err != nil {
 			return nil, fmt.Errorf("send to topic %s: %w", name, err)
 		}
@@ -147,7 +148,7 @@ func (t *sendTopic) readKind(ctx context.Context, a *Admin) (failure error) {
 		if err != nil {
 			continue
 		}
-		switch config, exists, err := a.topicConfigAt(ctx, addr, t.route.Topic, true); {
+		switch config, exists, err := a.topicConfigAt(ctx, addr, t.route.Topic, broker); {
 		case HasCode(err, remoting.CodeNoPermission), HasCode(err, remoting.CodeRequestCodeNotSupported):
 			t.isHidden = true
 			return nil

@@ -87,13 +87,15 @@ func (a *Admin) TopicConfigs(ctx context.Context, addr string) (table remoting.T
 
 // TopicConfigAt returns a topic of the broker at addr; ok is false if it has none of that name.
 func (a *Admin) TopicConfigAt(ctx context.Context, addr, topic string) (t remoting.TopicConfig, ok bool, err error) {
-	return a.topicConfigAt(ctx, addr, topic, false)
+	return a.topicConfigAt(ctx, addr, topic, "")
 }
 
-// topicConfigAt is TopicConfigAt. With asProducer, the right to send is enough for a Gantry broker.
-func (a *Admin) topicConfigAt(ctx context.Context, addr, topic string, asProducer bool) (t remoting.TopicConfig, ok bool, err error) {
+// topicConfigAt is TopicConfigAt. A producer gives the name of the broker that it sends to, which a relay
+// needs. The right to send is then enough for a Gantry broker.
+func (a *Admin) topicConfigAt(ctx context.Context, addr, topic, sendsTo string) (t remoting.TopicConfig, ok bool, err error) {
 	req := remoting.NewRequest(remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: topic})
-	if asProducer {
+	if sendsTo != "" {
+		req.Ext.Set("bname", sendsTo)
 		req.Ext.Set(ownfield.WantsOwn, "true")
 	}
 	_, err = a.fetch(ctx, addr, req, &t)

@@ -130,5 +130,6 @@ func TestOrderedSendsThroughARelay(t *testing.T) {
 		s.must(exitOK, "topic", "create", "P", "--type", "fifo")
 		s.must(exitOK, "send", "P", "--key", "g", "--body", "1")
 		b.says(exitOK, "send P --message-group g --key other --body 2 -n "+s.at.Relay, " offset 1 ")
+		b.says(exitOK, "send P --key g --body 3 -n "+s.at.Relay, " offset 2 ")
 	})
 }

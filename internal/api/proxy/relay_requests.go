@@ -29,7 +29,7 @@ func (r *Relay) mux() *remoting.Mux {
 		remoting.ReqAckMessage, remoting.ReqBatchAckMessage, remoting.ReqChangeMessageInvisibleTime, remoting.ReqPeekMessage, remoting.ReqPollingInfo,
 		remoting.ReqUpdateConsumerOffset, remoting.ReqQueryConsumerOffset, remoting.ReqLockBatchMQ, remoting.ReqUnlockBatchMQ,
 		remoting.ReqGetMaxOffset, remoting.ReqGetMinOffset, remoting.ReqSearchOffsetByTimestamp, remoting.ReqGetEarliestMsgStoreTime,
-		remoting.ReqQueryMessage, remoting.ReqQueryAssignment)
+		remoting.ReqQueryMessage, remoting.ReqQueryAssignment, remoting.ReqGetTopicConfig)
 	m.Handle(r.toAll(firstSuccess), remoting.ReqUnregisterClient, remoting.ReqCheckClientConfig, remoting.ReqGetConsumerConnectionList)
 	m.Handle(r.toAll(mergeHeartbeats), remoting.ReqHeartBeat)
 	m.Handle(r.toAll(mergeMembers), remoting.ReqGetConsumerListByGroup)
