@@ -44,8 +44,11 @@ func (q *queue) check(ctx context.Context) (err error) {
 		mark := archive.Mark{}
 		// A queue that a restore has left out had nothing archived before the log. Any other queue begins at 0, so that what
 		// the log has lost shows as a hole.
-		d := q.description.Load()
-		beginsWithLog := d != nil && q.wasRestored(d) && len(q.evictions()) == 0
+		d, err := q.findGeneration(ctx)
+		if err != nil {
+			return err
+		}
+		beginsWithLog := q.wasRestored(d) && len(q.evictions()) == 0
 		if beginsWithLog {
 			mark = archive.Mark{First: firstInLog, Began: firstInLog}
 		}

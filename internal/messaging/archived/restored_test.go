@@ -2,14 +2,55 @@ package archived
 
 import (
 	"bytes"
+	"context"
+	"encoding/json"
+	"iter"
 	"log/slog"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/storage/archive"
+	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
+	"github.com/gantrymq/gantry/message"
 )
+
+// slowReads is a bucket in which queue 1 is always a little later than queue 0.
+type slowReads struct{ objects.Store }
+
+func (s slowReads) Read(ctx context.Context, name string, off, n int64) ([]byte, error) {
+	time.Sleep(10 * time.Millisecond)
+	return s.Store.Read(ctx, name, off, n)
+}
+
+func (s slowReads) List(ctx context.Context, folder, after string) iter.Seq2[objects.Info, error] {
+	if strings.HasSuffix(folder, "/1/first/") {
+		time.Sleep(15 * time.Millisecond)
+	}
+	return s.Store.List(ctx, folder, after)
+}
+
+// Queue 1 reads the generation's description again at the moment at which queue 0 needs it.
+func TestQueuesThatARestoreHasLeftOutBeginWithTheLog(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		must(r.Put(background, &message.Message{Topic: "T", QueueID: 1, Body: []byte("other")}))
+		r.archiveNumbers(0, 10)
+		created, id := must(r.topicOf("T").findGeneration(background)).Created, r.generationIDs()[0]
+		r.stop()
+		for _, name := range append(r.objects(id+"/0"), r.objects(id+"/1")...) {
+			r.check(r.bucket.Delete(background, name))
+		}
+		r.check(statefile.Restored.In(r.fs, r.dir).Save(must(json.Marshal(archive.Restore{RestoredAt: created}))))
+		r.bucket = slowReads{r.bucket}
+		r.open()
+		r.pass(time.Minute)
+		r.send(10, 15)
+		r.want(numbers(10, 15))
+	})
+}
 
 func TestWarningsOfWhatTheOriginalHasEnded(t *testing.T) {
 	expireWhileStopped := func(original, restored *rig) {
