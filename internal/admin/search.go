@@ -224,6 +224,9 @@ func (s *searcher) examine(m *message.Ext, broker string) {
 	s.Messages++
 	s.Bytes += int64(len(body))
 	hit := Hit{Excerpt: s.excerpt(body)}
+	if hit.Excerpt == "" {
+		hit.Excerpt = s.excerpt(unescapeJSON(body))
+	}
 	for name, value := range m.Properties.All() {
 		if hit.Excerpt == "" && s.pattern.MatchString(value) {
 			hit.Property, hit.Excerpt = strings.Clone(name), s.excerpt([]byte(value))

@@ -195,7 +195,7 @@ func (s *backwardSearcher) matches(m *message.Ext, read *SearchProgress) bool {
 	}
 	read.Bytes += int64(len(body))
 	keys, _ := m.Properties.Get(message.PropKeys)
-	return containsFold([]byte(keys), s.text) || containsFold(body, s.text)
+	return containsFold([]byte(keys), s.text) || containsFold(body, s.text) || containsFold(unescapeJSON(body), s.text)
 }
 
 func (s *backwardSearcher) hitOf(m message.Ext, q *backwardQueue) backwardHit {

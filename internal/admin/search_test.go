@@ -142,3 +142,24 @@ func FuzzParseSearchCursor(f *testing.F) {
 		}
 	})
 }
+
+func TestSearchesDecodeTheEscapesOfJSON(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := admintest.Start(t)
+		for _, body := range []string{`{"city": "Z\u00fcrich"}`, ` ["Z\u00FCrich \ud83d\uDE00"]`, `["Z\\u00fcrich"]`, `no JSON: Z\u00fcrich`} {
+			c.Put(c.A, 0, body)
+		}
+		for text, want := range map[string]int{"Zürich": 2, "ZÜRICH 😀": 1, `\ud83d`: 1} {
+			s := searchFor(text)
+			s.IgnoreCase = true
+			hits, _, err := c.SearchContent(t.Context(), s)
+			c.Must(err)
+			newest, err := c.SearchNewest(t.Context(), admin.NewestSearch{Topic: "T", Match: admin.Match{Text: text}, Limits: s.Limits})
+			c.Must(err)
+			if len(hits) != want || len(newest.Messages) != want {
+				t.Errorf("%s: %d from the oldest and %d from the newest, want %d", text, len(hits), len(newest.Messages), want)
+			}
+		}
+	})
+}
