@@ -52,8 +52,10 @@ type Edit[T Config] func(Copy[T]) (request T, err error)
 type Revision[T Config] struct {
 	Copy[T]
 	Request, After T
+	// KeptGroups are groups that the caller writes itself. A topic's step does not copy them from another broker.
+	KeptGroups []string
 
-	withoutOffsets bool // a stake says that the groups of the topic get no first offsets
+	beginsGroups bool // the plan has found groups that need first offsets in the topic's new queues
 }
 
 // A Plan is a change of a topic or group on some brokers. Each broker's own configuration is
@@ -140,8 +142,14 @@ func (k *Kind[T]) Steps(copies []Copy[T], edit Edit[T]) (steps []Revision[T], er
 // CarryOut writes each step of a plan, whatever its stakes, and reads it back. It returns the steps
 // that were written, with what the brokers have now.
 func (k *Kind[T]) CarryOut(ctx context.Context, a *Admin, steps []Revision[T]) ([]Revision[T], error) {
-	return carryOut(steps, func(s Revision[T]) error { return k.Write(a, ctx, s) },
-		func(addr string) (T, bool, error) { return k.configAt(a, ctx, addr, k.name(&steps[0].Config)) })
+	write := func(s Revision[T]) error {
+		finish, err := k.Write(a, ctx, s)
+		if finish != nil {
+			return finish()
+		}
+		return err
+	}
+	return carryOut(steps, write, func(addr string) (T, bool, error) { return k.configAt(a, ctx, addr, k.name(&steps[0].Config)) })
 }
 
 func carryOut[T Config](steps []Revision[T], write func(Revision[T]) error, read func(addr string) (T, bool, error)) (done []Revision[T], err error) {

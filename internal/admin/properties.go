@@ -76,8 +76,9 @@ type Kind[T Config] struct {
 	// TableAt returns all that the broker at addr has, and configAt one of them.
 	TableAt  func(a *Admin, ctx context.Context, addr string) (map[string]T, error)
 	configAt func(a *Admin, ctx context.Context, addr, name string) (T, bool, error)
-	// Write sends the request of a step, and does not read it back.
-	Write func(*Admin, context.Context, Revision[T]) error
+	// Write sends the request of a step, and does not read it back. If the step has to wait for a lead
+	// time, finish is not nil, and completes it. That time runs from Write, so the waits of several steps overlap.
+	Write func(*Admin, context.Context, Revision[T]) (finish func() error, err error)
 
 	name       func(*T) string
 	attributes func(*T) *map[string]string

@@ -22,8 +22,8 @@ var GroupKind = &Kind[groupConfig]{
 	Noun: "group", Properties: groupProperties, Valid: nameCheck("group", metadata.ValidGroup), Defaults: remoting.NewGroupConfig,
 	Portable: func(g groupConfig) groupConfig { return g },
 	Names:    (*Admin).GroupNames, Copies: (*Admin).GroupCopies, configAt: (*Admin).GroupConfigAt,
-	Write: func(a *Admin, ctx context.Context, s Revision[groupConfig]) error {
-		return a.UpdateGroup(ctx, s.Broker.Addr, s.Request)
+	Write: func(a *Admin, ctx context.Context, s Revision[groupConfig]) (func() error, error) {
+		return nil, a.UpdateGroup(ctx, s.Broker.Addr, s.Request)
 	},
 	TableAt: func(a *Admin, ctx context.Context, addr string) (map[string]groupConfig, error) {
 		table, err := a.GroupConfigs(ctx, addr)

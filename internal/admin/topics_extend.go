@@ -1,13 +1,18 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 // This file gives a topic that groups already read to a further broker. It takes the steps of a spread
@@ -18,15 +23,15 @@ func extends(s Revision[topicConfig]) bool {
 	return !IsOfGroup(s.After.TopicName) && (!s.Exists || IsUnopened(s.Config) && writable(s.After) > 0)
 }
 
-// weighExtensions finds the steps for which the topic's groups cannot be found out.
+// weighExtensions marks the steps that give groups their first offsets. Groups that cannot be found out are a stake.
 func (a *Admin) weighExtensions(ctx context.Context, p *Plan[topicConfig]) {
 	for i, s := range p.Steps {
 		spread, err := a.planExtension(ctx, s)
 		if err != nil {
 			p.Stakes.add(s.Broker, phrase.Of("the topic's groups cannot be given their first offsets, so they could skip %s"), tally{err: err})
-			p.Steps[i].withoutOffsets = true
 			continue
 		}
+		p.Steps[i].beginsGroups = len(spread.topics) > 0
 		for _, note := range spread.Notes {
 			p.note(note)
 		}
@@ -39,7 +44,7 @@ func (a *Admin) weighExtensions(ctx context.Context, p *Plan[topicConfig]) {
 // planExtension returns the spread that carries out a step. It has no topics if no group could skip
 // messages, and else that of the step first.
 func (a *Admin) planExtension(ctx context.Context, s Revision[topicConfig]) (p SpreadPlan, err error) {
-	if !extends(s) || s.withoutOffsets {
+	if !extends(s) {
 		return p, nil
 	}
 	name := s.After.TopicName
@@ -93,28 +98,81 @@ func (a *Admin) readSources(ctx context.Context, topic string, target Broker) ([
 	})
 }
 
-// updateOrExtend writes the topic of a step to its broker.
-func (a *Admin) updateOrExtend(ctx context.Context, s Revision[topicConfig]) error {
+// extendTopic is Kind.Write for a step whose groups need first offsets. It plans again, because
+// earlier steps may have changed the broker.
+func (a *Admin) extendTopic(ctx context.Context, s Revision[topicConfig]) (finish func() error, err error) {
 	p, err := a.planExtension(ctx, s)
 	if err != nil {
-		return fmt.Errorf("the topic's groups cannot be given their first offsets: %v", err) // not wrapped: there is no partial result
+		return nil, fmt.Errorf("the topic's groups cannot be given their first offsets: %v", err) // not wrapped: there is no partial result
 	}
 	if len(p.topics) == 0 {
-		return a.UpdateTopic(ctx, s.Broker.Addr, s.Request)
+		return nil, a.writeTopicAtOnce(ctx, s)
 	}
+	p.groups = slices.DeleteFunc(p.groups, func(g groupConfig) bool { return slices.Contains(s.KeptGroups, g.GroupName) })
 	if err := a.createForSpread(ctx, p); err != nil {
-		return err
+		return nil, cmp.Or(a.lacksRights(ctx, s, p, err), err)
 	}
-	err = forTopics(p.topics, func(t topicSpread) error { return a.beginGroups(ctx, s.Broker.Addr, t) })
-	if err == nil && !base.Sleep(ctx, p.Lead) {
-		err = ctx.Err()
+	if err := forTopics(p.topics, func(t topicSpread) error { return a.beginGroups(ctx, s.Broker.Addr, t) }); err != nil {
+		return nil, cmp.Or(a.lacksRights(ctx, s, p, err), staysClosed(s, err))
 	}
-	if err == nil {
-		err = a.openTopic(ctx, s.Broker.Addr, p.topics[0])
+	opens := time.Now().Add(p.Lead)
+	finish = func() error {
+		if left := time.Until(opens); left > 0 && !base.Sleep(ctx, left) {
+			return staysClosed(s, ctx.Err())
+		}
+		if err := a.openTopic(ctx, s.Broker.Addr, p.topics[0]); err != nil {
+			return staysClosed(s, err)
+		}
+		return a.updateOrder(ctx, s)
 	}
-	if err != nil {
-		finish := CommandLine("topic update", s.After.TopicName, "--broker", s.Broker.Name, "--permission", SettingOf(s.After, "permission"))
-		return fmt.Errorf("the topic stays closed for writing until %q: %v", finish, err) // not wrapped, as above
+	if p.Lead == 0 {
+		return nil, finish()
 	}
-	return nil
+	return finish, nil
+}
+
+func staysClosed(s Revision[topicConfig], cause error) error {
+	open := CommandLine("topic update", s.After.TopicName, "--broker", s.Broker.Name, "--permission", SettingOf(s.After, "permission"))
+	return fmt.Errorf("the topic stays closed for writing until %q: %v", open, cause) // not wrapped: there is no partial result
+}
+
+// lacksRights returns the error for a user who may not carry out an extension, or nil if cause is another failure.
+func (a *Admin) lacksRights(ctx context.Context, s Revision[topicConfig], p SpreadPlan, cause error) error {
+	refusal, ok := errors.AsType[*remoting.Error](cause)
+	if !ok || refusal.Code != remoting.CodeNoPermission {
+		return nil
+	}
+	name := s.After.TopicName
+	have, exists, err := a.TopicConfigAt(ctx, s.Broker.Addr, name)
+	state := errors.New("the topic was not created")
+	switch {
+	case err != nil:
+		state = fmt.Errorf("the topic is missing or closed for writing: %v", err)
+	case exists:
+		state = staysClosed(s, errors.New("that needs the same rights"))
+	}
+	groups := Map(p.Items, func(group SpreadItem) string { return "Group:" + group.Name })
+	return fmt.Errorf("giving the topic's groups their first offsets needs Create and Update on Topic:%s, %s: %w\n%v\n"+
+		"this command needs only Create on the topic, but stopped groups may skip messages unless \"gantry cluster spread\" runs before they start:\n  %s",
+		name, strings.Join(groups, ", "), refusal, state, updateTopicCommand(s, have.Attributes))
+}
+
+// updateTopicCommand returns the command that writes a step without first offsets. It leaves out the
+// attributes that the broker has already, because some can be set only when a topic is created.
+func updateTopicCommand(s Revision[topicConfig], have map[string]string) string {
+	t := s.After
+	args := []any{"-b", s.Broker.Addr, "-t", t.TopicName, "-r", t.ReadQueueNums, "-w", t.WriteQueueNums, "-p", t.Perm}
+	if t.Order {
+		args = append(args, "-o", true)
+	}
+	var changes []string
+	for _, name := range base.SortedKeys(t.Attributes) {
+		if value := t.Attributes[name]; value != have[name] {
+			changes = append(changes, "+"+name+"="+value)
+		}
+	}
+	if len(changes) > 0 {
+		args = append(args, "-a", strings.Join(changes, ","))
+	}
+	return CommandLine("admin updateTopic", args...)
 }

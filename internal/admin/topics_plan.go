@@ -37,13 +37,26 @@ func (a *Admin) TopicNames(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
-func (a *Admin) writeTopic(ctx context.Context, s Revision[topicConfig]) error {
-	err := a.updateOrExtend(ctx, s)
-	// Producers take the queues of an ordered topic from a list in the name servers.
-	if err == nil && s.After.Order && (!s.Exists || IsUnopened(s.Config) || s.After.WriteQueueNums != s.Config.WriteQueueNums) {
-		err = a.AddToOrder(ctx, s.Broker, s.After)
+func (a *Admin) writeTopic(ctx context.Context, s Revision[topicConfig]) (finish func() error, err error) {
+	if s.beginsGroups {
+		return a.extendTopic(ctx, s)
 	}
-	return err
+	return nil, a.writeTopicAtOnce(ctx, s)
+}
+
+func (a *Admin) writeTopicAtOnce(ctx context.Context, s Revision[topicConfig]) error {
+	if err := a.UpdateTopic(ctx, s.Broker.Addr, s.Request); err != nil {
+		return err
+	}
+	return a.updateOrder(ctx, s)
+}
+
+// updateOrder updates the list in the name servers from which producers take the queues of an ordered topic.
+func (a *Admin) updateOrder(ctx context.Context, s Revision[topicConfig]) error {
+	if s.After.Order && (!s.Exists || IsUnopened(s.Config) || s.After.WriteQueueNums != s.Config.WriteQueueNums) {
+		return a.AddToOrder(ctx, s.Broker, s.After)
+	}
+	return nil
 }
 
 // held returns what the topic of a weighing holds on its broker. It asks at most once.

@@ -121,41 +121,58 @@ func (r *review) refuseFewerQueues() error {
 	return nil
 }
 
-// carryOutAt makes the changes of a review at one of its masters.
+// carryOutAt makes the changes of a review at one of its masters. Groups come first, because a topic that is
+// new to the broker brings along the groups that it lacks. A broker takes consume modes only for topics that it has.
 func (s *session) carryOutAt(ctx context.Context, b admin.Broker, r *review) error {
-	err := carryOutEntries(ctx, s, b, admin.TopicKind, r.topics, func(e entry[remoting.TopicConfig], t remoting.TopicConfig) error {
+	var groups []string
+	var modes []remoting.RequestMode
+	groupsErr := carryOutEntries(ctx, s, b, admin.GroupKind, r.groups, nil, func(e entry[remoting.GroupConfig], _ remoting.GroupConfig) error {
+		groups = append(groups, e.name)
+		for _, m := range e.modes {
+			modes = append(modes, remoting.RequestMode{Topic: m.Topic, ConsumerGroup: e.name, Mode: m.Mode, PopShareQueueNum: m.Share})
+		}
+		return nil
+	})
+	topicsErr := carryOutEntries(ctx, s, b, admin.TopicKind, r.topics, groups, func(e entry[remoting.TopicConfig], t remoting.TopicConfig) error {
 		// The name servers may have lost their list of an ordered topic's queues, so a file that names them restores it.
 		if t.Order && slices.ContainsFunc([]string{"order", "queues", "write-queues"}, e.wanted.Has) {
 			return s.AddToOrder(ctx, b, t)
 		}
 		return nil
 	})
-	if err != nil {
-		return err
+	if topicsErr != nil {
+		return errors.Join(groupsErr, topicsErr)
 	}
-	return carryOutEntries(ctx, s, b, admin.GroupKind, r.groups, func(e entry[remoting.GroupConfig], _ remoting.GroupConfig) error {
-		return admin.Each(e.modes, func(m wantedMode) error {
-			return s.Do(ctx, b.Addr, remoting.ReqSetMessageRequestMode, nil,
-				wire(&remoting.RequestMode{Topic: m.Topic, ConsumerGroup: e.name, Mode: m.Mode, PopShareQueueNum: m.Share}))
-		})
-	})
+	return errors.Join(groupsErr, admin.Each(modes, func(m remoting.RequestMode) error {
+		return about("group", m.ConsumerGroup, s.Do(ctx, b.Addr, remoting.ReqSetMessageRequestMode, nil, wire(&m)))
+	}))
 }
 
-// carryOutEntries calls then for each entry that the broker has taken.
-func carryOutEntries[T admin.Config](ctx context.Context, s *session, b admin.Broker, k *admin.Kind[T], all []planned[T], then func(entry[T], T) error) error {
+// carryOutEntries calls then for each entry that the broker has taken. It writes all entries before it
+// finishes the first, so that their lead times overlap.
+func carryOutEntries[T admin.Config](ctx context.Context, s *session, b admin.Broker, k *admin.Kind[T], all []planned[T], keptGroups []string, then func(entry[T], T) error) error {
 	var written []admin.Revision[T]
-	err := admin.Each(all, func(p planned[T]) error {
+	var pending []func() error
+	for _, p := range all {
 		i := slices.IndexFunc(p.Steps, func(step admin.Revision[T]) bool { return step.Broker == b })
 		if i < 0 {
-			return nil
+			continue
 		}
-		err := k.Write(s.Admin, ctx, p.Steps[i])
-		if err == nil {
-			written = append(written, p.Steps[i])
-			err = then(p.entry, p.Steps[i].After)
-		}
-		return about(k.Noun, p.name, err)
-	})
+		step := p.Steps[i]
+		step.KeptGroups = keptGroups
+		finish, err := k.Write(s.Admin, ctx, step)
+		pending = append(pending, func() error {
+			if finish != nil {
+				err = finish()
+			}
+			if err == nil {
+				written = append(written, step)
+				err = then(p.entry, step.After)
+			}
+			return about(k.Noun, p.name, err)
+		})
+	}
+	err := admin.Each(pending, func(complete func() error) error { return complete() })
 	if len(written) == 0 {
 		return err
 	}
