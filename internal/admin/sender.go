@@ -65,9 +65,13 @@ func (s *Sender) attempt(ctx context.Context, m message.Message, queueID int32) 
 	if err != nil {
 		return sent, err
 	}
-	t, err := s.topic(ctx, m.Topic)
-	if err != nil {
-		return sent, err
+	// Each broker creates a new topic at its first message. A look-up would leave the producer with the
+	// route of the first broker alone, so only an ordered message, which needs the true route, makes one.
+	t := s.topics[m.Topic]
+	if t == nil || !t.isCreated || t.choose(m.Properties, queueID >= 0).Fixed {
+		if t, err = s.topic(ctx, m.Topic); err != nil {
+			return sent, err
+		}
 	}
 	var choose client.Selector
 	switch choice := t.choose(m.Properties, queueID >= 0); {
@@ -87,9 +91,11 @@ func (s *Sender) attempt(ctx context.Context, m message.Message, queueID int32) 
 		choose = func(queues int32) int32 { return queueID % queues }
 	}
 	sent, err = p.SendSelected(ctx, &m, choose)
-	if err == nil && t.route == nil && !t.isCreated && s.Note != nil {
+	if err == nil && t.route == nil && !t.isCreated {
 		t.isCreated = true
-		s.Note("topic %q did not exist, and was created%s", m.Topic, TopicKind.Suggest(ctx, s.a, m.Topic))
+		if s.Note != nil {
+			s.Note("topic %q did not exist, and was created%s", m.Topic, TopicKind.Suggest(ctx, s.a, m.Topic))
+		}
 	}
 	return sent, err
 }
