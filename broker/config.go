@@ -143,6 +143,8 @@ type Config struct {
 	SlaveReadEnable                   bool // consumers that are far behind are sent to a slave
 	AsyncLearner                      bool // the broker never joins the in-sync set
 	SyncFromLastFile                  bool // an empty slave copies only the master's last log file
+	// SiteName makes the broker a standby while its master has another one. It needs controllers.
+	SiteName string
 
 	// HAListenPort is the replication port. 0 means ListenPort + 1 if BrokerRole or
 	// EnableControllerMode is set, and else a free port.

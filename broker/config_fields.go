@@ -74,6 +74,7 @@ var configFields = settings.Bind(settings.Broker, func(c *Config) []settings.Fie
 		settings.Not(&settings.AllAckInSyncStateSet.Setting, &c.NoAllAckInSyncStateSet),
 		settings.SlaveTimeout.At(&c.SlaveTimeout),
 		settings.SlaveReadEnable.At(&c.SlaveReadEnable),
+		settings.BrokerSite.At(&c.SiteName),
 		settings.AsyncLearner.At(&c.AsyncLearner),
 		settings.SyncFromLastFile.At(&c.SyncFromLastFile),
 		settings.Not(&settings.HATLS.Setting, &c.HAPlain),

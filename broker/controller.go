@@ -16,6 +16,8 @@ func (c *Config) validateControllers() error {
 	v := c.values()
 	heartbeat := settings.ControllerHeartbeat.Of(v)
 	switch {
+	case !c.EnableControllerMode && c.SiteName != "":
+		return errors.New("siteName needs enableControllerMode=true, because the controllers decide which site is the home")
 	case !c.EnableControllerMode:
 	case len(c.Controllers) == 0:
 		return errors.New("enableControllerMode=true needs the addresses of the controllers in controllerAddr")

@@ -62,6 +62,8 @@ type RegisterReplicaRequest struct {
 	InvokeTime    int64 // ms since 1970
 	// Restarted, a field of Gantry's own, marks the first registration of a process.
 	Restarted bool
+	// Site, also Gantry's own, is the broker's siteName.
+	Site string
 }
 
 func (h *RegisterReplicaRequest) fields(v *fieldVisitor) {
@@ -70,6 +72,7 @@ func (h *RegisterReplicaRequest) fields(v *fieldVisitor) {
 	v.str("brokerAddress", &h.BrokerAddress)
 	v.optI64("invokeTime", &h.InvokeTime, 0)
 	v.optBool("restarted", &h.Restarted, false)
+	v.optStr("siteName", &h.Site)
 }
 
 // ElectMasterRequest is the header of 1002 CONTROLLER_ELECT_MASTER.

@@ -74,7 +74,7 @@ var withoutRule = []struct{ why, names string }{
 	{"WaitsForSlave compares them together", `brokerRole enableControllerMode inSyncReplicas minInSyncReplicas allAckInSyncStateSet`},
 	{"they are compared with the users", `aclEnable authenticationEnabled authorizationEnabled`},
 	{"they are compared with the servers in a broker's process", `namesrvAddr controllerAddr relayListen metricsExporterType`},
-	{"they name or place one broker", `brokerClusterName brokerName brokerId regionId brokerIP1 brokerIP2 advertisedPort bindAddress listenPort
+	{"they name or place one broker", `brokerClusterName brokerName brokerId regionId siteName brokerIP1 brokerIP2 advertisedPort bindAddress listenPort
 		grpcServerPort haListenPort haBindAddress haMasterAddress relayAdvertise fetchNameSrvAddrByDnsLookup storePathRootDir storePathCommitLog
 		readOnlyCommitLogStorePaths archiveLocation clusterTopicEnable brokerTopicEnable msgTraceTopicName rocketmqHome aclFile`},
 	{"they say how one broker is taken out or started", `brokerPermission allowRecallWhenBrokerNotWriteable acceptUnservedState expireUnservedState`},

@@ -14,7 +14,8 @@ const (
 	OTLPTarget   = "metricsGrpcExporterTarget"
 	OTLPHeaders  = "metricsGrpcExporterHeader"
 
-	UseTLS = "useTLS"
+	SiteName = "siteName"
+	UseTLS   = "useTLS"
 
 	RelayListen    = "relayListen"
 	RelayAdvertise = "relayAdvertise"

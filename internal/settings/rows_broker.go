@@ -149,6 +149,8 @@ var (
 		"Consumers that are far behind are told to pull from a slave.")
 	AsyncLearner = ofBroker("asyncLearner", boolean, false, atStart,
 		"The broker copies the log but never joins the in-sync set.")
+	BrokerSite = ofBroker(SiteName, text, "", atStart,
+		"Gantry's own. The site in which the broker stands. Outside its master's site it is a standby, which delays no send. It needs controllers.")
 	SyncFromLastFile = ofBroker("syncFromLastFile", boolean, false, atStart,
 		"An empty slave copies only the master's last log file, and earlier ones from the oldest delayed or popped message or open transaction on.")
 	HATLS = ofBroker("haTlsEnable", boolean, true, atStart,

@@ -16,6 +16,8 @@ var (
 		"`true` runs a controller inside `gantry namesrv` or `gantry serve`."))
 	ControllerBlackList = declare(Controller, BlackList, text, "", atStart,
 		"Settings that requests may not change, separated by semicolons.")
+	ControllerSite = declare(Controller, SiteName, text, "", atStart,
+		"Gantry's own. The site in which the controller stands. One in the masters' site leads if it can.")
 	ElectUnclean = declare(Controller, "enableElectUncleanMaster", boolean, false, live,
 		"Elects a broker outside the in-sync set when no replica in that set lives. Confirmed messages can be lost.")
 	NotifyRoleChanged = declare(Controller, "notifyBrokerRoleChanged", boolean, true, live,

@@ -11,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 	"github.com/gantrymq/gantry/internal/rpc/summarywire"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -43,6 +44,7 @@ func (a *API) handleOwn(handle func(remoting.Handler, ...int32)) {
 	handle(ownreq.ReleasePops.Serve(a.releasePops))
 	handle(ownreq.GiveUpTransactions.Serve(a.giveUpTransactions))
 	handle(ownreq.ForgetSubscription.Serve(a.forgetSubscription))
+	handle(ownreq.GetSiteReport.Serve(a.siteReport))
 	handle(ownreq.GetReads.Serve(a.reads))
 	handle(ownreq.GetTransactionState.Serve(a.transactionState))
 
@@ -182,4 +184,8 @@ func (a *API) transactionState(ctx context.Context, _ *remoting.Conn, h remoting
 
 func (a *API) topicsWithKey(ctx context.Context, _ *remoting.Conn, key summarywire.Key) ([]string, error) {
 	return a.Ops.TopicsWithKey(ctx, string(key))
+}
+
+func (a *API) siteReport(context.Context, *remoting.Conn, none) (sitewire.Report, error) {
+	return a.Replica.SiteReport()
 }

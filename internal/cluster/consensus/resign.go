@@ -16,18 +16,32 @@ const resignTimeout = electionTicks * tick / 2
 // Resign makes the member with the longest log the leader, if this one leads. The others then need
 // not wait for their election timeout when this member stops.
 func (n *Node[V]) Resign() {
-	if n.Leader() != n.opts.Self || len(n.opts.Members) == 1 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), resignTimeout)
-	defer cancel()
-	err := n.inLoop(ctx, func() {
-		var successor, longest uint64
+	n.transfer(resignTimeout, func() (successor uint64) {
+		var longest uint64
 		n.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 			if id != n.id(n.opts.Self) && p.State == tracker.StateReplicate && p.Match >= longest {
 				successor, longest = id, p.Match
 			}
 		})
+		return successor
+	})
+}
+
+// PassTo tries to make a member the leader, if this one leads. It returns when that has succeeded, or
+// raft has given it up and accepts changes again.
+func (n *Node[V]) PassTo(member string) {
+	n.transfer((electionTicks+1)*tick, func() uint64 { return n.id(member) })
+}
+
+// transfer calls choose in the loop, and passes the leadership to its result unless that is raft.None.
+func (n *Node[V]) transfer(timeout time.Duration, choose func() uint64) {
+	if n.Leader() != n.opts.Self || len(n.opts.Members) == 1 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	err := n.inLoop(ctx, func() {
+		successor := choose()
 		if successor == raft.None {
 			cancel()
 			return

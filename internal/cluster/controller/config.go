@@ -15,6 +15,7 @@ var _ = settings.Bind(settings.Controller, func(o *Options) []settings.Field {
 		settings.ControllerSelfID.At(&o.SelfID),
 		settings.ControllerBootstrap.At(&o.Bootstrap),
 		settings.ControllerBlackList.At(&o.BlackList),
+		settings.ControllerSite.At(&o.Site),
 		settings.ElectUnclean.At(&o.ElectUnclean),
 		settings.Not(settings.NotifyRoleChanged, &o.DisableNotify),
 	}

@@ -54,6 +54,7 @@ func (g *group) clearMaster() {
 // remain safe to elect.
 func (e election) promote(id int64) {
 	e.Master, e.Epoch = id, max(e.Epoch, e.newestEpoch())+1
+	e.Home, e.Target = cmp.Or(e.Replicas[id].Site, e.Home), ""
 	if b, _ := e.beats.lookup(e.brokerKey(id)); !b.InheritsSet || b.MayLack || !slices.Contains(e.Set, id) {
 		e.Set = []int64{id}
 	}
@@ -164,6 +165,9 @@ func (e election) designate(id int64) error {
 	if b.CannotWrite && e.masterAlive() {
 		return remoting.Errorf(remoting.CodeElectMasterFailed, "broker %d cannot write to its disk", id)
 	}
+	if len(e.Set) > 0 && !slices.Contains(e.Set, id) && e.isStandby(id) {
+		return remoting.Errorf(remoting.CodeElectMasterFailed, "broker %d is in the standby site %s: use gantry site switch, or promote", id, e.Replicas[id].Site)
+	}
 	if len(e.Set) > 0 && !slices.Contains(e.Set, id) && !e.unclean {
 		return remoting.Errorf(remoting.CodeElectMasterFailed, "broker %d is not in the in-sync set %v and may lack confirmed messages", id, e.Set)
 	}
@@ -195,7 +199,7 @@ func (e election) masterShouldYield() bool {
 //   - members that have not crashed;
 //   - members that have crashed, unless they must wait for an absent member;
 //   - with unclean elections, and only when all members are known to be dead, any live
-//     broker.
+//     broker that is not in a standby site.
 //
 // A member that has not crashed holds every confirmed message, even if the offset in its
 // last heartbeat is smaller than that of a crashed one.
@@ -205,13 +209,13 @@ func (e election) promoteBest(code int32) error {
 	writable := slices.DeleteFunc(slices.Clone(intact), func(b heartbeat) bool { return b.CannotWrite })
 	switch {
 	case len(writable) > 0:
-		candidates = writable
+		candidates = e.preferHome(writable)
 	case len(intact) > 0:
-		candidates = intact
+		candidates = e.preferHome(intact)
 	case len(candidates) > 0 && e.mustWaitForAbsent(candidates):
 		return remoting.Errorf(code, "the live replicas in the in-sync set %v have crashed and may lack confirmed messages; start the others, or accept that with electMaster", e.Set)
 	case len(candidates) == 0 && e.unclean && !slices.ContainsFunc(e.Set, func(id int64) bool { return !e.beats.dead(e.brokerKey(id)) }):
-		candidates = e.liveHeartbeats(e.ids())
+		candidates = e.atHome(e.liveHeartbeats(e.ids()))
 	}
 	if len(candidates) == 0 {
 		return remoting.Errorf(code, "no replica in the in-sync set %v of %s is alive", e.Set, e.Name)

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -29,11 +30,17 @@ type group struct {
 	Epoch    int32             `json:"epoch"`    // 0: there has never been a master
 	Set      []int64           `json:"set"`      // the in-sync set, sorted
 	SetEpoch int32             `json:"setEpoch"` // rises with each election and each change of Set
+	// Home and Target are those of sitewire.Layout.
+	Home   string `json:"home,omitempty"`
+	Target string `json:"target,omitempty"`
 }
 
 // A replica is one broker of a group.
 type replica struct {
 	Addr string `json:"addr"`
+	Site string `json:"site,omitempty"`
+	// IsUnplaced says that the broker has got its id in a group with a home, and has not registered its site yet.
+	IsUnplaced bool `json:"unplaced,omitempty"`
 	// CheckCode is the "address;time" with which the broker applied for its id. It tells
 	// a repeated application from that of another broker.
 	CheckCode string `json:"checkCode"`
@@ -120,7 +127,7 @@ func (g *group) applyID(req *remoting.ApplyBrokerIDRequest, beats *heartbeats) e
 			g.Replicas[other] = r
 		}
 	}
-	g.Replicas[id], g.LastID = replica{Addr: addr, CheckCode: req.CheckCode}, max(g.LastID, id)
+	g.Replicas[id], g.LastID = replica{Addr: addr, CheckCode: req.CheckCode, IsUnplaced: g.Home != ""}, max(g.LastID, id)
 	return nil
 }
 
@@ -129,7 +136,7 @@ func (g *group) applyID(req *remoting.ApplyBrokerIDRequest, beats *heartbeats) e
 // win a new election.
 func (g *group) register(req *remoting.RegisterReplicaRequest, beats *heartbeats) error {
 	id := req.BrokerID
-	if err := checkNames(req.BrokerAddress); err != nil {
+	if err := checkNames(req.BrokerAddress, cmp.Or(req.Site, "none")); err != nil {
 		return err
 	}
 	if err := g.checkCluster(req.ClusterName); err != nil {
@@ -147,13 +154,16 @@ func (g *group) register(req *remoting.RegisterReplicaRequest, beats *heartbeats
 		// A copy that took the id now could be elected in place of its original, which still runs.
 		return remoting.Errorf(remoting.CodeBrokerIDInvalid, "id %d of %s may be in use at %s: this controller has just started, and waits for its heartbeat", id, g.Name, old.Addr)
 	}
-	g.Replicas[id] = replica{Addr: req.BrokerAddress, CheckCode: old.CheckCode}
+	g.Replicas[id] = replica{Addr: req.BrokerAddress, Site: req.Site, CheckCode: old.CheckCode}
 	if req.Restarted {
 		// The previous process's heartbeat says nothing about the log after the restart.
 		beats.expire(g.brokerKey(id))
 	}
 	if id == g.Master && (req.Restarted || !alive) {
 		g.clearMaster()
+	}
+	if id == g.Master { // a controller that knew no sites may have elected it
+		g.Home = cmp.Or(req.Site, g.Home)
 	}
 	return nil
 }

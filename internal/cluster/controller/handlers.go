@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/release"
 	"github.com/gantrymq/gantry/remoting"
@@ -28,6 +29,7 @@ func (s *Server) handlers() *remoting.Mux {
 	m.Handle(s.getConfig, remoting.ReqGetControllerConfig)
 	m.Handle(s.updateConfig, remoting.ReqUpdateControllerConfig)
 	m.Handle(ownreq.ControllerRaft.Serve(s.fromPeer))
+	m.Handle(ownreq.GetSites.Serve(s.siteView))
 	// Only the leader serves these requests.
 	m.Handle(handler.WithHeader(s.nextID), remoting.ReqGetNextBrokerID)
 	m.Handle(handler.WithHeader(s.applyID), remoting.ReqApplyBrokerID)
@@ -37,6 +39,8 @@ func (s *Server) handlers() *remoting.Mux {
 	m.Handle(handler.WithHeader(s.clean), remoting.ReqCleanBrokerData)
 	m.Handle(s.alterSet, remoting.ReqAlterSyncStateSet)
 	m.Handle(s.syncStateData, remoting.ReqGetSyncStateData)
+	m.Handle(ownreq.SwitchSite.Serve(s.switchSite))
+	m.Handle(ownreq.PromoteSite.Serve(s.promoteSite))
 	return m
 }
 
@@ -153,6 +157,10 @@ func (s *Server) replicaInfo(ctx context.Context, h *remoting.BrokerNameRequest)
 	}
 	resp := response(g.masterInfo(), g.syncStateSet())
 	resp.Ext.Set("masterEpoch", strconv.Itoa(int(g.Epoch))) // Java brokers need it even when it is 0
+	if g.hasSites() {
+		layout, _ := json.Marshal(g.layout()) // strings and numbers always encode
+		resp.Ext.Set(ownfield.Sites, string(layout))
+	}
 	return resp, nil
 }
 

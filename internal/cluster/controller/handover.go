@@ -83,9 +83,14 @@ func (e election) succeed(epoch int32, successors []int64) error {
 	if len(candidates) == 0 {
 		return remoting.Errorf(remoting.CodeElectMasterFailed, "none of the brokers %v is alive, intact and in the in-sync set %v", successors, e.Set)
 	}
-	for i := range candidates { // their logs are equal, whatever their last heartbeats say
+	e.promote(e.bestOfEqual(e.preferHome(candidates)))
+	return nil
+}
+
+// bestOfEqual is best for candidates whose logs have the same end, whatever their last heartbeats say.
+func (e election) bestOfEqual(candidates []heartbeat) int64 {
+	for i := range candidates {
 		candidates[i].Epoch, candidates[i].MaxOffset = 0, 0
 	}
-	e.promote(e.best(candidates))
-	return nil
+	return e.best(candidates)
 }

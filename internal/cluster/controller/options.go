@@ -35,6 +35,7 @@ type Options struct {
 	// With it, all controllers must have the same Peers.
 	OwnBrokers string
 
+	Site          string // siteName
 	ElectUnclean  bool   // enableElectUncleanMaster
 	DisableNotify bool   // the opposite of notifyBrokerRoleChanged
 	BlackList     string // configBlackList

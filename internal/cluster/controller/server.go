@@ -56,6 +56,8 @@ type Server struct {
 	node     *consensus.Node[group] // by broker name
 	updateMu base.Mutex             // held from reading a group until its change is stored
 	beats    *heartbeats
+	places   map[string]*place // of the other controllers, by id
+	switches switches
 	// notLeading is when this controller was last seen not to be the leader.
 	notLeading base.Atomic[*time.Time]
 
@@ -126,6 +128,13 @@ func (s *Server) open(opts Options) (err error) {
 func (s *Server) serve(l net.Listener) {
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = stop
+	s.places, s.switches.running = make(map[string]*place), make(map[string]bool)
+	for _, peer := range s.peers {
+		if p := new(place); peer.id != s.options.Load().SelfID {
+			s.places[peer.id] = p
+			s.wg.Go(func() { s.watchPlace(ctx, peer.addr, p) })
+		}
+	}
 	s.wg.Go(func() { s.watch(ctx) })
 	s.wg.Go(func() {
 		if err := s.server.Serve(l); err != nil {

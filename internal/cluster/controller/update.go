@@ -18,6 +18,8 @@ const (
 	notifyTimeout = 3 * time.Second
 )
 
+var errNotLeader = remoting.Errorf(remoting.CodeNotLeader, "this controller is not the leader")
+
 // read returns the current state of all groups. It fails unless this controller is the
 // leader.
 func (s *Server) read(ctx context.Context) (*consensus.State[group], error) {
@@ -29,7 +31,7 @@ func (s *Server) read(ctx context.Context) (*consensus.State[group], error) {
 // the leader again.
 func responseError(err error) error {
 	if errors.Is(err, consensus.ErrNotLeader) {
-		return remoting.Errorf(remoting.CodeNotLeader, "this controller is not the leader")
+		return errNotLeader
 	}
 	return err
 }
@@ -75,6 +77,9 @@ func (s *Server) updateGroup(ctx context.Context, name string, change func(*grou
 // announce logs a change and tells the brokers of a new master.
 func (s *Server) announce(old, g *group) {
 	log := s.log.With("broker", g.Name, "epoch", g.Epoch, "inSync", g.Set)
+	if g.Home != "" {
+		log = log.With("home", g.Home)
+	}
 	switch {
 	case !g.exists():
 		log.Info("group removed")
@@ -85,6 +90,9 @@ func (s *Server) announce(old, g *group) {
 		if old.Epoch > 0 && !slices.Contains(old.Set, g.Master) {
 			log.Error("the new master was not in sync: confirmed messages may be missing")
 		}
+		s.notify(g)
+	case g.Target != old.Target:
+		log.Info("the target of a switch has changed", "target", g.Target, "was", old.Target)
 		s.notify(g)
 	case g.SetEpoch != old.SetEpoch:
 		log.Info("in-sync set changed", "was", old.Set)
@@ -135,8 +143,10 @@ func (s *Server) watch(ctx context.Context) {
 		select {
 		case <-ticker.C:
 			s.beats.prune(s.node.Local().Values)
+			s.passLeadershipHome()
 			if s.leads() {
 				s.replaceDeadMasters(ctx)
+				s.endAbandonedSwitches(ctx)
 			} else {
 				s.notLeading.Store(new(time.Now()))
 			}

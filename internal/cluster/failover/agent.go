@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -59,6 +60,8 @@ type Replica interface {
 	// SetMembers gets the addresses of the group now and then, and in each round while a master MissesSlaves.
 	MissesSlaves() bool
 	SetMembers(addrs []string)
+	// SetLayout gets the sites of the group in each round, before the role.
+	SetLayout(sitewire.Layout)
 }
 
 // Options describe the broker and its controllers.
@@ -107,6 +110,7 @@ type Agent struct {
 	registeredAt time.Time // of the first registration
 	listedAt     time.Time // when listMembers last asked
 	role         remoting.MasterInfo
+	siteWarnings base.RefusalLog
 }
 
 // New reads the broker's identity. It refuses the store of another group.
@@ -197,6 +201,7 @@ func (a *Agent) round(ctx context.Context) error {
 	if err := a.updateEligibility(ctx, v); err != nil {
 		return err
 	}
+	a.opts.Replica.SetLayout(v.layout)
 	if err := a.applyRole(ctx, v); err != nil {
 		return err
 	}

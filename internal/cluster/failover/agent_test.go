@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -68,6 +69,7 @@ func (w *world) Paused() bool                    { return false }
 func (w *world) Pause(context.Context, int32, int64) ([]int64, error) {
 	return nil, errors.ErrUnsupported
 }
+func (w *world) SetLayout(sitewire.Layout)      {}
 func (w *world) SetMembers(addrs []string)      { w.note("members", addrs) }
 func (w *world) SetChanged() <-chan struct{}    { return nil }
 func (w *world) Refused(_, _ int32, _ []int64)  { w.note("refused") }

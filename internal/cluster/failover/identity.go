@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -129,7 +130,7 @@ func (a *Agent) register(ctx context.Context) error {
 	}
 	h := remoting.RegisterReplicaRequest{
 		ReplicaGroup: a.group, BrokerID: a.identity.id, BrokerAddress: a.opts.Addr,
-		InvokeTime: time.Now().UnixMilli(), Restarted: a.registeredAt.IsZero(),
+		InvokeTime: time.Now().UnixMilli(), Restarted: a.registeredAt.IsZero(), Site: settings.BrokerSite.Of(a.opts.Settings()),
 	}
 	_, err := a.ask(ctx, remoting.ReqRegisterReplica, &h, nil)
 	if call.Code(err) == remoting.CodeBrokerNeedToBeRegistered {

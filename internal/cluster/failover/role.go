@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -20,6 +21,7 @@ const javaScanTime = 10 * time.Second
 type view struct {
 	remoting.MasterInfo
 	set      remoting.SyncStateSet
+	layout   sitewire.Layout
 	fromJava bool
 }
 
@@ -36,7 +38,8 @@ func (a *Agent) fetchView(ctx context.Context) (view, error) {
 		return view{}, err
 	}
 	v := view{fromJava: resp.Language != remoting.LanguageGo}
-	if err := cmp.Or(remoting.DecodeHeader(resp.Ext, &v.MasterInfo), remoting.DecodeBody(resp.Body, &v.set)); err != nil {
+	v.layout, err = layoutOf(resp)
+	if err := cmp.Or(err, remoting.DecodeHeader(resp.Ext, &v.MasterInfo), remoting.DecodeBody(resp.Body, &v.set)); err != nil {
 		return view{}, err
 	}
 	if logEpoch, _, _ := a.opts.Replica.Position(); v.MasterEpoch < max(logEpoch, a.role.MasterEpoch) {
@@ -48,7 +51,7 @@ func (a *Agent) fetchView(ctx context.Context) (view, error) {
 		a.heartbeatID.Store(a.identity.id)
 		return view{}, err
 	}
-	if !v.fromJava && !slices.Contains(v.set.Members, a.identity.id) {
+	if !a.isListed(v) && !v.fromJava {
 		// cleanBrokerMetadata may have removed the id. Until the broker claims it again,
 		// the controller refuses every set in which the master names it.
 		a.registered = false

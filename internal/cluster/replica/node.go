@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 )
@@ -73,6 +74,7 @@ type Node struct {
 	claiming        atomic.Bool  // see Claims
 	diverged        atomic.Int64 // bytes moved to diverged/
 	confirmed       atomic.Int64 // see lastConfirmed
+	layout          base.Atomic[*sitewire.Layout]
 	forks           base.Atomic[*Forks]
 	// wasRecovered says that the log may have lost its end since a broker last had a role in the store.
 	wasRecovered bool
@@ -241,6 +243,7 @@ func (n *Node) BecomeMaster(ctx context.Context, id int64, epoch, setEpoch int32
 		return err
 	}
 	q := newControlledQuorum(n.env.Log, n.env.Config, id, n.setChanged).beginTables(n.nextVersion())
+	q.set.layout = n.Layout()
 	q.agree(setEpoch, set)
 	n.noteCaughtUp()
 	n.enterRole(role, q)

@@ -80,7 +80,8 @@ type slave struct {
 	due     offset
 	dueTime time.Time
 
-	acksTables bool // the slave acknowledges versions of the tables
+	isKeptOut  atomic.Bool // the slave is a learner because of its site
+	acksTables bool        // the slave acknowledges versions of the tables
 }
 
 // waiter is a run of sends that waits for the acks of slaves.
@@ -258,6 +259,7 @@ func (q *Quorum) add(s *slave) {
 		s.joined, s.added = endOf(q.log), time.Now()
 		s.target, s.targetTime = s.joined, s.added
 		q.noteConnectionLocked(s)
+		q.placeLocked(s)
 		q.slaves = append(q.slaves, s)
 	})
 }

@@ -20,6 +20,9 @@ const (
 	restAfter, restInterval = 3 * time.Second, time.Second
 	// sendBuffer is how many bytes of the log one write sends to a slave that lags.
 	sendBuffer = 256 << 10
+	// standbyInterval is how long the messages for a standby site are gathered. No send waits for them,
+	// and a write and an ack for each would take the processor from those that do.
+	standbyInterval = 10 * time.Millisecond
 )
 
 // A sender is the master's end of a replication connection: it sends the log and passes
@@ -84,7 +87,10 @@ func (s *sender) sendLog(ctx context.Context) (err error) {
 		if err := s.log.Wait(ctx, at); err != nil {
 			return err
 		}
-		if endOf(s.log)-at < offset(size) {
+		switch waiting := endOf(s.log) - at; {
+		case waiting < offset(len(buf)) && s.slave.isKeptOut.Load():
+			base.Sleep(ctx, standbyInterval)
+		case waiting < offset(size):
 			runtime.Gosched() // puts that are ready to run then share the frame and its ack
 		}
 		if frames, err = s.readFrames(frames[:0], at, buf, size); len(frames) == 0 && err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 	"github.com/gantrymq/gantry/internal/settings"
 )
 
@@ -38,6 +39,7 @@ type syncSet struct {
 	size     atomic.Int32  // len(agreed), or 1 while inherited is set; for Admit
 	proposed map[int64]int // for each id outside agreed, the number of open proposals that add it
 	wanted   []int64       // the master, and the slaves that keep up and have all confirmed messages
+	layout   sitewire.Layout
 	changed  chan struct{} // signalled when wanted or agreed changes
 
 	// inherited is set from the election until the controller stores a new set, or until
@@ -86,7 +88,7 @@ func (q *Quorum) reviewLocked(cfg *Config) {
 	for _, s := range q.slaves {
 		set.acked[s.id] = s.acked
 		if took := now.Sub(s.targetTime); s.acked >= s.target {
-			s.keepsUp = !s.learner && (s.keepsUp || took <= joinWithin || s.acked >= end)
+			s.keepsUp = !s.learner && !s.isKeptOut.Load() && (s.keepsUp || took <= joinWithin || s.acked >= end)
 			s.target, s.targetTime = end, now
 		} else if took > settings.HAMaxLag.Of(cfg.Settings) {
 			s.keepsUp = false

@@ -7,6 +7,10 @@ package ownfield
 // the broker saves its consumer offsets before it answers. Java brokers ignore it.
 const SaveOffsets = "gantrySaveOffsets"
 
+// Sites is Gantry's addition to the response to CONTROLLER_GET_REPLICA_INFO: the JSON of the group's
+// sitewire.Layout, if it has sites.
+const Sites = "gantrySites"
+
 // Direct is Gantry's addition to the requests of a caller that finds the master by itself.
 // With the value "true" another member refuses the request instead of forwarding it.
 const Direct = "gantryDirect"

@@ -4,6 +4,7 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 	"github.com/gantrymq/gantry/internal/rpc/summarywire"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/remoting"
@@ -63,4 +64,12 @@ var (
 	GiveUpTransactions = define[waitwire.Query, waitwire.Ended](60701, "GANTRY_GIVE_UP_TRANSACTIONS", UpdateCluster, Audited)
 	ListSubscriptions  = define[remoting.GroupRequest, waitwire.Subscriptions](60702, "GANTRY_LIST_SUBSCRIPTIONS", SubOrGetGroup)
 	ForgetSubscription = define[waitwire.Forgetting, None](60703, "GANTRY_FORGET_SUBSCRIPTION", UpdateGroup, Audited)
+)
+
+// Requests about sites. Brokers serve GetSiteReport, and controllers the others.
+var (
+	GetSites      = define[sitewire.Query, sitewire.View](60800, "GANTRY_GET_SITES", GetCluster)
+	SwitchSite    = define[sitewire.Move, None](60801, "GANTRY_SWITCH_SITE", Administrator, Audited)
+	PromoteSite   = define[sitewire.Move, None](60802, "GANTRY_PROMOTE_SITE", Administrator, Audited)
+	GetSiteReport = define[None, sitewire.Report](60803, "GANTRY_GET_SITE_REPORT", GetCluster)
 )
