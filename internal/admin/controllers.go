@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -29,7 +28,7 @@ func (a *Admin) ControllerMetadata(ctx context.Context, addrs []string) (remotin
 func (a *Admin) CallLeader(ctx context.Context, addrs []string, code int32, h remoting.Header, body []byte) (*remoting.Command, error) {
 	m, err := a.ControllerMetadata(ctx, addrs)
 	if m.LeaderAddress == "" {
-		return nil, cmp.Or(err, errors.New("the controllers have no leader; more than half of them must be running"))
+		return nil, cmp.Or(err, ErrNoLeader)
 	}
 	return a.Call(ctx, m.LeaderAddress, code, h, body)
 }

@@ -1,0 +1,212 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
+	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// Sites says where the controllers and their replica groups are, and what the standby sites lack.
+type Sites struct {
+	Controllers []SiteController `json:"controllers"`
+	Groups      []SiteGroup      `json:"groups"`
+}
+
+// A SiteController is one of the controllers.
+type SiteController struct {
+	sitewire.Controller
+	IsLeader bool `json:"leader"`
+	Responds bool `json:"responds"`
+}
+
+// A SiteGroup is a replica group. It has no Home if no master has had a siteName.
+type SiteGroup struct {
+	Name    string       `json:"brokerName"`
+	Home    string       `json:"home,omitempty"`
+	Target  string       `json:"target,omitempty"`
+	Members []SiteMember `json:"members"`
+}
+
+// A SiteMember is one broker. It counts as heard if any controller hears it.
+type SiteMember struct {
+	sitewire.Member
+	IsMaster bool             `json:"master"`
+	Report   *sitewire.Report `json:"report,omitempty"` // nil if the broker has not responded
+	Err      error            `json:"-"`                // why a broker that is heard has not
+}
+
+// ErrNoLeader says that the controllers can decide nothing.
+var ErrNoLeader = errors.New("the controllers have no leader; more than half of them must be running")
+
+// probe gives each request the client's timeout, however long its caller may take. A lost site is silent.
+func (a *Admin) probe() call.Invoker { return call.Invoker(a.Invoke).Within(a.c.Options().Timeout) }
+
+// SiteControllers returns the controllers of the first broker with a siteName that responds. Its error
+// matches ErrNotFound if all brokers have responded, and none has one.
+func (a *Admin) SiteControllers(ctx context.Context) ([]string, error) {
+	brokers, err := a.Brokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	type response struct {
+		config map[string]string
+		err    error
+	}
+	for r := range call.All(ctx, a.c.Options().Timeout, brokers, func(ctx context.Context, b Broker) (r response, _ error) {
+		r.config, r.err = a.Config(ctx, b.Addr, remoting.ReqGetBrokerConfig)
+		return r, nil
+	}) {
+		if hasControllers(r.config) && r.config[settings.SiteName] != "" {
+			return SplitAddrs(r.config["controllerAddr"]), nil
+		}
+		err = errors.Join(err, r.err)
+	}
+	return nil, cmp.Or(err, ctx.Err(), NotFoundf("no broker has a siteName"))
+}
+
+// Sites asks all controllers, of which addrs names at least one, and the brokers that they hear. Without
+// a leader the groups are those that another controller has last seen; see Sites.Leader. It fails if a
+// controller or a member of a group with sites is too old to know them.
+func (a *Admin) Sites(ctx context.Context, addrs []string) (s Sites, err error) {
+	views, err := a.siteViews(ctx, addrs)
+	if err != nil {
+		return s, err
+	}
+	newest := views[max(slices.IndexFunc(views, func(v siteView) bool { return v.IsLeader }), 0)]
+	for _, c := range newest.Controllers {
+		described := SiteController{Controller: c}
+		if i := slices.IndexFunc(views, func(v siteView) bool { return v.ID == c.ID }); i >= 0 {
+			described = SiteController{sitewire.Controller{ID: c.ID, Addr: views[i].addr, Site: views[i].Site}, views[i].IsLeader, true}
+		}
+		s.Controllers = append(s.Controllers, described)
+	}
+	s.Groups, err = Gather(newest.Groups, func(g sitewire.Group) ([]SiteGroup, error) {
+		hasSites := slices.ContainsFunc(g.Members, func(m sitewire.Member) bool { return m.Site != "" })
+		members, err := Gather(g.Members, func(m sitewire.Member) ([]SiteMember, error) {
+			m.IsHeard = slices.ContainsFunc(views, func(v siteView) bool { return v.hears(g.Name, m.ID) })
+			described := SiteMember{Member: m, IsMaster: m.ID == g.Master}
+			if m.IsHeard && hasSites {
+				described.Report, described.Err = a.siteReport(ctx, m.Addr)
+			}
+			return One(described, tooOldForSites(m.Addr, described.Err))
+		})
+		return One(SiteGroup{Name: g.Name, Home: g.Home, Target: g.Target, Members: members}, err)
+	})
+	if err != nil {
+		return Sites{}, errors.New(err.Error()) // no part of the result is usable
+	}
+	return s, nil
+}
+
+func (a *Admin) siteReport(ctx context.Context, addr string) (*sitewire.Report, error) {
+	r, err := ownreq.GetSiteReport.Call(ctx, a.probe(), addr, ownreq.None{})
+	if err != nil {
+		return nil, err
+	}
+	return &r, nil
+}
+
+func tooOldForSites(addr string, err error) error {
+	if !ownreq.IsUnknown(err) {
+		return nil
+	}
+	return fmt.Errorf("the server at %s is RocketMQ or older than Gantry 0.3.0, and knows no sites; upgrade it first", addr)
+}
+
+type siteView struct {
+	sitewire.View
+	addr string
+	err  error
+}
+
+func (v siteView) hears(name string, id int64) bool {
+	i := slices.IndexFunc(v.Groups, func(g sitewire.Group) bool { return g.Name == name })
+	return i >= 0 && slices.ContainsFunc(v.Groups[i].Members, func(m sitewire.Member) bool { return m.ID == id && m.IsHeard })
+}
+
+// siteViews returns the view of each controller that responds, also of those that only the others name.
+func (a *Admin) siteViews(ctx context.Context, addrs []string) (views []siteView, _ error) {
+	var failures []error
+	for asked := slices.Clone(addrs); len(addrs) > 0; asked = append(asked, addrs...) {
+		responses, _ := Gather(addrs, func(addr string) ([]siteView, error) {
+			v, err := ownreq.GetSites.Call(ctx, a.probe(), addr, sitewire.Query{WithGroups: true})
+			return []siteView{{v, addr, err}}, nil
+		})
+		for _, v := range responses {
+			if err := tooOldForSites(v.addr, v.err); err != nil {
+				return nil, err
+			}
+			if failures = append(failures, v.err); v.err == nil {
+				views = append(views, v)
+			}
+		}
+		if addrs = nil; len(views) == 0 {
+			break
+		}
+		for _, c := range views[0].Controllers {
+			if !slices.Contains(asked, c.Addr) && !slices.ContainsFunc(views, func(v siteView) bool { return v.ID == c.ID }) {
+				addrs = append(addrs, c.Addr)
+			}
+		}
+	}
+	if len(views) == 0 {
+		return nil, errors.Join(errors.New("no controller has told its sites"), joinDistinct(failures...))
+	}
+	return views, nil
+}
+
+// Leader returns the address of the leading controller, or ErrNoLeader.
+func (s Sites) Leader() (string, error) {
+	if i := slices.IndexFunc(s.Controllers, func(c SiteController) bool { return c.IsLeader }); i >= 0 {
+		return s.Controllers[i].Addr, nil
+	}
+	return "", ErrNoLeader
+}
+
+// Survives reports whether the controllers that respond have a majority without those of a site.
+// One without a siteName may stand in that site.
+func (s Sites) Survives(site string) bool {
+	left := 0
+	for _, c := range s.Controllers {
+		if c.Responds && c.Site != "" && c.Site != site {
+			left++
+		}
+	}
+	return left > len(s.Controllers)/2
+}
+
+// At returns the members of a site.
+func (g SiteGroup) At(site string) []SiteMember {
+	return slices.DeleteFunc(slices.Clone(g.Members), func(m SiteMember) bool { return m.Site != site })
+}
+
+// Standbys returns the sites other than the home that have members, sorted.
+func (g SiteGroup) Standbys() []string {
+	sites := Map(g.Members, func(m SiteMember) string { return m.Site })
+	slices.Sort(sites)
+	return slices.DeleteFunc(slices.Compact(sites), func(site string) bool { return g.Home == "" || site == "" || site == g.Home })
+}
+
+// Master returns the master, or the zero value.
+func (g SiteGroup) Master() SiteMember {
+	if i := slices.IndexFunc(g.Members, func(m SiteMember) bool { return m.IsMaster }); i >= 0 {
+		return g.Members[i]
+	}
+	return SiteMember{}
+}
+
+// Lag returns what a standby site lacks. It reports false if no master has told that.
+func (g SiteGroup) Lag(site string) (sitewire.Lag, bool) {
+	if r := g.Master().Report; r != nil {
+		return sitewire.Least(r.Lags, site)
+	}
+	return sitewire.Lag{}, false
+}
