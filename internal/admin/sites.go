@@ -51,11 +51,7 @@ func (a *Admin) probe() call.Invoker { return call.Invoker(a.Invoke).Within(a.c.
 
 // SiteControllers returns the controllers of the first broker with a siteName that responds. Its error
 // matches ErrNotFound if all brokers have responded, and none has one.
-func (a *Admin) SiteControllers(ctx context.Context) ([]string, error) {
-	brokers, err := a.Brokers(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (a *Admin) SiteControllers(ctx context.Context, brokers []Broker) (_ []string, err error) {
 	type response struct {
 		config map[string]string
 		err    error

@@ -20,6 +20,7 @@ var nouns = []noun{
 	messageNoun,
 	deadLetterNoun,
 	clusterNoun,
+	siteNoun,
 	userNoun,
 }
 
@@ -29,6 +30,8 @@ type noun struct {
 	aliases []string // beside the plural
 	summary string   // further lines appear in its own help only
 	verbs   []verb
+	// hasOwnScope says that the verbs apply -c and --broker themselves, because they must work without a name server.
+	hasOwnScope bool
 }
 
 // A verb is one subcommand of a noun.
@@ -101,6 +104,9 @@ func (v verb) command(n noun, env verbs.Env, where *scope) *cobra.Command {
 		}
 		return env.Run(args, func(shared *verbs.Session) error {
 			s := &session{shared, shared.Admin, *where}
+			if n.hasOwnScope {
+				return act(cmd.Context(), s)
+			}
 			err := s.narrow(cmd.Context())
 			if err == nil {
 				err = act(cmd.Context(), s)

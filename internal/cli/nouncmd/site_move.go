@@ -1,0 +1,137 @@
+package nouncmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gantrymq/gantry/internal/admin"
+)
+
+// groupsAt returns the replica groups that have members in a site, and names the others.
+func (s *session) groupsAt(sites admin.SiteSurvey, site string) (groups []admin.SiteGroup, _ error) {
+	if !slices.Contains(sites.Names(), site) {
+		return nil, admin.NotFoundf("site %q has no brokers; the sites are: %s", site, joined(sites.Names()))
+	}
+	if len(clustersOf(sites.Brokers)) > 1 {
+		return nil, s.oneCluster(sites.Brokers)
+	}
+	for _, g := range sites.Groups {
+		if len(g.At(site)) > 0 {
+			groups = append(groups, g)
+			continue
+		}
+		why := whyNoMember(g, "site "+site)
+		s.Row(object{"brokerName": g.Name, "stays": why}, "%s stays where it is: %s\n", g.Name, why)
+	}
+	return groups, nil
+}
+
+// checkAll returns why any of the groups cannot move to a site.
+func checkAll(sites admin.SiteSurvey, groups []admin.SiteGroup, site string, check func(admin.SiteGroup, string) error) error {
+	_, err := sites.Leader()
+	refusals := admin.Map(groups, func(g admin.SiteGroup) error { return check(g, site) })
+	hint := when(err == nil && slices.Contains(refusals, nil), "; --broker moves only the replica groups that you name")
+	if err = errors.Join(err, errors.Join(refusals...)); err != nil {
+		return fmt.Errorf("%w\nnothing was changed%s", err, hint)
+	}
+	return nil
+}
+
+func (s *session) printMoved(g admin.SiteGroup, site, master string) {
+	s.Row(object{"brokerName": g.Name, "home": site, "master": master, "changed": g.Home != site},
+		"%s: site %s is the home%s, and the master is %s\n", g.Name, site, when(g.Home == site, " already"), master)
+}
+
+func siteSwitch(f flags) action {
+	dryRun := f.Bool("dry-run", false, "only check, and change nothing")
+	return withSites(f, func(ctx context.Context, s *session, sites admin.SiteSurvey) error {
+		site := s.Args[0]
+		groups, err := s.groupsAt(sites, site)
+		if err != nil {
+			return err
+		}
+		if err := checkAll(sites, groups, site, admin.SiteGroup.CheckSwitch); err != nil {
+			return err
+		}
+		for _, g := range groups {
+			switch {
+			case !*dryRun:
+				master, err := s.SwitchSite(ctx, sites.Sites, g, site)
+				if err != nil {
+					return fmt.Errorf("the switch is not complete, and can be repeated: %w", err)
+				}
+				s.printMoved(g, site, master)
+			case g.Home == site:
+				s.printMoved(g, site, g.Master().Addr)
+			default:
+				s.Row(object{"brokerName": g.Name, "home": g.Home, "target": site, "dryRun": true}, "%s can switch from %s to %s\n", g.Name, g.Home, site)
+			}
+		}
+		if !sites.Survives(site) {
+			s.Note("the controllers would not survive the loss of site %s, so no other site could then be promoted", site)
+		}
+		return nil
+	})
+}
+
+func sitePromote(f flags) action {
+	force := f.Bool("force", false, "promote the site, and give up the messages that it has not copied")
+	return withSites(f, func(ctx context.Context, s *session, sites admin.SiteSurvey) error {
+		site := s.Args[0]
+		groups, err := s.groupsAt(sites, site)
+		if err != nil {
+			return err
+		}
+		standbys := slices.DeleteFunc(slices.Clone(groups), func(g admin.SiteGroup) bool { return g.Home == site })
+		s.printCopied(admin.Map(standbys, func(g admin.SiteGroup) standbyRow { return standbyOf(g, site) }))
+		switch err := checkAll(sites, groups, site, admin.SiteGroup.CheckPromotion); {
+		case err != nil:
+			return err
+		case !*force && len(standbys) == 0:
+			return admin.NotFoundf("nothing was changed: site %s is the home already", site)
+		case !*force:
+			return admin.NotFoundf("nothing was changed; --force promotes site %s, and gives up what it has not copied", site)
+		}
+		type promotion struct {
+			group  admin.SiteGroup
+			master string
+		}
+		promoted, err := admin.Gather(groups, func(g admin.SiteGroup) ([]promotion, error) {
+			master, err := s.PromoteSite(ctx, sites.Sites, g, site)
+			return admin.One(promotion{g, master}, err)
+		})
+		for _, p := range promoted {
+			s.printMoved(p.group, site, p.master)
+		}
+		if len(promoted) > 0 {
+			s.printKeepersOfOffsets(ctx, admin.Map(promoted, func(p promotion) string { return p.master }))
+		}
+		if err != nil {
+			return fmt.Errorf("the promotion is not complete, and can be repeated: %v", err) // not wrapped: a part is no success
+		}
+		return nil
+	})
+}
+
+func (s *session) printCopied(rows []standbyRow) {
+	out := s.Table("BROKER", "HOME", "LAST COPIED MESSAGE", "LAST CONTACT")
+	for _, r := range rows {
+		out.Row(r, r.Broker, r.Home, s.knownClock(r.LastStored), s.knownClock(r.LastContact))
+	}
+	if len(rows) > 0 {
+		out.Print()
+	}
+	s.printWarnings(rows)
+}
+
+func (s *session) printKeepersOfOffsets(ctx context.Context, masters []string) {
+	broadcasting, pulling, err := s.KeepersOfOffsets(ctx, masters)
+	s.Wrapped("Consumers that broadcast or keep their own offsets cannot be set back, and may skip new messages. Restart them at an earlier offset.")
+	s.Row(object{"broadcasting": append([]string{}, broadcasting...), "mayKeepOffsets": append([]string{}, pulling...), "incomplete": err != nil},
+		"Of the groups that are connected now:\n  these broadcast: %s\n  these may keep their own offsets: %s\n", joined(broadcasting), joined(pulling))
+	if err != nil {
+		s.Note("these lists are incomplete: %v", err)
+	}
+}

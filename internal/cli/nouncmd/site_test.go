@@ -1,0 +1,73 @@
+package nouncmd
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin/admintest"
+	"github.com/gantrymq/gantry/internal/testkit/servertest"
+)
+
+func withTwoSites(t *testing.T, third string, test func(*rig, *admintest.Sites)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := admintest.StartSites(t, third)
+		test(&rig{t: t, connect: s.Connect}, s)
+	})
+}
+
+// failsWith is refuses for a command whose output must match. Runs of white space count as one space.
+func (r *rig) failsWith(line, text, pattern string) {
+	r.t.Helper()
+	if out := r.refuses(line, text); !regexp.MustCompile(pattern).MatchString(strings.Join(strings.Fields(out), " ")) {
+		r.t.Errorf("%s:\n%swant %s", line, out, pattern)
+	}
+}
+
+func TestSiteSwitch(t *testing.T) {
+	withTwoSites(t, "west", func(r *rig, s *admintest.Sites) {
+		s.Start("east", "plain", "enableControllerMode=false", "siteName=")
+		r.refuses("site status", "no broker has a siteName")
+		s.Send("east", s.Start("east", "a"))
+		s.Start("west", "a")
+		s.Start("east", "b")
+		r.both("site status", `(?s)a east \S+ west 0.0s connected\nb east \S+ none.*b: no standby: it has no member.*\nplain: no standby: these controllers do not know it\n.*not survive the loss of site west.\n$`,
+			`(?s)"standby":"west","lagSeconds":0,"connected":true.*"wouldNotSurvive":\["west"\]`)
+		r.refuses("site switch wset", "the sites are: east, west")
+		r.refuses("site switch west -b a,x", `broker "x" is not known`)
+		r.refuses("site switch west -c x", "no such broker")
+		r.refuses("site status --controllers ,", "HOST:PORT")
+		r.refuses("site promote west --force", "use switch")
+		r.both("site switch west --dry-run", `b stays where it is: it has no member in site west\nplain stays.*\na can switch from east to west`, `"dryRun":true`)
+
+		servertest.Stop(r.t, s.Start("west", "b"))
+		r.refuses("site switch west", "b: 0 of its members")
+		r.failsWith("site status", "not connected", `a east .* b east \S+ west \S+ not connected`)
+		r.both("site switch west -b a --controllers 10.3.0.1:9878", `^a: site west is the home, and the master is 10.2`, `"changed":false`)
+		r.noted("would not survive the loss of site west")
+		r.prints("site switch east", `a: site east is the home, .*\nb: site east is the home already`)
+	})
+}
+
+func TestSitePromoteWhileTheHomeIsSilent(t *testing.T) {
+	withTwoSites(t, "third", func(r *rig, s *admintest.Sites) {
+		s.Send("east", s.Start("east", "a"))
+		s.Start("west", "a", "minInSyncReplicas=2")
+		second := s.Options("west", "a", "listenPort=10911")
+		servertest.Stop(r.t, s.StartWith(second))
+		s.Silence("east")
+
+		began := time.Now()
+		r.failsWith("site promote west", "--force promotes", `a east 2000-\S+ \S+ 2000-.*10.2.0.1:10911 in site west is down.*minInSyncReplicas would block sends`)
+		r.failsWith("site status", "not connected", `a east - west unknown no master .*last copied message 2000.*last contact 2000.*n0 east \S+ down`)
+		r.failsWith("site status --json", "not connected", `"lagSeconds":null`)
+		r.refuses("site switch west", "use promote")
+		r.both("site promote west --force -b a", `(?s)a: site west is the home, .*these broadcast: none`, `"changed":false`)
+		if each := time.Since(began) / 6; each > 7*time.Second {
+			r.t.Errorf("a command takes %v, which is more than one timeout", each)
+		}
+		r.failsWith("site status", "not connected", `a west \S+ east unknown not connected`)
+	})
+}
