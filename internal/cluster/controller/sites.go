@@ -126,7 +126,7 @@ func (s *Server) switchSite(ctx context.Context, _ *remoting.Conn, m sitewire.Mo
 	if err != nil {
 		return none, err
 	}
-	pausing, cancel := context.WithTimeout(ctx, pauseTimeout)
+	pausing, cancel := context.WithTimeout(ctx, sitewire.PauseTimeout+pauseLasts)
 	defer cancel()
 	master, _ := s.beats.lookup(g.brokerKey(g.Master))
 	if err := master.pause(pausing, &remoting.PauseMasterRequest{Epoch: g.Epoch, SuccessorID: successor}); err != nil {

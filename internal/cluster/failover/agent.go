@@ -62,6 +62,7 @@ type Replica interface {
 	SetMembers(addrs []string)
 	// SetLayout gets the sites of the group in each round, before the role.
 	SetLayout(sitewire.Layout)
+	Layout() sitewire.Layout
 }
 
 // Options describe the broker and its controllers.

@@ -70,6 +70,7 @@ func (w *world) Pause(context.Context, int32, int64) ([]int64, error) {
 	return nil, errors.ErrUnsupported
 }
 func (w *world) SetLayout(sitewire.Layout)      {}
+func (w *world) Layout() sitewire.Layout        { return sitewire.Layout{} }
 func (w *world) SetMembers(addrs []string)      { w.note("members", addrs) }
 func (w *world) SetChanged() <-chan struct{}    { return nil }
 func (w *world) Refused(_, _ int32, _ []int64)  { w.note("refused") }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -24,7 +25,11 @@ func (a *Agent) handlers() *remoting.Mux {
 
 func (a *Agent) pauseMaster(ctx context.Context, _ *remoting.Conn, h remoting.PauseMasterRequest) (ownreq.None, error) {
 	defer a.Wake()
-	ctx, cancel := context.WithTimeout(ctx, pauseTime)
+	timeout := pauseTime
+	if a.opts.Replica.Layout().IsStandby(h.SuccessorID) {
+		timeout = sitewire.PauseTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	_, err := a.opts.Replica.Pause(ctx, h.Epoch, h.SuccessorID)
 	return ownreq.None{}, err

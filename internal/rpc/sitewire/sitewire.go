@@ -90,6 +90,9 @@ type Move struct {
 // JoinTimeout is how long a switch waits for the target's members to join the in-sync set.
 const JoinTimeout = 20 * time.Second
 
+// PauseTimeout bounds the master's pause in a switch. The last copy of the tables takes up to twelve round trips.
+const PauseTimeout = 6 * time.Second
+
 // A Report is what a broker says about its own part in a group with sites.
 type Report struct {
 	IsMaster     bool `json:"master"`
