@@ -202,7 +202,7 @@ func (a *Agent) round(ctx context.Context) error {
 	if err := a.updateEligibility(ctx, v); err != nil {
 		return err
 	}
-	a.opts.Replica.SetLayout(v.layout)
+	a.applyLayout(v.layout)
 	if err := a.applyRole(ctx, v); err != nil {
 		return err
 	}
