@@ -100,10 +100,10 @@ func (s *Server) describePeers(ownAddr string) (all []sitewire.Controller) {
 	return all
 }
 
-// distance ranks a site as the leader's. A standby counts for more than two third places, so that the
-// third place leads if each site is the home of one group.
+// distance ranks a site as the leader's. One standby counts for more than any number of third places, so
+// that the third place leads while each site is the home of some group.
 func distance(site string, groups map[string]group) (sum int) {
-	const thirdPlace, standby = 1, 3
+	const thirdPlace, standby = 1, maxGroups + 1
 	for _, g := range groups {
 		if g.Home == "" || g.Home == site {
 			continue

@@ -119,7 +119,7 @@ func TestNearestSiteLeads(t *testing.T) {
 		t.Errorf("with one home: %d, %d, %d", east, third, west)
 	}
 	b.Home = "west"
-	groups["b"] = b
+	groups["b"], groups["c"], groups["d"] = b, a, a
 	if east, third := distance("east", groups), distance("third", groups); third >= east {
 		t.Errorf("with a home in each site: %d, %d", east, third)
 	}
