@@ -243,3 +243,17 @@ func TestLostSiteIsReplacedAndReturns(t *testing.T) {
 		masterOf(east).awaitBodies("one", "two", "three")
 	})
 }
+
+func TestLoneBrokerBecomesTheHomeAlthoughItsStandbyStartsFirst(t *testing.T) {
+	withSites(t, func(t *testing.T, s *twoSites) {
+		lone := s.start(nil, "")
+		lone.Send("T", 0, "one")
+		disk := lone.stop()
+		west := s.startWith(s.optionsAt("west", nil, ""))
+		west.awaitMastership()
+		east := s.startWith(s.optionsAt("east", disk, ""))
+		time.Sleep(20 * time.Second)
+		east.sendLocally("two")
+		west.awaitBodies("one", "two")
+	})
+}

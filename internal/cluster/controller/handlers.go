@@ -158,7 +158,7 @@ func (s *Server) replicaInfo(ctx context.Context, h *remoting.BrokerNameRequest)
 	resp := response(g.masterInfo(), g.syncStateSet())
 	resp.Ext.Set("masterEpoch", strconv.Itoa(int(g.Epoch))) // Java brokers need it even when it is 0
 	if g.hasSites() {
-		layout, _ := json.Marshal(g.layout()) // strings and numbers always encode
+		layout, _ := json.Marshal(s.election(g).layoutForClaims()) // strings and numbers always encode
 		resp.Ext.Set(ownfield.Sites, string(layout))
 	}
 	return resp, nil

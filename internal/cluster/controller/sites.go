@@ -31,6 +31,20 @@ func (g *group) layout() sitewire.Layout {
 	return l
 }
 
+// layoutForClaims is the layout that brokers get. If an empty standby has started before the broker that brings
+// a log from before controller mode, it has become the home. That broker claims the master's role, for which it
+// must get into the in-sync set.
+func (e election) layoutForClaims() sitewire.Layout {
+	l := e.layout()
+	master, _ := e.beats.lookup(e.brokerKey(e.Master))
+	for _, b := range e.liveHeartbeats(l.Standbys()) {
+		if master.MaxOffset == 0 && b.MaxOffset > 0 && b.Epoch <= 0 {
+			l.Target = l.Sites[b.BrokerID]
+		}
+	}
+	return l
+}
+
 func (g *group) hasSites() bool {
 	return g.Home != "" || slices.ContainsFunc(g.ids(), func(id int64) bool { return g.Replicas[id].Site != "" })
 }
