@@ -254,7 +254,8 @@ func (n *Node) truncateDiverged(ctx context.Context, master *profile, theirEpoch
 // An offset moves past a message when its retry or delayed delivery has been written to
 // the master's log. If a slave took the offset without that record and were promoted, the
 // message would never be delivered. A slave that does not catch up within requestTimeout
-// drops the fetched offsets, so that the caller still copies topics and groups.
+// drops the fetched offsets, so that the caller still copies topics and groups. A standby
+// waits on: it may lag for hours, and then be promoted.
 func (n *Node) copyProgress(ctx context.Context, master Peer, m Mirror) error {
 	apply, err := m.FetchProgress(ctx)
 	if err != nil {
@@ -265,8 +266,11 @@ func (n *Node) copyProgress(ctx context.Context, master Peer, m Mirror) error {
 		return err
 	}
 	n.upstream.masterEnd.Store(int64(theirs.end))
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
+	if !n.Layout().IsStandby(n.Role().ID) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+	}
 	if n.env.Log.Wait(ctx, theirs.end-1) != nil {
 		return nil
 	}

@@ -8,7 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -46,6 +48,14 @@ func TestSlaveWithoutAMasterDoesNotSpin(t *testing.T) {
 	})
 }
 
+// A laggingLog gets every byte a minute late.
+type laggingLog struct{ stalledLog }
+
+func (laggingLog) Wait(ctx context.Context, _ offset) error {
+	base.Sleep(ctx, time.Minute)
+	return ctx.Err()
+}
+
 type progressMirror struct {
 	Mirror
 	applied bool
@@ -63,8 +73,17 @@ func TestOffsetsNeverRunAheadOfTheLog(t *testing.T) {
 		for end, want := range map[offset]bool{99: false, 100: true} {
 			var m progressMirror
 			env.Log = stalledLog{end: end}
-			if err := (&Node{env: *env}).copyProgress(t.Context(), env.peer("master"), &m); err != nil || m.applied != want {
+			if err := fencedNode(env).copyProgress(t.Context(), env.peer("master"), &m); err != nil || m.applied != want {
 				t.Errorf("log to %d: applied %v, %v", end, m.applied, err)
+			}
+		}
+		env.Log = laggingLog{}
+		for site, want := range map[string]bool{"east": false, "west": true} {
+			var m progressMirror
+			n := fencedNode(env)
+			n.SetLayout(sitewire.Layout{Home: "east", Sites: map[int64]string{0: site}})
+			if err := n.copyProgress(t.Context(), env.peer("master"), &m); err != nil || m.applied != want {
+				t.Errorf("a minute behind in the %s: applied %v, %v", site, m.applied, err)
 			}
 		}
 	})
