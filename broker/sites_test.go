@@ -229,6 +229,10 @@ func TestLostSiteIsReplacedAndReturns(t *testing.T) {
 		west[0].must(s.promote("west"))
 		master := masterOf(west)
 		master.sendTwoCopies("two")
+		time.Sleep(20 * time.Second)
+		if !master.b.replica.Forks().Overlaps(0, time.Second) {
+			t.Error("consumers are no longer checked, although the east still serves its own")
+		}
 
 		healLink()
 		healThird()
@@ -238,9 +242,16 @@ func TestLostSiteIsReplacedAndReturns(t *testing.T) {
 				t.Error("the message that only the east had was not set aside")
 			}
 		}
+		time.Sleep(5 * time.Second)
+		if forks := master.b.replica.Forks(); forks.Overlaps(0, time.Second) || !forks.Overlaps(0, time.Minute) {
+			t.Error("the fork was not closed at the return")
+		}
 		master.sendLocally("three")
 		master.must(s.switchTo(t.Context(), "east"))
 		masterOf(east).awaitBodies("one", "two", "three")
+		if masterOf(east).b.replica.Forks().Overlaps(0, time.Minute) {
+			t.Error("the switch back sets consumers back")
+		}
 	})
 }
 

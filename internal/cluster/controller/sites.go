@@ -101,6 +101,7 @@ func (e election) promoteSite(site string) error {
 	if len(candidates) == 0 {
 		return refusef("no member of %s in site %s is alive, can write and has followed a master", e.Name, site)
 	}
+	e.clearMaster() // by the epoch without a master, the winner sees that it has missed one
 	e.promote(e.best(candidates))
 	return nil
 }

@@ -33,6 +33,9 @@ type Fork struct {
 	// MayBeEarlier says that the log had another master in between, which this one has never followed.
 	// Nothing says where that one began, so offsets before At may have been given twice too.
 	MayBeEarlier bool `json:"mayBeEarlier,omitempty"`
+	// IsOpen says that a master in another site may still serve the lost history to its own consumers. They
+	// come when that site returns, which may take days, so the fork does not age until then.
+	IsOpen bool `json:"open,omitempty"`
 	// Hours is for how long masters have run since.
 	Hours int `json:"hours,omitempty"`
 }
@@ -45,6 +48,16 @@ type Forks struct {
 	Began time.Time
 	// Restart is nil unless the master has started without a sign of a loss. See expireForks for its end.
 	Restart *Restart
+
+	closed base.Atomic[*time.Time] // when the other site has returned to this master
+}
+
+// Overlaps reports whether the history that List[i] has ended may have been served within the last d.
+func (f *Forks) Overlaps(i int, d time.Duration) bool {
+	if closed := f.closed.Load(); f.List[i].IsOpen {
+		return closed == nil || time.Since(*closed) < d
+	}
+	return i == len(f.List)-1 && time.Since(f.Began) < d
 }
 
 // A Restart is where a master has begun after a clean stop. It is hardly ever a fork. But an older snapshot
@@ -74,7 +87,7 @@ func withFork(forks []Fork, f Fork) []Fork {
 		if earlier.At < f.At {
 			kept++
 		} else if earlier.MayBeEarlier {
-			f.MayBeEarlier = true
+			f.MayBeEarlier, f.IsOpen = true, f.IsOpen || earlier.IsOpen
 		}
 	}
 	if kept >= maxForks {
@@ -93,6 +106,7 @@ func (n *Node) beginForks(mayHaveLost, hasMissedMaster bool) {
 		return
 	}
 	f := Fork{At: end, MayBeEarlier: hasMissedMaster || n.stoppedAt < n.env.OpenedAt && !n.caughtUp.Load()}
+	f.IsOpen = hasMissedMaster && len(n.Layout().Standbys()) > 0
 	if err := n.version.setForks(withFork(n.version.current().Forks, f)); err != nil {
 		n.env.Logger.Warn("cannot save where the log may have lost its end", "err", err)
 	}
@@ -147,6 +161,9 @@ func (n *Node) expireForks(ctx context.Context, q *Quorum) {
 	if f := n.Forks(); len(f.List) == 0 && f.Restart != nil && !base.Sleep(ctx, time.Until(f.Restart.Began.Add(restartTime))) {
 		return
 	}
+	if !n.closeForks(ctx, q) {
+		return
+	}
 	for forks := n.version.current().Forks; len(forks) > 0; {
 		next := time.Now().Add(time.Hour)
 		for n.version.setForks(forks) != nil && time.Now().Before(next) { // a restart would forget an unsaved fork
@@ -165,6 +182,29 @@ func (n *Node) expireForks(ctx context.Context, q *Quorum) {
 		forks = older
 	}
 	n.publishForks(time.Time{})
+}
+
+// closeForks waits until every member of the other sites follows this master or has been removed, and
+// then closes the open forks. It reports false if ctx ends first.
+func (n *Node) closeForks(ctx context.Context, q *Quorum) bool {
+	forks := n.version.current().Forks
+	if !slices.ContainsFunc(forks, func(f Fork) bool { return f.IsOpen }) {
+		return true
+	}
+	for !q.hasMetStandbys() {
+		_ = n.version.setForks(forks) // it does nothing once they are saved
+		if !base.Sleep(ctx, forkSaveInterval) {
+			return false
+		}
+	}
+	forks = slices.Clone(forks)
+	for i := range forks {
+		forks[i].IsOpen = false
+	}
+	n.Forks().closed.Store(new(time.Now()))
+	_ = n.version.setForks(forks) // expireForks repeats it
+	q.publish(n.nextVersion())
+	return true
 }
 
 // anHourOlder returns the forks that are left after a further hour.

@@ -80,6 +80,11 @@ func (q *Quorum) standbyLags(first, end offset) (lags []sitewire.Lag) {
 	return lags
 }
 
+// hasMetStandbys reports whether each member outside the home has connected to this master.
+func (q *Quorum) hasMetStandbys() bool {
+	return q.set == nil || !slices.ContainsFunc(q.standbyLags(q.log.Range()), func(l sitewire.Lag) bool { return !l.IsKnown })
+}
+
 // storeTime returns 0 if there is no record.
 func storeTime(r record, err error) (int64, error) {
 	if err != nil || r.bytes == nil {

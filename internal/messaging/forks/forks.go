@@ -143,10 +143,9 @@ const (
 func (g *Guard) forkOf(q metadata.GroupQueue, stored message.QueueOffset) (message.QueueOffset, forkKind) {
 	forks := g.env.Forks()
 	for i, f := range forks.List {
-		overlaps := i == len(forks.List)-1 && time.Since(forks.Began) < overlap
 		end := g.endAt(queueAt{q.Queue, f.At})
 		switch {
-		case stored > end && !overlaps:
+		case stored > end && !forks.Overlaps(i, overlap):
 		case slices.ContainsFunc(forks.List[i:], func(f replica.Fork) bool { return f.MayBeEarlier }):
 			return end, mayBeEarlier
 		default:
