@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/testkit/servertest"
@@ -266,5 +267,16 @@ func TestLoneBrokerBecomesTheHomeAlthoughItsStandbyStartsFirst(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		east.sendLocally("two")
 		west.awaitBodies("one", "two")
+	})
+}
+
+func TestSlowConsumersAreNotSentToTheStandby(t *testing.T) {
+	withSites(t, func(t *testing.T, s *twoSites) {
+		_, west := s.startPairs("slaveReadEnable=true accessMessageInMemoryMaxRatio=0")
+		west[0].must(s.switchTo(t.Context(), "west"))
+		resp := masterOf(west).OK(remoting.ReqPullMessage, remotingtest.PullHeader("T", 0, 0), nil)
+		if got := resp.Ext.Value("suggestWhichBrokerId"); got != "0" {
+			t.Errorf("the master suggests broker %s", got)
+		}
 	})
 }

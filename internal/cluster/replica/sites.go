@@ -27,6 +27,9 @@ func (n *Node) Layout() sitewire.Layout {
 	return sitewire.Layout{}
 }
 
+// IsStandby reports whether a member is outside the home.
+func (n *Node) IsStandby(id int64) bool { return n.Layout().IsStandby(id) }
+
 func (q *Quorum) setLayout(l sitewire.Layout) {
 	q.update(func() {
 		q.set.layout = l

@@ -198,5 +198,6 @@ type catchingUp struct{ isOn atomic.Bool }
 
 func (*catchingUp) Role() replica.Role                     { return replica.Role{Master: true} }
 func (*catchingUp) Admit() (*replica.Quorum, error)        { return nil, nil }
+func (*catchingUp) IsStandby(int64) bool                   { return false }
 func (c *catchingUp) Readable() bool                       { return !c.isOn.Load() }
 func (*catchingUp) ReadableBefore() message.PhysicalOffset { return 0 }

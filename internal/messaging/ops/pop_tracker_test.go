@@ -67,6 +67,7 @@ type fixedRole struct {
 }
 
 func (f fixedRole) Role() replica.Role { return f.role }
+func (fixedRole) IsStandby(int64) bool { return false }
 func (fixedRole) Readable() bool       { return true }
 
 // The tracker is stopped while a broker starts, waits for its role or shuts down.

@@ -33,6 +33,7 @@ type Replicas interface {
 	Role() replica.Role
 	Admit() (*replica.Quorum, error)
 	Readable() bool
+	IsStandby(id int64) bool
 	ReadableBefore() message.PhysicalOffset
 }
 
@@ -137,6 +138,7 @@ func unreplicated(err error) error {
 // suggestBroker returns the id of the replica from which the group should pull next. If the records
 // just read are too old to be in memory, that is the group's replica for slow consumers, normally a
 // slave. A group with a limit stays at the master, because each replica would grant it the whole rate.
+// No group is sent to a standby site.
 func (b *Broker) suggestBroker(group string, records []store.Record) int64 {
 	if !settings.SlaveReadEnable.Of(b.env.Settings()) || len(records) == 0 || b.limits.Group(group) != nil {
 		return 0
@@ -148,8 +150,12 @@ func (b *Broker) suggestBroker(group string, records []store.Record) int64 {
 	if !ok || faulted || err != nil {
 		return 0
 	}
+	id := g.BrokerID
 	if !b.inMemory(last.PhysicalOffset) {
-		return g.WhichBrokerWhenConsumeSlowly
+		id = g.WhichBrokerWhenConsumeSlowly
 	}
-	return g.BrokerID
+	if b.env.Replicas != nil && b.env.Replicas.IsStandby(id) {
+		return 0
+	}
+	return id
 }
