@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -17,11 +18,14 @@ import (
 
 // steady is the counterpart of the Java clients' Steady: a producer and a push consumer with
 // default settings, whose topic and group are named by the suffix. The producer works until standard
-// input has a line, and the consumer until it ends.
+// input has a line, and the consumer until it ends. RMQ_ACCESS_KEY and RMQ_SECRET_KEY name a user, and RMQ_TLS=1 asks for TLS.
 func steady(k *kit) {
-	stream, names := k.suffix, primitive.NamesrvAddr{k.ns}
+	stream, names := k.suffix, primitive.NamesrvAddr(strings.Split(k.ns, ";"))
+	user := primitive.Credentials{AccessKey: os.Getenv("RMQ_ACCESS_KEY"), SecretKey: os.Getenv("RMQ_SECRET_KEY")}
+	usesTLS := os.Getenv("RMQ_TLS") == "1"
 	say := func(event string, rest any) { sayEvent(stream, event, rest) }
-	c, err := rocketmq.NewPushConsumer(consumer.WithNameServer(names), consumer.WithGroupName(stream), consumer.WithInstance(k.instance("consumer")))
+	c, err := rocketmq.NewPushConsumer(consumer.WithNameServer(names), consumer.WithGroupName(stream), consumer.WithInstance(k.instance("consumer")),
+		consumer.WithCredentials(user), consumer.WithTls(usesTLS))
 	must(err)
 	must(c.Subscribe(stream, consumer.MessageSelector{}, func(_ context.Context, msgs ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		for _, m := range msgs {
@@ -30,7 +34,8 @@ func steady(k *kit) {
 		return consumer.ConsumeSuccess, nil
 	}))
 	k.start(c)
-	p, err := rocketmq.NewProducer(producer.WithNameServer(names), producer.WithGroupName(stream), producer.WithInstanceName(k.instance("producer")))
+	p, err := rocketmq.NewProducer(producer.WithNameServer(names), producer.WithGroupName(stream), producer.WithInstanceName(k.instance("producer")),
+		producer.WithCredentials(user), producer.WithTls(usesTLS))
 	must(err)
 	must(p.Start())
 

@@ -11,6 +11,7 @@ import org.apache.rocketmq.client.impl.MQClientManager;
 import org.apache.rocketmq.client.impl.factory.MQClientInstance;
 import org.apache.rocketmq.client.producer.*;
 import org.apache.rocketmq.common.message.*;
+import org.apache.rocketmq.remoting.RPCHook;
 
 /**
  * interop.Steady NAMESRV BROKER_NAME…
@@ -19,6 +20,9 @@ import org.apache.rocketmq.common.message.*;
  * a line (the producers) and until it ends (the consumers). Each stream has a topic and a
  * group of its name. The program judges nothing: it prints what happens, as
  * "MILLIS STREAM EVENT REST"; interop/cluster/ledger_test.go lists the events.
+ *
+ * With INTEROP_STREAM there is only one plain stream, of that name. RMQ_ACCESS_KEY and
+ * RMQ_SECRET_KEY name a user.
  */
 public final class Steady {
     static final int KEYS = 8;
@@ -39,10 +43,17 @@ public final class Steady {
         });
         namesrv = args[0];
         brokerNames = Arrays.asList(args).subList(1, args.length);
+        String only = System.getenv("INTEROP_STREAM");
+        if (only != null) {
+            consume(only);
+            DefaultMQProducer p = start(new DefaultMQProducer(only, signer()));
+            produce(only, p, (m, n) -> p.send(m));
+            obeyInput();
+        }
         for (String stream : List.of("plain", "ordered", "delayed", "retried", "transaction")) consume(stream);
 
-        DefaultMQProducer plain = start(new DefaultMQProducer("plain"));
-        TransactionMQProducer transactional = new TransactionMQProducer("transaction");
+        DefaultMQProducer plain = start(new DefaultMQProducer("plain", signer()));
+        TransactionMQProducer transactional = new TransactionMQProducer("transaction", signer());
         transactional.setTransactionListener(new TransactionListener() {
             public LocalTransactionState executeLocalTransaction(Message m, Object arg) { return outcome(m); }
             public LocalTransactionState checkLocalTransaction(MessageExt m) { return outcome(m); }
@@ -66,6 +77,15 @@ public final class Steady {
         }
 
         obeyInput();
+    }
+
+    /** Returns null without a user. Version 4 has these classes in rocketmq-acl, which only such a run needs. */
+    static RPCHook signer() throws ReflectiveOperationException {
+        String user = System.getenv("RMQ_ACCESS_KEY");
+        if (user == null) return null;
+        Object credentials = Class.forName("org.apache.rocketmq.acl.common.SessionCredentials")
+            .getConstructor(String.class, String.class).newInstance(user, System.getenv("RMQ_SECRET_KEY"));
+        return (RPCHook) Class.forName("org.apache.rocketmq.acl.common.AclClientRPCHook").getConstructor(credentials.getClass()).newInstance(credentials);
     }
 
     static void obeyInput() throws IOException {
@@ -116,7 +136,8 @@ public final class Steady {
 
     /** The consumer of the stream "retried" sends each message back once. */
     static void consume(String stream) throws Exception {
-        DefaultMQPushConsumer c = new DefaultMQPushConsumer(stream);
+        DefaultMQPushConsumer c = new DefaultMQPushConsumer(signer());
+        c.setConsumerGroup(stream);
         c.setNamesrvAddr(namesrv);
         c.subscribe(stream, "*");
         if (stream.equals("ordered")) {

@@ -28,7 +28,7 @@ public final class Steady {
             e.printStackTrace();
             Runtime.getRuntime().halt(1);
         });
-        ClientConfiguration config = ClientConfiguration.newBuilder().setEndpoints(args[0]).build();
+        ClientConfiguration config = Main.withUser(ClientConfiguration.newBuilder().setEndpoints(args[0]));
         // With INTEROP_UNORDERED there is no FIFO stream.
         boolean ordered = System.getenv("INTEROP_UNORDERED") == null;
         for (String stream : ordered ? List.of("grpc-push", "grpc-fifo") : List.of("grpc-push")) {
