@@ -1,0 +1,113 @@
+//go:build interop && linux
+
+package cluster
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
+)
+
+// sendTimes is a result of gantry bench.
+type sendTimes struct{ PerSecond, P50Ms, P99Ms, MaxMs float64 }
+
+// bench sends messages of 1 KiB at a fixed rate. It fails if one send does.
+func (s *twoSites) bench(rate, seconds int) (r sendTimes, _ error) {
+	out, err := s.try(s.desk, fmt.Sprintf("gantry bench broker --json --topic Load --mode sync --size 1024 --rate %d --count %d", rate, rate*seconds))
+	if err != nil {
+		return r, err
+	}
+	return r, json.Unmarshal([]byte(out), &r)
+}
+
+// TestStandbyCost gives a running group a standby, and prints what that costs its sends. It wants a quiet machine.
+func TestStandbyCost(t *testing.T) {
+	if !*runStandby {
+		t.Skip("needs -standby")
+	}
+	if os.Getenv(inNamespace) == "" {
+		runInNamespaces(t, nil, append(os.Args[1:], "-test.run", "^TestStandbyCost$")...)
+		return
+	}
+	const siteFlag = " --set siteName=$site"
+	s := newTwoSites(t)
+	for _, v := range s.find("east", siteBroker) {
+		v.script = strings.Replace(v.script, siteFlag, "", 1)
+	}
+	startStandby := s.startHome()
+	awaitPair := func() {
+		master, _ := s.master("east")
+		s.atDesk("gantry admin canStop --wait 1m -b " + master.ip + ":10911")
+	}
+
+	var alone sendTimes
+	table := "| 1000 sends a second | p50 | p99 | max |\n|---|---|---|---|\n"
+	defer func() { fmt.Print(table) }()
+	measure := func(name string) {
+		r, err := s.bench(1000, 20)
+		s.check(err)
+		if alone == (sendTimes{}) {
+			alone = r
+		}
+		table += fmt.Sprintf("| %s | %.2f ms (%.2f×) | %.2f ms (%.2f×) | %.1f ms (%.2f×) |\n", name, r.P50Ms, r.P50Ms/alone.P50Ms, r.P99Ms, r.P99Ms/alone.P99Ms, r.MaxMs, r.MaxMs/alone.MaxMs)
+		if r.P99Ms > alone.P99Ms+float64(wanRoundTrip.Milliseconds())/2 {
+			t.Errorf("%s, sends seem to wait for the link", name)
+		}
+	}
+	awaitPair()
+	measure("without a standby")
+
+	for _, v := range s.find("east", siteBroker) {
+		s.check(v.process.stop())
+		v.script = strings.TrimSpace(v.script) + siteFlag
+		s.start(v)
+		awaitPair()
+	}
+	startStandby()
+	measure(fmt.Sprint("with a standby at ", wanRoundTrip))
+
+	mend := s.cutLink("east", "west")
+	measure("while the link is cut")
+	if _, r := s.master("east"); slices.ContainsFunc(r.Lags, func(l sitewire.Lag) bool { return l.Millis < 19000 }) {
+		t.Errorf("after 20 s without a link, the master reports %+v", r.Lags)
+	}
+	for range 4 { // a client begins with any name server
+		s.show("gantry send Orders --body cut")
+	}
+	s.show("gantry send New --body cut")
+	mend()
+	mended := time.Now()
+	s.awaitStandby("east")
+	table += fmt.Sprintf("\nThe standby has caught up %.1f s after the link was back.\n", time.Since(mended).Seconds())
+	table += s.measureLag(10000, 20)
+}
+
+// measureLag samples the lag of the slower standby broker under a load.
+func (s *twoSites) measureLag(rate, seconds int) string {
+	var sent sendTimes
+	ended := make(chan error, 1)
+	go func() {
+		var err error
+		sent, err = s.bench(rate, seconds)
+		ended <- err
+	}()
+	var lags []int64
+	for ; len(ended) == 0; time.Sleep(wanRoundTrip) {
+		_, r := s.master("east")
+		lags = append(lags, max(r.Lags[0].Millis, r.Lags[1].Millis))
+	}
+	s.check(<-ended)
+	slices.Sort(lags)
+	median := lags[len(lags)/2]
+	// The master learns of a copy a round trip later, so a smaller lag means that the link has no delay.
+	if trip := wanRoundTrip.Milliseconds(); sent.PerSecond < 0.95*float64(rate) || median < trip*9/10 || median > 5*trip {
+		s.t.Errorf("want %d sends a second, and a lag of one to five round trips", rate)
+	}
+	return fmt.Sprintf("At %.0f sends of 1 KiB a second, its lag is %d ms at the median, and at most %d ms.\n", sent.PerSecond, median, slices.Max(lags))
+}
