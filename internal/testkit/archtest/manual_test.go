@@ -138,6 +138,22 @@ func TestHeadlineFiguresAreMeasured(t *testing.T) {
 	}
 }
 
+// The simulator's own tests compare the table on its page with its code.
+func TestTrustPageNamesEveryExcuse(t *testing.T) {
+	_, table, _ := strings.Cut(readText(t, "docs/internals/simulator.md"), "\n| excuse |")
+	table, _, _ = strings.Cut(table, "\n\n")
+	rows := regexp.MustCompile("(?m)^\\| (`.*?`) ").FindAllStringSubmatch(table, -1)
+	if len(rows) == 0 {
+		t.Fatal("the simulator's page has no table of excuses")
+	}
+	page := readText(t, trustPage)
+	for _, row := range rows {
+		if !strings.Contains(page, row[1]) {
+			t.Errorf("%s lacks the excuse %s", trustPage, row[1])
+		}
+	}
+}
+
 // untranslated returns what a page and its translation have in common: blocks of code without
 // their comments, code in the text, figures, the targets of links, and the levels of headings.
 func untranslated(page string) (all []string) {
