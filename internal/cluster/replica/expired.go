@@ -18,8 +18,12 @@ import (
 // be taken for expired, dropExpired does nothing, and the caller sets all of it aside.
 func (n *Node) dropExpired(ctx context.Context, master *profile, theirs remoteLog, theirEpochs epochs) error {
 	first, end := n.env.Log.Range()
-	fork := theirEpochs.after(n.epochs.get().upTo(end - 1).last())
-	if min(end, fork) > theirs.first {
+	own := n.epochs.get().upTo(end - 1).last()
+	fork := theirEpochs.after(own)
+	// A master forgets the epochs before its log. One of those may have been the promotion of another site,
+	// which lacked any part of this log.
+	mayHideFork := n.Layout().Home != "" && len(theirEpochs) > 0 && theirEpochs[0].Number > own.Number+1
+	if min(end, fork) > theirs.first || mayHideFork {
 		return nil
 	}
 	last, unreadable := lastRecord(n.env.Log, first, min(end, fork), func(r record) (bool, error) { return r.end() <= fork, nil })
