@@ -50,7 +50,7 @@ groups:
           severity: warning
         annotations:
           summary: "The hold {{ $labels.hold }} {{ $labels.who }} keeps the log of {{ $labels.instance }} beyond its age"
-          description: "The log grows until the disk is full. gantry doctor says what lifts the hold."
+          description: "The log grows until the disk is full; the hold standby keeps only the archive. gantry doctor says what lifts the hold."
       - alert: GantryArchiveFails
         expr: increase(gantry_archive_errors_total[5m]) > 0
         for: 10m

@@ -35,6 +35,8 @@ var holdTexts = map[lifetime.Kind]struct{ name, wayOut phrase.Phrase }{
 		phrase.Of("It is lifted when the program's KeepFrom returns a later position.")},
 	lifetime.Replicas: {phrase.Of("timers whose copies another replica lacks"),
 		phrase.Of("It is lifted when all replicas that may become the master have the copies. Start the replica that is missing, or retire it.")},
+	lifetime.Standby: {phrase.Of("the standby site"),
+		phrase.Of("Compaction and deletion in the archive wait until all replicas of the standby site have caught up. Start them, or repair the link. Remove each one that is gone for good with gantry cluster retire.")},
 	lifetime.Timers: {phrase.Of("pending timers"),
 		phrase.Of("The master copies them to the end of the log, unless they fill more than half of the files that this would free. Otherwise it is lifted when they are delivered. A Java master copies none. A full disk does not overrule this hold, so enlarge the disk if need be.")},
 	lifetime.Transactions: {phrase.Of("open transactions"),

@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/settings"
 )
 
 const (
@@ -29,6 +30,10 @@ const (
 )
 
 func archiveFails(e *exam, s *server) {
+	if master := e.masterOfStandby(s); master != nil {
+		e.judgeArchiveOfStandby(s, master)
+		return
+	}
 	for _, n := range e.incidents(s, ownfield.ArchiveFailures, archiveQuiet) {
 		hasOwnFinding := n.Error == s.runtime[1][ownfield.ArchiveDispute] ||
 			slices.ContainsFunc(e.incidents(s, ownfield.ArchiveHoles, archiveQuiet), func(hole base.Incident) bool { return hole.Topic == n.Topic })
@@ -53,6 +58,53 @@ func archiveFails(e *exam, s *server) {
 			f.Severity = Note // a reader may have met a segment that compaction was just replacing
 		}
 		e.add(f)
+	}
+}
+
+// masterOfStandby returns the master of s if that is in another site, and otherwise nil.
+func (e *exam) masterOfStandby(s *server) *server {
+	site := s.config[settings.SiteName]
+	for _, m := range e.described() {
+		if home := m.config[settings.SiteName]; m.Name == s.Name && m.ID == 0 && s.ID != 0 && site != "" && home != "" && home != site {
+			return m
+		}
+	}
+	return nil
+}
+
+// judgeArchiveOfStandby does not compare the two locations. One share may have two paths, and one path may be on two
+// disks, which only the standby can find out.
+func (e *exam) judgeArchiveOfStandby(s, master *server) {
+	f := Finding{
+		Severity: Warning, Broker: s.Name,
+		Summary:  textf("The standby broker at %s cannot use the archive of its master.", s.Addr),
+		Harm:     textf("After a switch or a promotion it could neither serve archived messages nor archive new ones. Until then it keeps what it cannot find there in its log."),
+		Remedy:   textf("Set archiveLocation in both sites to one bucket or share that outlives either, and see that this broker can reach it."),
+		Commands: []string{master.archiveCommand("ls")},
+	}
+	if location := master.config["archiveLocation"]; location != "" && s.config["archiveLocation"] == "" {
+		f.Evidence = append(f.Evidence, textf("It has no archiveLocation, and the master has %s.", location))
+	}
+	for _, n := range e.incidents(s, ownfield.ArchiveFailures, archiveQuiet) {
+		f.Evidence = append(f.Evidence, textf("Failed attempts: %d, the last one %s ago: %s", n.Count, span(e.since(n.At)), n.Error))
+		if n.Count >= lastingFailures {
+			f.Severity = Critical
+		}
+	}
+	if len(f.Evidence) > 0 {
+		e.add(f)
+	}
+}
+
+// archiveHeld is the finding of a hold of the kind lifetime.Standby.
+func (e *exam) archiveHeld(s *server, h admin.Hold) Finding {
+	return Finding{
+		Severity: Warning, Broker: s.Name,
+		Summary:  textf("The archive of broker %s waits for %v.", s.Name, h.Name),
+		Evidence: []Text{textf("The broker says: %s", h.Why)},
+		Harm:     textf("Nothing is compacted or erased there, so the archive grows. The commit log is not held."),
+		Remedy:   h.WayOut,
+		Commands: []string{e.line("site status")},
 	}
 }
 

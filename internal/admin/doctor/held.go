@@ -7,7 +7,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 )
 
-// LogHeld is a commit log file that a hold keeps beyond its age.
+// LogHeld is a commit log file that a hold keeps beyond its age, or an archive that waits for a standby site.
 const LogHeld Cause = "log-held"
 
 func logHeld(e *exam) {
@@ -20,6 +20,10 @@ func logHeld(e *exam) {
 	findings := make(map[key]*Finding)
 	for _, s := range e.described() {
 		for _, h := range e.lastingHolds(s) {
+			if h.Kind == lifetime.Standby {
+				e.add(e.archiveHeld(s, h))
+				continue
+			}
 			k := key{s.Name, h.Group, h.Topic, h.Kind}
 			if findings[k] == nil {
 				findings[k], order = e.findingOfHold(s, h), append(order, k)

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 )
 
 // The members share an archive, so no fail-over brings back what was deleted there. A deletion
@@ -81,7 +83,11 @@ func (set *syncSet) electable() []int64 {
 // Slaves counts the other members that this broker knows of, also those that are away.
 //
 // A former master that has not come back is still known by the id 0. It counts until it is retired.
+// Members outside the home do not count, because nothing at home may wait for them.
 func (n *Node) Slaves(ctx context.Context) int {
+	if l := n.Layout(); l.Home != "" {
+		return max(len(l.Sites)-len(l.Standbys())-1, 0)
+	}
 	slaves := n.knownSlaves(ctx, n.state.Load().quorum)
 	return max(slaves, len(n.env.others(maps.Values(n.group.known(ctx).Members))))
 }
@@ -92,4 +98,34 @@ func (n *Node) knownSlaves(ctx context.Context, q *Quorum) int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return max(slaves, q.peakSlaves, len(q.slaves))
+}
+
+// SiteState says where the members of a group are, and what they have acknowledged to this broker as their master.
+// The zero value is a group without sites.
+type SiteState struct {
+	sitewire.Layout
+	// Epoch is the master's, and Version is that of its tables.
+	Epoch   int32
+	Version int64
+
+	acked map[int64]offset
+	saved map[int64]int64
+}
+
+// SiteState returns the present state.
+func (n *Node) SiteState() SiteState {
+	rs := n.state.Load()
+	s := SiteState{Layout: n.Layout(), Epoch: rs.Epoch}
+	if q := rs.quorum; rs.Master && s.Home != "" {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		s.Version, s.acked, s.saved = q.tables.version, maps.Clone(q.set.acked), maps.Clone(q.tables.saved)
+	}
+	return s
+}
+
+// Lacking returns the members outside the home that lack the log before end, or a version of the tables.
+// One that has not reached this master lacks everything.
+func (s SiteState) Lacking(end offset, version int64) []int64 {
+	return slices.DeleteFunc(s.Standbys(), func(id int64) bool { return s.acked[id] >= end && s.saved[id] >= version })
 }

@@ -33,7 +33,7 @@ func (p *pass) compactTopics(ctx context.Context, queues []*queue) {
 func (q *queue) compact(ctx context.Context) error {
 	s, v := q.s, q.currentView()
 	now := s.trustedNow()
-	if !q.mayCompact(v, now) {
+	if !q.mayCompact(v, now) || !s.standbyHasPassed(&q.compactBarrier, q) {
 		return nil
 	}
 	cfg := s.env.Settings()
@@ -45,6 +45,10 @@ func (q *queue) compact(ctx context.Context) error {
 	// would have neither. A slave that stays away holds compaction up only as long as the log lasts.
 	logStart, _ := s.Store.Range()
 	c.DirtyFrom = new(max(s.env.Replicated(ctx), logStart))
+	if len(s.env.Sites().Standbys()) > 0 { // a standby site holds it up for any time
+		*c.DirtyFrom = min(*c.DirtyFrom, q.compactBarrier.logEnd)
+	}
+	q.compactBarrier = barrier{}
 	// An old generation may keep or bring back a value, so a record that deletes its key must stay while one is read.
 	reserved := s.Tuning().Reserved
 	dropsEmpty := reserved >= 0 && !readsOldGenerations(v.state)

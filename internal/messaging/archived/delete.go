@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -197,6 +198,13 @@ func (s *Store) beginDeletions(ctx context.Context) error {
 	// A fail-over to a slave that lacks the deletion would bring the topic back without its archive.
 	if len(due) > 0 && !s.env.ChangesReplicated(ctx) {
 		s.deletionWaits.Note(s.env.Log, slog.LevelInfo, due[0].Topic, "the archive of a deleted topic stays until the slaves have that change", "topic", due[0].Topic)
+		return nil
+	}
+	var cause strings.Builder
+	for _, d := range due {
+		fmt.Fprintln(&cause, d.ID, d.Time, d.Undone)
+	}
+	if len(due) == 0 || !s.standbyHasPassed(&s.deletionBarrier, cause.String()) {
 		return nil
 	}
 	next := make(map[string]*deletion) // nil drops the entry

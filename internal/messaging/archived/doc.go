@@ -76,7 +76,8 @@
 //
 // Only the owning master deletes. It erases by a mark, compacts, or deletes a generation only when it
 // has seen no foreign claim for a grace period (Store.mayErase), and until then those wait. A new
-// group, and an archive within the store's directory, need no grace period. There are four reasons:
+// group, and an archive within the store's directory, need no grace period. With a standby site, each
+// also waits until that has caught up (sites.go). There are four reasons:
 //
 //  1. Its messages were purged or have expired. The mark follows the note after archiveUndoTime,
 //     counted while a master runs. It follows at once after --erase, or if the archive is full

@@ -143,6 +143,9 @@ func (q *queue) erase(ctx context.Context) error {
 	if due.To == 0 {
 		return q.makeNotesFinal(ctx)
 	}
+	if !q.s.standbyHasPassed(&q.eraseBarrier, cause) {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	// A late listing may have an expiry that was taken back. Its time for an undo says nothing about a later expiry.
@@ -204,6 +207,7 @@ func (p *pass) sweep(ctx context.Context, queues []*queue) {
 		return nil
 	})
 	p.try(ctx, p.ledger, "", func() error { return errors.Join(p.withdrawObsolete(ctx), p.deleteGenerations(ctx)) })
+	p.publishForStandby(ctx)
 }
 
 // sweep deletes the segments before the mark, also in the old generations, and the end notes before the last one.
@@ -227,9 +231,12 @@ func (q *queue) sweep(ctx context.Context, state archive.State) (err error) {
 // needsOldGenerations reports whether an old generation may still be read after the mark of the newest. If not, the
 // rest of it is a duplicate, or of a log that was lost. But until the common offsets are copied again, a promoted
 // slave may have no other source for them.
+//
+// With sites, the rest may be the only copy of messages that a lost site has confirmed. They are older than the newest
+// generation's messages at the same offsets, so they stay until those are erased.
 func (q *queue) needsOldGenerations(state archive.State) bool {
 	_, pending := q.pendingCommon(state)
-	return readsOldGenerations(state) || pending
+	return readsOldGenerations(state) || pending || q.s.env.Sites().Home != ""
 }
 
 // sweepOldGenerations deletes the segments of the old generations that this group has created: those before the newest

@@ -210,14 +210,14 @@ func TestMasterReportsNoLossThatASlaveMayMend(t *testing.T) {
 		r.cleanByForce()
 		away.Remove()
 		r.archiveNumbers(15, 20)
-		r.NoteSlaveLog("slave", 0, nil)
+		r.NoteSlaveLog("slave", "", 0, nil)
 		r.pass(10 * time.Second)
 		r.wantError(numbers(0, 10), "offset 10")
 		if r.Status().Dropped != 0 || len(r.objects("wanted_10_15")) != 1 {
 			t.Errorf("the status is %+v, with the notes %q", r.Status(), r.objects("notes/"))
 		}
 		start, _ := r.Range()
-		r.NoteSlaveLog("slave", start, nil)
+		r.NoteSlaveLog("slave", "", start, nil)
 		r.pass(10 * time.Second)
 		r.want(numbers(0, 10), numbers(15, 20))
 		if r.Status().Dropped != 5 || len(r.objects("wanted")) > 0 {
@@ -240,7 +240,7 @@ func (r *rig) follow(master *rig) {
 	r.check(r.TakeLedger(ledger))
 	r.pass(10 * time.Second)
 	start, _ := r.Range()
-	master.NoteSlaveLog("slave", start, r.FirstOffsets())
+	master.NoteSlaveLog("slave", "", start, r.FirstOffsets())
 	r.pass(10 * time.Second)
 }
 
@@ -283,7 +283,7 @@ func TestSuccessorClosesTheLossThatOnlyItsMasterHasSeen(t *testing.T) {
 		joined.pass(10 * time.Second)
 		joined.wantError(numbers(0, 10), "offset 10") // a third member may have them
 		start, _ := joined.Range()
-		joined.NoteSlaveLog("slave", start, nil)
+		joined.NoteSlaveLog("slave", "", start, nil)
 		joined.pass(10 * time.Second)
 		joined.want(numbers(0, 10), numbers(15, 20))
 		if s := joined.Status(); s.Dropped != 5 || len(joined.objects("wanted")) > 0 {
@@ -467,7 +467,7 @@ func TestHoleOfAnOldGenerationIsLostWhenNoSlaveHasIt(t *testing.T) {
 			t.Errorf("the verifier misses %d offsets", n)
 		}
 		start, _ := r.Range()
-		r.NoteSlaveLog("slave", start, nil)
+		r.NoteSlaveLog("slave", "", start, nil)
 		r.pass(10 * time.Second)
 		r.want(numbers(0, 10), numbers(15, 17))
 		if lost, missed := r.Status().Dropped, r.unreadableOffsets(); lost != 5 || missed > 0 {
@@ -503,7 +503,7 @@ func TestMasterAsksItsSlavesAlsoBeforeATopicHasAnArchive(t *testing.T) {
 			t.Errorf("the queue begins at %d, so a pop would skip what a slave has", first)
 		}
 		away.Remove()
-		r.NoteSlaveLog("slave", 0, nil)
+		r.NoteSlaveLog("slave", "", 0, nil)
 		r.pass(10 * time.Second)
 		r.passLags(1) // until the wanted note is listed
 		r.wantError(nil, "offset 0")
@@ -511,7 +511,7 @@ func TestMasterAsksItsSlavesAlsoBeforeATopicHasAnArchive(t *testing.T) {
 			t.Errorf("the status is %+v, with the notes %q", r.Status(), r.objects("notes/"))
 		}
 		start, _ := r.Range()
-		r.NoteSlaveLog("slave", start, nil)
+		r.NoteSlaveLog("slave", "", start, nil)
 		r.pass(10 * time.Second)
 		r.want(numbers(5, 10))
 		if r.Status().Dropped != 5 {

@@ -196,7 +196,7 @@ func TestSegmentOfASlaveIsNotGivenUpWhileItIsUnlisted(t *testing.T) {
 		r.check(slave.TakeLedger(ledger))
 		slave.pass(3 * time.Second)
 		start, _ := r.Range()
-		r.NoteSlaveLog("slave", start, nil) // the slave has released what it has copied
+		r.NoteSlaveLog("slave", "", start, nil) // the slave has released what it has copied
 		r.pass(8 * time.Second)
 		r.want(numbers(0, 10), numbers(15, 20))
 		if dropped := r.Status().Dropped; dropped != 5 {

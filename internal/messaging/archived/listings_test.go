@@ -136,7 +136,7 @@ func TestSlavesCanListWhatIsWantedBeforeTheEndMoves(t *testing.T) {
 		r.archiveNumbers(0, 10)
 		r.send(10, 15)
 		refused := r.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create, Name: ".seg"})
-		r.NoteSlaveLog("slave", 0, nil)
+		r.NoteSlaveLog("slave", "", 0, nil)
 		r.cleanByForce()
 		refused.Remove()
 		g := r.topicOf("T").generation

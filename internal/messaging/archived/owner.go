@@ -127,10 +127,19 @@ func (s *Store) refreshOwnership(ctx context.Context, st *ownership) error {
 		return nil
 	}
 	active, dismissed, err := register.List(ctx)
-	if err == nil {
-		err = s.discardMissedClaims(ctx, register, active)
-	}
 	if err != nil {
+		return err
+	}
+	switch successor, err := s.rankClaims(ctx, register, active); {
+	case err != nil:
+		return err
+	case successor != "":
+		st.isKnown, st.graceEndsAt = true, time.Time{}
+		st.dispute = fmt.Errorf("%w: another site has taken over, with %s. This broker changes nothing in %s, and becomes a slave when it reaches a controller",
+			ErrDisputed, s.describeClaims(ctx, register, []string{successor}), s.env.Objects)
+		return nil
+	}
+	if err := s.discardMissedClaims(ctx, register, active); err != nil {
 		return err
 	}
 	st.isKnown, st.dispute = true, nil
@@ -319,6 +328,9 @@ func (s *Store) makeClaim(ctx context.Context, register archive.Register, st *ow
 		return errAwaitsSlaves
 	}
 	c := archive.Claim{ID: st.claim, Address: s.env.Address, Dir: s.Dir(), Time: s.env.Now(), Uncontrolled: !isControlled}
+	if sites := s.env.Sites(); sites.Home != "" {
+		c.Site, c.Epoch = sites.Home, sites.Epoch
+	}
 	s.ledger.use(func(l *ledgerContent) { c.Earlier = slices.Clone(l.Claims[:max(slices.Index(l.Claims, st.claim), 0)]) })
 	return register.Add(ctx, c)
 }

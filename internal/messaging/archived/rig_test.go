@@ -17,9 +17,11 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
@@ -57,6 +59,8 @@ type rig struct {
 	// hasReplicas makes it a member of a group whose slaves are all away.
 	hasReplicas bool
 	isSlave     bool
+	layout      sitewire.Layout
+	epoch       int32
 	slaveLags   atomic.Bool // so compaction leaves all of the log alone
 	// With slavesBehind they never have the newest change, and with slavesSilent they ack none.
 	slavesBehind, slavesSilent atomic.Bool
@@ -131,6 +135,7 @@ func (r *rig) open() {
 		Store: st, Topics: must(metadata.OpenTopics(r.fs, r.dir+"/config", metadata.Defaults{}, log)), Offsets: must(metadata.OpenOffsets(r.fs, r.dir+"/config", log)),
 		Address: r.address, Objects: r.bucket, IsShared: r.bucket != nil, Limits: archive.DefaultLimits, Memory: cmp.Or(r.memory, 16<<20), Settings: r.values.Load, Now: now, Log: log,
 		HasReplicas: func() bool { return r.hasReplicas }, Slaves: func(context.Context) int { return 1 },
+		Sites: func() replica.SiteState { return replica.SiteState{Layout: r.layout, Epoch: r.epoch} },
 		CheckShared: func() error {
 			if r.hasReplicas && r.bucket == nil {
 				return fmt.Errorf("set archiveLocation")

@@ -66,6 +66,7 @@ func (s *Store) Run(ctx context.Context) {
 		})
 	})
 	loops.Go(func() { base.Every(ctx.Done(), passInterval, func() { s.watchClaims(ctx) }) })
+	loops.Go(func() { base.Every(ctx.Done(), probeInterval, func() { p.probeAsStandby(ctx) }) })
 	timer := time.NewTimer(0)
 	for ctx.Err() == nil {
 		select {
@@ -96,6 +97,8 @@ type pass struct {
 	pauses    base.Map  // by the key of try, the time.Time until which that work is left alone
 	countedAt time.Time // the running time is counted up to here
 	createdAt time.Time // when generations were last created
+
+	probeHasFailed bool // only probeAsStandby uses it
 }
 
 // run advances every queue once, and reports whether work is left.

@@ -24,6 +24,7 @@ type slaveLogs struct {
 }
 
 type slaveLog struct {
+	site   string
 	start  message.PhysicalOffset
 	firsts FirstOffsets
 	at     time.Time
@@ -66,12 +67,12 @@ func (s *Store) FirstOffsets() FirstOffsets {
 }
 
 // NoteSlaveLog is told where the log of a slave begins, each time that the slave asks for changes.
-func (s *Store) NoteSlaveLog(address string, start message.PhysicalOffset, firsts FirstOffsets) {
+func (s *Store) NoteSlaveLog(address, site string, start message.PhysicalOffset, firsts FirstOffsets) {
 	l := &s.slaveLogs
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	maps.DeleteFunc(l.starts, func(_ string, old slaveLog) bool { return time.Since(old.at) > slaveLogAge })
-	l.starts[address] = slaveLog{start, firsts, time.Now()}
+	l.starts[address] = slaveLog{site, start, firsts, time.Now()}
 }
 
 // aSlaveLacks reports whether the log of a slave begins after a position. Such messages are copied at
@@ -90,7 +91,8 @@ func (s *Store) aSlaveLacks(at message.PhysicalOffset) bool {
 
 // lostTo returns the offset before which the messages of an eviction are gone for the whole group. Every slave must
 // have said that it lacks them. One that is away, or is a Java broker, may have them. So may the former master of a
-// promoted slave. Skipping them earlier would lose messages that a member has.
+// promoted slave. Skipping them earlier would lose messages that a member has. A member of a standby site counts only
+// while it is heard, because readers at home must not wait for it.
 func (q *queue) lostTo(ctx context.Context, d eviction) message.QueueOffset {
 	s := q.s
 	if d.Settled {
@@ -100,7 +102,7 @@ func (q *queue) lostTo(ctx context.Context, d eviction) message.QueueOffset {
 		return d.To
 	}
 	unanswered, to := s.env.Slaves(ctx), d.To
-	if d.AsSlave {
+	if d.AsSlave && s.env.Sites().Home == "" { // with sites, the controller has named all members
 		unanswered = max(unanswered, 1)
 	}
 	l := &s.slaveLogs
@@ -113,7 +115,9 @@ func (q *queue) lostTo(ctx context.Context, d eviction) message.QueueOffset {
 		if log.start < d.LogStart {
 			to = min(to, log.firsts[q.wantedKey()])
 		}
-		unanswered--
+		if !s.isStandbySite(log.site) {
+			unanswered--
+		}
 	}
 	if unanswered > 0 || ctx.Err() != nil {
 		return d.From

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -37,8 +38,9 @@ type Env struct {
 	CheckShared func() error
 	HasReplicas func() bool
 	IsMaster    func() bool
-	// Slaves counts the other members that the broker knows of.
+	// Slaves counts the other members that the broker knows of, without those of a standby site.
 	Slaves func(context.Context) int
+	Sites  func() replica.SiteState
 	// MayWrite reports whether the broker is the master, consumers may see all of its queues, and it has recovered the
 	// messages in flight.
 	MayWrite func() bool
@@ -93,6 +95,8 @@ type Store struct {
 	idle               idleState
 	refusedAt          base.Atomic[*time.Time] // when the archive last had no room for a write
 	deletionWaits      base.RefusalLog
+	deletionBarrier    barrier // undoing guards it
+	standbyWaits       standbyWaits
 
 	// ctx ends with Run, and with it the goroutines that readers have started.
 	ctx     context.Context

@@ -132,6 +132,9 @@ type queue struct {
 	hasBeginNote bool                // the queue has its begin note
 	reportedTo   message.QueueOffset // the end of a loss that is reported already, but whose note could not be written
 
+	// work guards these too. They outlast a new view, or a queue whose copies fail would never erase.
+	eraseBarrier, compactBarrier barrier
+
 	mu        sync.Mutex
 	interrupt context.CancelFunc // of the background step that holds work, or nil
 	holes     []archive.Gap      // the slice is replaced, and never changed

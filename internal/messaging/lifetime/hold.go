@@ -29,13 +29,14 @@ const (
 	Master       Kind = "master"       // on a slave, what the master keeps as InFlight or Unread
 	Program      Kind = "program"      // store.Options.KeepFrom of a program that embeds the broker
 	Replicas     Kind = "replicas"     // timers whose copies the other members lack
+	Standby      Kind = "standby"      // what a standby site may need of the archive; it keeps none of the log
 	Timers       Kind = "timers"       // pending timers
 	Transactions Kind = "transactions" // half messages without an outcome
 	Unread       Kind = "unread"       // what a group with keep.unread has not consumed
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Archive, Backup, Delayed, Dispatch, InFlight, Master, Program, Replicas, Timers, Transactions, Unread}
+var Kinds = []Kind{Archive, Backup, Delayed, Dispatch, InFlight, Master, Program, Replicas, Standby, Timers, Transactions, Unread}
 
 // A Hold keeps the commit log from a position on, beyond its age. Brokers send it to the doctor
 // and the console as JSON.

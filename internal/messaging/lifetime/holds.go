@@ -32,14 +32,14 @@ func (k *Keeper) KeepFrom() message.PhysicalOffset {
 	return Oldest(holds)
 }
 
-// Holds returns the oldest few holds of each kind with their times, the oldest first. The caller
-// must not change them.
+// Holds returns the oldest few holds of each kind with their times, the oldest first, and then those
+// on the archive. The caller must not change them.
 func (k *Keeper) Holds() []Hold {
 	r := &k.report
 	r.Lock()
 	defer r.Unlock()
 	if began := time.Now(); !began.Before(r.validUntil) {
-		r.holds = k.describeHolds()
+		r.holds = append(k.describeHolds(), k.env.OnArchive()...)
 		r.validUntil = time.Now().Add(reportReuse * time.Since(began))
 	}
 	return r.holds

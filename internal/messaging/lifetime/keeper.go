@@ -24,6 +24,8 @@ type Env struct {
 
 	// Sources are the other components that may need the log.
 	Sources []Source
+	// OnArchive returns, with their times, the holds that keep the archive and none of the log.
+	OnArchive Source
 
 	IsMaster func() bool
 	// IsCaughtUp reports whether the broker has compared its log with that of its replica group.

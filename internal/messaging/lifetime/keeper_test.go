@@ -65,6 +65,7 @@ func withRig(t *testing.T, test func(*rig)) {
 			Groups:            must(metadata.OpenGroups(fs, "/s/config", log)),
 			Offsets:           must(metadata.OpenOffsets(fs, "/s/config", log)),
 			Sources:           []Source{func() []Hold { return r.others }},
+			OnArchive:         func() []Hold { return nil },
 			InFlight:          func() []Hold { return r.popped },
 			IsMaster:          func() bool { return !r.slave },
 			IsCaughtUp:        func() bool { return !r.catchingUp },

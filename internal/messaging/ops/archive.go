@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -45,6 +46,12 @@ func newArchive(b *Broker) *archived.Store {
 				return 0
 			}
 			return env.Slaves(ctx)
+		},
+		Sites: func() replica.SiteState {
+			if env.SiteState == nil {
+				return replica.SiteState{}
+			}
+			return env.SiteState()
 		},
 		ChangesReplicated: func(ctx context.Context) bool {
 			return b.keeper.MayDelete(ctx, lifetime.Grounds{ByChange: true}) == nil

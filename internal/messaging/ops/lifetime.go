@@ -22,7 +22,8 @@ func newKeeper(b *Broker) *lifetime.Keeper {
 			func() []lifetime.Hold { return b.transactions.Holds() },
 			func() []lifetime.Hold { return b.queues.Holds() },
 		}),
-		IsMaster: b.IsMaster, Administer: b.Administer, CountedAs: CountedAs, InFlight: b.popHolds,
+		OnArchive: func() []lifetime.Hold { return b.queues.StandbyHolds() },
+		IsMaster:  b.IsMaster, Administer: b.Administer, CountedAs: CountedAs, InFlight: b.popHolds,
 		IsCaughtUp: func() bool { return b.checkCaughtUp() == nil },
 		Replicated: func(ctx context.Context) message.PhysicalOffset {
 			if env.Replicated == nil {

@@ -92,6 +92,7 @@ type Env struct {
 	MarkChanges       func() func(context.Context) bool
 	Replicated        func(context.Context) message.PhysicalOffset
 	Slaves            func(context.Context) int
+	SiteState         func() replica.SiteState
 	Forks             func() *replica.Forks
 
 	// CrashedAt, unless it is nil, is where a crash has left the log, perhaps before an earlier opening

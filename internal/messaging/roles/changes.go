@@ -47,6 +47,8 @@ type ChangesRequest struct {
 	LogStart message.PhysicalOffset `json:"logStart,omitempty"`
 	// FirstOffsets says where that log begins in the queues whose archives lack messages.
 	FirstOffsets archived.FirstOffsets `json:"firstOffsets,omitempty"`
+	// Site is the siteName of the slave that asks.
+	Site string `json:"site,omitempty"`
 	// CopyTimers is a part of a slave's log that only pending timers keep. The master copies them
 	// forward, also if its own disk and fileReservedTime do not call for that yet.
 	CopyTimers *LogRange `json:"copyTimers,omitempty"`

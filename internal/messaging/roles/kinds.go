@@ -62,7 +62,7 @@ var kinds = []kind{{
 }, {
 	// What the master keeps of the log, and where the log of its slave begins.
 	ask: func(x *taking) {
-		x.req.Slave = x.Ops.StoreHost().String()
+		x.req.Slave, x.req.Site = x.Ops.StoreHost().String(), x.Ops.Archive().Site()
 		x.req.LogStart, _ = x.Store.Range()
 		x.req.FirstOffsets = x.Ops.Archive().FirstOffsets()
 	},
@@ -72,7 +72,7 @@ var kinds = []kind{{
 			x.c.RetriesFrom = x.Ops.Lifetime().RetriesForSlaves()
 		}
 		if x.req.OfMaster && x.req.Slave != "" {
-			x.Ops.Archive().NoteSlaveLog(x.req.Slave, x.req.LogStart, x.req.FirstOffsets)
+			x.Ops.Archive().NoteSlaveLog(x.req.Slave, x.req.Site, x.req.LogStart, x.req.FirstOffsets)
 		}
 	},
 	take: func(_ context.Context, x *taking) error {

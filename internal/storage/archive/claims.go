@@ -35,6 +35,9 @@ type Claim struct {
 	Earlier []string `json:"earlier"`
 	// Uncontrolled says that no controller has elected the master. Its absence proves nothing.
 	Uncontrolled bool `json:"uncontrolled,omitempty"`
+	// Site is the home of a group with sites, and Epoch is then that of the master.
+	Site  string `json:"site,omitempty"`
+	Epoch int32  `json:"epoch,omitempty"`
 }
 
 // A Register has the claims on the archive of one replica group.
