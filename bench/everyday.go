@@ -73,6 +73,16 @@ var steadyLoads = []steadyLoad{
 	{"everyday-java", "each broker's own Java client", 10_000, 16, false, []broker{gantryBroker, natsBroker, kafkaBroker, rocketMQWithRoutes}, ownJava},
 }
 
+// steadyLoadOf returns the load of a mode, or the zero value if the mode is of another kind.
+func steadyLoadOf(mode string) steadyLoad {
+	for _, l := range steadyLoads {
+		if l.mode == mode {
+			return l
+		}
+	}
+	return steadyLoad{}
+}
+
 func steadySteps() (all []step) {
 	for _, l := range steadyLoads {
 		all = append(all, step{l.mode, l.inRounds})
@@ -86,7 +96,7 @@ const grpcMode, enduranceMode = "everyday-grpc", "endurance"
 func endurance(ctx context.Context, r *runner) error {
 	l := steadyLoads[0]
 	l.mode = enduranceMode
-	res, err := l.measure(ctx, r, gantryBroker, r.enduranceTime)
+	res, _, err := l.measure(ctx, r, gantryBroker, r.enduranceTime)
 	if err == nil {
 		r.keep(res)
 	}
@@ -104,7 +114,7 @@ func (l steadyLoad) inRounds(ctx context.Context, r *runner) (failures error) {
 			if b.isPeer() && r.withoutPeers {
 				continue
 			}
-			res, err := l.measure(ctx, r, b, r.steadyTime)
+			res, warm, err := l.measure(ctx, r, b, r.steadyTime)
 			failures = errors.Join(failures, err)
 			switch {
 			case err != nil && !b.isPeer():
@@ -114,21 +124,22 @@ func (l steadyLoad) inRounds(ctx context.Context, r *runner) (failures error) {
 				limits = []bench.Result{res}
 			default:
 				res.Limits, limits = limits, nil
-				r.keep(res)
+				r.keepWith(res, warm)
 			}
 		}
 	}
 	return failures
 }
 
-// measure starts a broker, warms it up with the load, and measures the load for so long.
-func (l steadyLoad) measure(ctx context.Context, r *runner, b broker, d time.Duration) (res bench.Result, err error) {
+// measure starts a broker, warms it up with the load, and measures the load for so long. Without a JVM, warm is nil.
+func (l steadyLoad) measure(ctx context.Context, r *runner, b broker, d time.Duration) (res bench.Result, warm *warmth, err error) {
 	l.rate *= r.scale
-	warmUpTime := r.warmUp
-	if !b.jvm && !l.clients.jvm {
-		warmUpTime = min(warmUpTime, settleTime)
+	withJVM := b.jvm || l.clients.jvm
+	warmUpTime, repeatTime := min(r.warmUp, settleTime), time.Duration(0)
+	if withJVM {
+		warmUpTime, repeatTime = r.warmUp, r.warmUpLimit
 	}
-	others, s := diskUsed(r.dir), l.setup(b, warmUpTime+d)
+	others, s := diskUsed(r.dir), l.setup(b, warmUpTime+repeatTime+d)
 	err = r.with(ctx, b, s, func(started *running) error {
 		// A file expires as soon as it is full. A retention pass just then would delete messages that are on their way.
 		if b.name == ourName {
@@ -150,19 +161,22 @@ func (l steadyLoad) measure(ctx context.Context, r *runner, b broker, d time.Dur
 			}
 			return res, err
 		}
-		compiling := func() time.Duration { return compilerTime(started.pids) + compilerTime(clients.jvms()) }
-		err = warmUp(warmUpTime, compiling, func(d time.Duration) error {
-			_, err := run(ctx, d)
-			return err
-		})
-		if err != nil {
+		if _, err := run(ctx, warmUpTime); err != nil {
 			return fmt.Errorf("warm up: %w", err)
 		}
-		res, err = watchingDisk(ctx, r.dir, others, func(ctx context.Context) (bench.Result, error) { return run(ctx, d) })
+		once := func() (bench.Result, error) {
+			return watchingDisk(ctx, r.dir, others, func(ctx context.Context) (bench.Result, error) { return run(ctx, d) })
+		}
+		if !withJVM {
+			res, err = once()
+			return err
+		}
+		compiling := func() time.Duration { return compilerTime(started.pids) + compilerTime(clients.jvms()) }
+		res, warm, err = untilWarm(repeatTime, compiling, once)
 		return err
 	})
 	res.Name, res.Mode, res.Offered = b.name, l.mode, l.rate
-	return res, err
+	return res, warm, err
 }
 
 // setup is for a broker that gets the load for so long.
@@ -172,7 +186,7 @@ func (l steadyLoad) setup(b broker, d time.Duration) setup {
 		perSecond += perSecond / ackShare
 	}
 	s := setup{
-		queues: l.queues, retention: true, space: perSecond*int64(d.Seconds()+1)*int64(len(b.servers)) + 64<<20,
+		queues: l.queues, retention: true, space: perSecond*int64(d.Seconds()+1)*int64(len(b.servers)) + spareRoom,
 		logFileSize: max(perSecond*int64(fileTime.Seconds())>>20, 8) << 20,
 	}
 	if b.name != floorBroker.name { // the others delete

@@ -18,6 +18,9 @@ import (
 )
 
 const (
+	// javaName and a version name RocketMQ in the steps that give it a fixed warm-up.
+	javaName = "Java "
+
 	javaNameServer = "127.0.0.1:9876" // free, since bench/run makes a new network
 
 	// The long waits keep the broker from refusing sends under load.
@@ -42,6 +45,7 @@ func (r *runner) java(ctx context.Context, tools, heap string, args ...string) *
 	logging := filepath.Join(r.dir, "logback.xml")
 	options := []string{
 		"-Xms" + heap, "-Xmx" + heap, "-XX:+UseG1GC", "-XX:+AlwaysPreTouch", "-XX:-UsePerfData", "-cp", strings.Join(classes, ":"),
+		"-XX:-UseDynamicNumberOfCompilerThreads", // compilerTime would lose the time of a thread that ends
 		"-Duser.home=" + r.dir, "-Djava.io.tmpdir=" + r.dir, "-Drocketmq.home.dir=" + r.dir,
 		"-Dlogback.configurationFile=" + logging, "-Drmq.logback.configurationFile=" + logging,
 	}
@@ -66,7 +70,7 @@ func javaStore(version, modes string) action {
 			if c.Sync {
 				warmUp = 100_000
 			}
-			return r.measure(r.java(ctx, "java-"+version, "1g", "StoreBench", dir), "Java "+version, c.Mode,
+			return r.measure(r.java(ctx, "java-"+version, "1g", "StoreBench", dir), javaName+version, c.Mode,
 				fmt.Sprint("StoreBench ", r.scaled(warmUp), c.Messages, c.Size, c.Sync, c.Writers, c.For.Milliseconds(), c.Queries))
 		})
 	}
@@ -85,7 +89,7 @@ func javaBroker(version string, loads ...[]load) action {
 				if err := r.awaitJavaRoute(ctx); err != nil {
 					return err
 				}
-				return r.loadBroker(ctx, "Java "+version, bench.Server{NameServer: javaNameServer, PID: broker.Process.Pid}, slices.Concat(loads...))
+				return r.loadBroker(ctx, javaName+version, bench.Server{NameServer: javaNameServer, PID: broker.Process.Pid}, slices.Concat(loads...))
 			})
 		})
 	}

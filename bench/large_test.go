@@ -84,7 +84,7 @@ func TestPageSaysWhatStaysLevel(t *testing.T) {
 		if err := writeReport(dir, records{{Scale: 1, Results: results}}); err != nil {
 			t.Fatal(err)
 		}
-		text, _ := os.ReadFile(filepath.Join(dir, "performance.md"))
+		text, _ := os.ReadFile(filepath.Join(dir, developersPage+".md"))
 		for _, want := range wanted {
 			if !strings.Contains(string(text), want) {
 				t.Fatalf("%q is missing in:\n%s", want, text)
@@ -103,8 +103,8 @@ func TestPageSaysWhatStaysLevel(t *testing.T) {
 		results = append(results, bench.Result{Name: ourName, Mode: largeFillMode, Seconds: 1, PerSecond: float64(800 - 100*i), Footprint: footprint})
 	}
 	pageHas(results, "| mappings | 125 | 165 | **grows** |", "| threads | 20 | 20 | level |", "| descriptors | 50 | 50 | level |",
-		"| rate | 550/s | 150/s | **falls** |", "| 2.00 s | 4.00 s | **grows** |", "| p99 | | | not measured |", "(performance/large-fill.svg)")
-	svg, _ := os.ReadFile(filepath.Join(dir, "performance", "large-fill.svg"))
+		"| rate | 550/s | 150/s | **falls** |", "| 2.00 s | 4.00 s | **grows** |", "| p99 | | | not measured |", "(benchmarks/large-fill.svg)")
+	svg, _ := os.ReadFile(filepath.Join(dir, developersPage, "large-fill.svg"))
 	if err := xml.Unmarshal(svg, new(struct{})); err != nil || strings.Count(string(svg), "<polyline") != len(curvesOf[largeFillMode]) {
 		t.Errorf("want XML with a line for each curve: %v\n%s", err, svg)
 	}

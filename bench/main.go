@@ -1,5 +1,5 @@
-// Bench runs the measurements of docs/reference/performance.md and writes that page. The script
-// bench/run builds it, with the programs that it starts.
+// Bench runs the measurements of docs/reference/performance.md and docs/internals/benchmarks.md, and writes
+// those pages. The script bench/run builds it, with the programs that it starts.
 package main
 
 import (
@@ -27,7 +27,7 @@ type options struct {
 	rounds              int
 	grpcConsumers       int
 	rows                []way
-	warmUp              time.Duration
+	warmUp, warmUpLimit time.Duration
 	steadyTime          time.Duration
 	enduranceTime       time.Duration
 	withoutPeers        bool
@@ -39,7 +39,7 @@ func main() {
 	flag.StringVar(&o.tools, "tools", "", "the `directory` of the built programs (set by bench/run)")
 	flag.StringVar(&o.version, "version", "", "Gantry's version (set by bench/run)")
 	flag.StringVar(&o.dir, "dir", "/var/tmp", "a `directory` on the disk to measure")
-	flag.StringVar(&o.out, "out", "docs/reference", "the `directory` for performance.md and performance/")
+	flag.StringVar(&o.out, "out", "docs", "the `directory` under which reference/ and internals/ get the pages and the results")
 	flag.Float64Var(&o.scale, "scale", 1, "multiply the number of messages, and the rate of an everyday load; 0.01 tries the steps out")
 	flag.DurationVar(&o.timeout, "timeout", 10*time.Minute, "the longest time for one step, besides -everyday, -endurance and what the step large needs")
 	flag.StringVar(&o.gantry, "gantry", "", "measure this `program` instead of the one that bench/run builds; -version names it")
@@ -56,19 +56,20 @@ func main() {
 		}
 		return nil
 	})
-	flag.DurationVar(&o.warmUp, "warm-up", 40*time.Second, "the time for which a JVM is warmed up; an everyday load goes on for up to three times as long while it still compiles")
+	flag.DurationVar(&o.warmUp, "warm-up", 40*time.Second, "the time for which a JVM gets the load before its first measurement")
+	flag.DurationVar(&o.warmUpLimit, "warm-up-limit", 5*time.Minute, "the longest time in each round for which measurements are repeated because a JVM still compiles")
 	flag.DurationVar(&o.steadyTime, "everyday", time.Minute, "the time for which an everyday load is measured in each round")
 	flag.DurationVar(&o.enduranceTime, "endurance", time.Hour, "the time of the step endurance, in which Gantry alone gets the everyday load")
 	flag.BoolVar(&o.withoutPeers, "no-peers", false, "measure everyday loads at Gantry and the floor only")
 	o.large.defineFlags()
 	flag.Usage = func() {
 		fmt.Fprintf(os.Stderr, "usage: bench/run [FLAG]... [STEP]...\nSteps: %v\n"+
-			"Without steps, all run and all earlier results are dropped. \"report\" only rewrites the page.\n", stepNames())
+			"Without steps, all run and all earlier results are dropped. \"report\" only rewrites the pages.\n", stepNames())
 		flag.PrintDefaults()
 	}
 	flag.Parse()
-	if o.rounds < 1 || o.grpcConsumers < 1 || o.warmUp <= 0 || o.steadyTime <= 0 || o.enduranceTime <= 0 {
-		log.Fatal("-rounds, -grpc-consumers, -warm-up, -everyday and -endurance must be above 0")
+	if o.rounds < 1 || o.grpcConsumers < 1 || o.warmUp <= 0 || o.warmUpLimit <= 0 || o.steadyTime <= 0 || o.enduranceTime <= 0 {
+		log.Fatal("-rounds, -grpc-consumers, -warm-up, -warm-up-limit, -everyday and -endurance must be above 0")
 	}
 	if err := o.large.check(); err != nil {
 		log.Fatal(err)
@@ -94,7 +95,7 @@ func (o options) run(ctx context.Context, steps []step, names []string) (failure
 			return errors.Join(err, errors.New("want bench/run, a -dir that exists and a -scale above 0"))
 		}
 	}
-	file := filepath.Join(o.out, "performance", "results.jsonl")
+	file := filepath.Join(o.out, usersPage, "results.jsonl")
 	var all records
 	if len(names) > 0 {
 		if err := all.load(file); err != nil {

@@ -27,7 +27,7 @@ func TestStepsMakeTheReport(t *testing.T) {
 	}
 	pageHas := func(wanted ...string) {
 		t.Helper()
-		text, _ := os.ReadFile(filepath.Join(o.out, "performance.md"))
+		text, _ := os.ReadFile(filepath.Join(o.out, developersPage+".md"))
 		for _, want := range wanted {
 			if !strings.Contains(string(text), want) {
 				t.Fatalf("%q is missing in:\n%s", want, text)
@@ -50,7 +50,7 @@ func TestStepsMakeTheReport(t *testing.T) {
 	}
 	pageHas(ourRow, "| | A&B | 500/s |", "- `burst`, A&B: CPU 2.0 ×\n")
 
-	svg, _ := os.ReadFile(filepath.Join(o.out, "performance", "burst.svg"))
+	svg, _ := os.ReadFile(filepath.Join(o.out, developersPage, "burst.svg"))
 	if err := xml.Unmarshal(svg, new(struct{})); err != nil || !strings.Contains(string(svg), `width="70"`) {
 		t.Errorf("want XML with a bar a quarter as long as the limit's: %v\n%s", err, svg)
 	}
@@ -58,7 +58,7 @@ func TestStepsMakeTheReport(t *testing.T) {
 
 func TestPageShowsEveryCase(t *testing.T) {
 	for _, c := range bench.Cases {
-		if !regexp.MustCompile(`\.Table "([^"]* )?` + c.Mode + `[ "]`).MatchString(page) {
+		if !regexp.MustCompile(`\.Table "([^"]* )?` + c.Mode + `[ "]`).MatchString(developersTemplate) {
 			t.Errorf("no table shows %s", c.Mode)
 		}
 	}

@@ -99,8 +99,8 @@ func about(mode string) string {
 	if w, ok := wayOf(mode); ok {
 		return w.about
 	}
-	if i := slices.IndexFunc(steadyLoads, func(l steadyLoad) bool { return l.mode == mode }); i >= 0 {
-		return "everyday load, " + steadyLoads[i].about
+	if l := steadyLoadOf(mode); l.about != "" {
+		return "everyday load, " + l.about
 	}
 	return mode
 }

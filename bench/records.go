@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -24,7 +25,12 @@ type record struct {
 	Error    string         `json:"error,omitempty"`
 	Commands []string       `json:"commands"`
 	Results  []bench.Result `json:"results"`
+	// Warmth is by the index in Results.
+	Warmth map[int]warmth `json:"warmth,omitempty"`
 }
+
+// ourVersion matches Gantry's commit in a setting.
+var ourVersion = regexp.MustCompile(`Gantry ([^,]+), `)
 
 type records []record
 
@@ -85,17 +91,42 @@ type row struct {
 	mode, name string
 	kind       kind
 	runs       []bench.Result
+	commits    []string // of Gantry, when the runs were made
+	cold       bool     // the runs had a JVM that is not recorded as warm
 }
 
-// rows returns the rows of some modes.
-func (rs records) rows(modes string) (all []row) {
+// title is the program with its version.
+func (w row) title() string {
+	if w.kind != ours || len(w.commits) == 0 {
+		return w.name
+	}
+	return w.name + " " + strings.Join(w.commits, ", ")
+}
+
+// rows returns the rows of some modes that a table or a chart may show.
+func (rs records) rows(modes string) []row {
+	return slices.DeleteFunc(rs.rowsWithCold(modes), func(w row) bool { return w.cold })
+}
+
+// rowsWithCold also returns a cold row for each program that has only cold runs of a mode.
+func (rs records) rowsWithCold(modes string) (all []row) {
 	for _, mode := range strings.Fields(modes) {
-		var rows []row
+		var rows, cold []row
 		for _, rec := range rs {
-			for _, r := range rec.Results {
-				if r.Mode == mode {
-					rows = addRun(rows, r, peer)
+			for i, r := range rec.Results {
+				switch {
+				case r.Mode != mode:
+				case rec.isCold(i):
+					cold = rec.addRun(cold, r, peer)
+				default:
+					rows = rec.addRun(rows, r, peer)
 				}
+			}
+		}
+		for _, w := range cold {
+			if len(find(rows, w.name).runs) == 0 {
+				w.cold = true
+				rows = append(rows, w)
 			}
 		}
 		slices.SortStableFunc(rows, func(a, b row) int { return int(a.kind - b.kind) })
@@ -104,20 +135,33 @@ func (rs records) rows(modes string) (all []row) {
 	return all
 }
 
-// addRun adds a result and its limits to their rows.
-func addRun(rows []row, r bench.Result, k kind) []row {
-	if r.Name == ourName {
+// addRun adds one of the record's results and its limits to their rows.
+func (r record) addRun(rows []row, res bench.Result, k kind) []row {
+	if res.Name == ourName {
 		k = ours
 	}
-	i := slices.IndexFunc(rows, func(w row) bool { return w.name == r.Name })
+	i := slices.IndexFunc(rows, func(w row) bool { return w.name == res.Name })
 	if i < 0 {
-		i, rows = len(rows), append(rows, row{mode: r.Mode, name: r.Name, kind: k})
+		i, rows = len(rows), append(rows, row{mode: res.Mode, name: res.Name, kind: k})
 	}
-	rows[i].runs = append(rows[i].runs, r)
-	for _, l := range r.Limits {
-		rows = addRun(rows, l, limit)
+	rows[i].runs = append(rows[i].runs, res)
+	if m := ourVersion.FindStringSubmatch(r.Setting); m != nil {
+		rows[i].commits = appendNew(rows[i].commits, m[1])
+	}
+	for _, l := range res.Limits {
+		rows = r.addRun(rows, l, limit)
 	}
 	return rows
+}
+
+// appendNew appends the texts that the list lacks.
+func appendNew(list []string, texts ...string) []string {
+	for _, text := range texts {
+		if !slices.Contains(list, text) {
+			list = append(list, text)
+		}
+	}
+	return list
 }
 
 // values returns a figure of each repetition, sorted.

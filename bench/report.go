@@ -3,9 +3,9 @@ package main
 import (
 	"bytes"
 	_ "embed"
+	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"text/template"
@@ -13,8 +13,15 @@ import (
 	"github.com/gantrymq/gantry/internal/cli/bench"
 )
 
-//go:embed performance.md.tmpl
-var page string
+// These are the pages, without ".md". A directory of the same name has their charts.
+const usersPage, developersPage = "reference/performance", "internals/benchmarks"
+
+var (
+	//go:embed performance.md.tmpl
+	usersTemplate string
+	//go:embed benchmarks.md.tmpl
+	developersTemplate string
+)
 
 // figures are the columns that the page can ask for.
 var figures = map[string]bench.Figure{
@@ -22,6 +29,7 @@ var figures = map[string]bench.Figure{
 	"p50": bench.P50, "p99": bench.P99, "p999": bench.P999, "max": bench.Longest, "growth": bench.Growth,
 	"pause":   {Name: "longest pause of the client", Of: func(r bench.Result) float64 { return r.Pause * 1e3 }, Format: bench.Longest.Format},
 	"count":   {Name: "count", Of: func(r bench.Result) float64 { return float64(r.Messages) }, Format: format("%.0f")},
+	"round":   {Name: "rounds", Of: func(r bench.Result) float64 { return r.Seconds }, Format: format("%.0f s")},
 	"share":   {Name: "rate to limit", Of: toLimit(bench.Rate), Format: percent},
 	"cpuTo":   {Name: "CPU to limit", Of: toLimit(bench.CPU), Format: format("%.1f ×")},
 	"disk":    {Name: "most on the disk", Of: func(r bench.Result) float64 { return float64(r.Disk) / 1e9 }, Format: format("%.1f GB")},
@@ -30,12 +38,6 @@ var figures = map[string]bench.Figure{
 	"read":    {Name: "read from the disk, to delivered", Of: func(r bench.Result) float64 { return ratio(float64(r.DiskRead), float64(r.Bytes)) }, Format: format("%.1f ×")},
 	"bytes":   {Name: "bytes", Of: func(r bench.Result) float64 { return float64(r.Bytes) / 1e9 }, Format: format("%.1f GB")},
 	"perGiB":  {Name: "per GiB", Of: func(r bench.Result) float64 { return ratio(bench.Time.Of(r), float64(r.Bytes)/(1<<30)) }, Format: bench.Time.Format},
-}
-
-// compared are the columns in which Gantry can lose to a kind of row.
-var compared = map[kind][]string{
-	peer:  {"rate", "cpu", "memory", "p50", "p99", "p999", "max"},
-	limit: {"rate", "throughput", "time", "p999", "max"},
 }
 
 func format(verb string) func(float64) string {
@@ -64,22 +66,27 @@ func toLimit(f bench.Figure) func(bench.Result) float64 {
 // A report has the methods that the page calls. Their arguments are lists of words.
 type report struct {
 	Records records
-	dir     string
-	// Table collects the losses in what it shows.
+	page    string // its file, without ".md"
+	// Each table adds the losses in its modes.
 	ToPeers, ToMachine []string
 }
 
 func writeReport(dir string, all records) error {
+	return errors.Join(writePage(filepath.Join(dir, usersPage), usersTemplate, all), writePage(filepath.Join(dir, developersPage), developersTemplate, all))
+}
+
+func writePage(page, source string, all records) error {
 	var text bytes.Buffer
-	if err := template.Must(template.New("page").Parse(page)).Execute(&text, &report{Records: all, dir: dir}); err != nil {
+	if err := template.Must(template.New(page).Parse(source)).Execute(&text, &report{Records: all, page: page}); err != nil {
 		return err
 	}
-	return writeFile(filepath.Join(dir, "performance.md"), text.Bytes())
+	return writeFile(page+".md", text.Bytes())
 }
 
 // Table shows medians, and for the first column also the range of the repetitions.
 func (p *report) Table(modes, columnList string) string {
 	rows, columns := p.Records.rows(modes), strings.Fields(columnList)
+	p.noteLosses(modes, columns)
 	if len(rows) == 0 {
 		return "Not measured."
 	}
@@ -88,18 +95,32 @@ func (p *report) Table(modes, columnList string) string {
 	for _, w := range rows {
 		if w.mode != first.mode {
 			first = w
-			text += fmt.Sprintf("\n| `%s` | %s |", w.mode, w.name)
+			text += fmt.Sprintf("\n| `%s` | %s |", w.mode, w.title())
 		} else {
 			text += fmt.Sprintf("\n| | %s |", w.name)
 		}
 		for i, c := range columns {
 			text += w.cell(figures[c], i == 0) + " |"
 		}
-		if first.kind == ours {
-			p.noteLosses(first, w, columns)
+	}
+	return text + p.leftOut(modes)
+}
+
+// leftOut returns a paragraph that names the cold rows of some modes, or nothing.
+func (p *report) leftOut(modes string) string {
+	var names []string
+	for _, w := range p.Records.rowsWithCold(modes) {
+		switch l := steadyLoadOf(w.mode); {
+		case w.cold && l.clients.jvm:
+			names = appendNew(names, l.about)
+		case w.cold:
+			names = appendNew(names, w.name)
 		}
 	}
-	return text
+	if len(names) == 0 {
+		return ""
+	}
+	return "\n\nLeft out where a JVM is not known to have been warm: " + strings.Join(names, "; ") + "."
 }
 
 // tableHead returns the head of a table that has two columns of text before its figures.
@@ -121,28 +142,6 @@ func (w row) cell(f bench.Figure, withRange bool) string {
 	return text
 }
 
-// noteLosses compares our row with another of the same mode.
-func (p *report) noteLosses(our, other row, columns []string) {
-	list, margin := &p.ToPeers, 1.05
-	if other.kind == limit {
-		list, margin = &p.ToMachine, 2
-	}
-	var worse []string
-	for _, c := range columns {
-		f := figures[c]
-		factor := ratio(our.median(f), other.median(f))
-		if f.MoreIsBetter {
-			factor = ratio(1, factor)
-		}
-		if factor > margin && slices.Contains(compared[other.kind], c) {
-			worse = append(worse, fmt.Sprintf("%s %.1f ×", f.Name, factor))
-		}
-	}
-	if len(worse) > 0 {
-		*list = append(*list, fmt.Sprintf("%s, %s: %s", label(our.mode), other.name, strings.Join(worse, ", ")))
-	}
-}
-
 // label names a mode as its table does.
 func label(mode string) string {
 	if text := about(mode); text != mode {
@@ -157,26 +156,21 @@ func (p *report) Plot(name, title, modes, column string) (string, error) {
 }
 
 func (p *report) picture(name, title string, svg []byte) (link string, err error) {
-	file := "performance/" + name + ".svg"
-	return fmt.Sprintf("![%s](%s)", title, file), writeFile(filepath.Join(p.dir, file), svg)
+	file := filepath.Base(p.page) + "/" + name + ".svg"
+	return fmt.Sprintf("![%s](%s)", title, file), writeFile(filepath.Join(filepath.Dir(p.page), file), svg)
 }
-
-// ourVersion matches the commit in a setting. The results keep it, and the manual names none.
-var ourVersion = regexp.MustCompile(`Gantry [^,]*, `)
 
 // Settings returns the different settings in which some modes were measured.
 func (p *report) Settings(modes string) (all []string) {
 	for _, r := range p.Records {
-		if len(records{r}.rows(modes)) == 0 {
+		if len(records{r}.rowsWithCold(modes)) == 0 {
 			continue
 		}
-		r.Setting = ourVersion.ReplaceAllString(r.Setting, "")
 		if r.Scale < 1 {
 			r.Setting += fmt.Sprintf(". **A trial at scale %v: its figures say nothing about speed**", r.Scale)
 		}
-		if !slices.Contains(all, r.Setting) {
-			all = append(all, r.Setting)
-		}
+		all = appendNew(all, r.Setting)
 	}
+	slices.Sort(all)
 	return all
 }

@@ -20,6 +20,8 @@ const (
 	recordSize = 1300
 	// ackShare is the factor by which an ack record is smaller.
 	ackShare = 4
+	// spareRoom is for what a broker stores besides records.
+	spareRoom = 64 << 20
 )
 
 // A way is one row of the table of brokers.
@@ -122,13 +124,20 @@ func (r *runner) chosenWays(rounds int) (chosen []way, space int64) {
 		chosen = ways
 	}
 	for _, w := range chosen {
-		if w.mode == "pop" {
-			messages += rounds * r.backlogOfQueue() * queues / ackShare
-		} else if w.consumer == nil {
-			messages += rounds * r.scaled(w.sends.Messages)
-		}
+		messages += rounds * r.storedBy(w)
 	}
-	return chosen, int64(messages)*recordSize + 64<<20
+	return chosen, int64(messages)*recordSize + spareRoom
+}
+
+// storedBy returns the most that one measurement of a row adds to the store, in messages.
+func (r *runner) storedBy(w way) int {
+	switch {
+	case w.mode == "pop":
+		return r.backlogOfQueue() * queues / ackShare
+	case w.consumer == nil:
+		return r.scaled(w.sends.Messages)
+	}
+	return 0
 }
 
 // round measures each row once.
@@ -192,7 +201,7 @@ func inRounds(peers ...broker) action {
 // warmedUp measures all rounds at one JVM, after a longer round for its compilers.
 func warmedUp(peer broker) action {
 	return func(ctx context.Context, r *runner) error {
-		chosen, space := r.chosenWays(1 + r.rounds/2) // the time of most rows ends before their messages do
+		chosen, space := r.chosenWays(1)
 		return r.with(ctx, peer, setup{queues: queues, space: space}, func(b *running) error {
 			if err := r.fill(ctx, b); err != nil {
 				return err
@@ -201,14 +210,33 @@ func warmedUp(peer broker) action {
 				return err
 			}
 			for range r.rounds {
-				all, err := r.round(ctx, b, chosen, rowTime)
-				if r.keep(all...); err != nil {
+				if err := r.warmRound(ctx, b, chosen); err != nil {
 					return err
 				}
 			}
 			return nil
 		})
 	}
+}
+
+// warmRound measures each row at a JVM until it is warm for that row, and keeps the last results.
+func (r *runner) warmRound(ctx context.Context, b *running, chosen []way) error {
+	compiling := func() time.Duration { return compilerTime(b.pids) }
+	for _, w := range chosen {
+		res, warm, err := untilWarm(r.warmUpLimit/time.Duration(len(chosen)), compiling, func() (res bench.Result, err error) {
+			// The number of repetitions is not known at the broker's start, so each gets its own room.
+			err = r.withRoom(ctx, int64(r.storedBy(w))*recordSize+spareRoom, func() (err error) {
+				res, err = r.measureWay(ctx, b, w, rowTime)
+				return err
+			})
+			return res, err
+		})
+		if err != nil {
+			return err
+		}
+		r.keepWith(res, warm)
+	}
+	return nil
 }
 
 // syncFlush measures 1024 sends in flight under SYNC_FLUSH. Its limits are the same without

@@ -26,7 +26,7 @@ type runner struct {
 
 // runStep gives the step its own directory, so that a killed program leaves nothing.
 func (o options) runStep(ctx context.Context, s step) record {
-	longest := o.timeout + time.Duration(o.rounds*len(brokers))*(mostWarmUps*o.warmUp+o.steadyTime)
+	longest := o.timeout + time.Duration(o.rounds*len(brokers))*(o.warmUp+o.warmUpLimit+o.steadyTime)
 	switch s.name {
 	case enduranceMode:
 		longest = o.timeout + o.enduranceTime

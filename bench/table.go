@@ -26,46 +26,54 @@ func find(rows []row, name string) row {
 	return row{}
 }
 
-// Brokers shows a line for each broker, with its rate and CPU in each mode, and then Gantry's ratios.
-func (p *report) Brokers(modes string) string {
-	if len(p.Records.rows(modes)) == 0 {
+// Brokers shows a line for Gantry and each peer, with its rate and CPU in each mode.
+func (p *report) Brokers(modeList string) string {
+	rows, modes := p.Records.rows(modeList), strings.Fields(modeList)
+	p.noteLosses(modeList, []string{"rate", "cpu"})
+	if len(rows) == 0 {
 		return "Not measured."
 	}
-	lines := []string{"| | a confirmed message is |", "|---|---|"}
+	text := "| | a confirmed message is |"
+	for _, mode := range modes {
+		text += " " + about(mode) + " |"
+	}
+	text += "\n|---|---|" + strings.Repeat("--:|", len(modes))
 	for _, b := range brokers {
-		lines = append(lines, fmt.Sprintf("| %s | %s |", b.name, b.promise))
-	}
-	lines = append(lines, "| **gantry's CPU to the floor's** | |", "| **gantry's rate to the best peer's** | |")
-	for _, mode := range strings.Fields(modes) {
-		w, _ := wayOf(mode)
-		rows := p.Records.rows(mode)
-		our, best := find(rows, ourName), 0.0
-		cells := []string{" " + w.about, "--:"}
-		for _, b := range brokers {
-			other := find(rows, b.name)
-			if len(other.runs) == 0 {
-				cells = append(cells, "")
-				continue
-			}
-			cells = append(cells, other.cell(bench.Rate, false)+"<br>"+bench.CPU.Format(other.median(bench.CPU)))
-			if other.kind == peer {
-				best = max(best, other.median(bench.Rate))
-				p.noteLosses(our, other, []string{"rate", "cpu"})
-			}
+		first := find(rows, b.name)
+		if len(first.runs) == 0 || first.kind == limit {
+			continue
 		}
-		cells = append(cells, times(our.median(figures["cpuTo"])), times(ratio(our.median(bench.Rate), best)))
-		for i, cell := range cells {
-			lines[i] += cell + " |"
+		text += fmt.Sprintf("\n| %s | %s |", first.title(), b.promise)
+		for _, mode := range modes {
+			if w := find(p.Records.rows(mode), b.name); len(w.runs) > 0 {
+				text += w.cell(bench.Rate, false) + "<br>" + w.figure("cpu")
+			}
+			text += " |"
 		}
 	}
-	return strings.ReplaceAll(strings.Join(lines, "\n"), "--: |", "--:|")
+	return text + p.leftOut(modeList)
 }
 
-func times(v float64) string {
-	if v == 0 {
-		return ""
+// Loads shows Gantry and its peers under some steady loads in one table. Only p99 has its range, since it varies most.
+func (p *report) Loads(modes string) string {
+	columns := []string{"p50", "p99", "cpu"}
+	p.noteLosses(modes, columns)
+	text := tableHead("| load | |", slices.Concat(columns, []string{"round"}))
+	for mode := range strings.FieldsSeq(modes) {
+		load := " " + steadyLoadOf(mode).about
+		for _, w := range p.Records.rows(mode) {
+			if w.kind == limit {
+				continue
+			}
+			text += fmt.Sprintf("\n|%s | %s%s |", load, w.title(), w.behind())
+			for _, c := range columns {
+				text += w.cell(figures[c], c == "p99") + " |"
+			}
+			text += fmt.Sprintf(" %d × %s |", len(w.runs), w.figure("round"))
+			load = ""
+		}
 	}
-	return fmt.Sprintf(" **%.2f ×**", v)
+	return text + p.leftOut(modes)
 }
 
 // Everyday shows a table for each steady load that was measured, with the range of its rounds.
@@ -74,23 +82,20 @@ func (p *report) Everyday(columnList string) string {
 	columns := strings.Fields(columnList)
 	for _, l := range steadyLoads {
 		rows := p.Records.rows(l.mode)
-		if len(rows) == 0 {
+		p.noteLosses(l.mode, columns)
+		if len(p.Records.rowsWithCold(l.mode)) == 0 {
 			missing = append(missing, l.about)
+		}
+		if len(rows) == 0 {
 			continue
 		}
 		table := tableHead("| "+l.about+" | |", columns)
-		add := func(w row, remark string) {
-			table += w.steadyLine(remark, columns)
-			if w.kind == peer {
-				p.noteLosses(find(rows, ourName), w, columns)
-			}
-		}
 		for _, w := range rows {
-			add(w, "")
+			table += w.steadyLine("", columns)
 		}
-		for _, w := range p.Records.rows(l.clients.othersFrom) {
-			if !slices.ContainsFunc(l.brokers, func(b broker) bool { return b.name == w.name }) {
-				add(w, " *own protocol*")
+		for _, w := range p.Records.standIns(l) {
+			if !w.cold {
+				table += w.steadyLine(" *own protocol*", columns)
 			}
 		}
 		text = append(text, table)
@@ -98,7 +103,22 @@ func (p *report) Everyday(columnList string) string {
 	if len(missing) > 0 {
 		text = append(text, "Not measured: "+strings.Join(missing, "; ")+".")
 	}
-	return strings.Join(text, "\n\n")
+	return strings.Join(text, "\n\n") + p.leftOut(p.SteadyModes())
+}
+
+// standIns returns the rows, also cold ones, of the brokers that do not speak the protocol of a load's clients.
+func (rs records) standIns(l steadyLoad) []row {
+	return slices.DeleteFunc(rs.rowsWithCold(l.clients.othersFrom), func(w row) bool {
+		return slices.ContainsFunc(l.brokers, func(b broker) bool { return b.name == w.name })
+	})
+}
+
+// behind returns the remark for a broker that has not kept up with the rate in some round, or nothing.
+func (w row) behind() string {
+	if slices.ContainsFunc(w.runs, fellBehind) {
+		return " **fell behind**"
+	}
+	return ""
 }
 
 // Endurance shows the line of Gantry's long run, or nothing.
@@ -118,10 +138,7 @@ func (p *report) alone(mode, columnList string) string {
 
 // steadyLine is the line of a broker under a steady load.
 func (w row) steadyLine(remark string, columns []string) string {
-	if slices.ContainsFunc(w.runs, fellBehind) {
-		remark += " **fell behind**"
-	}
-	line := fmt.Sprintf("\n| %s |%s |", w.name, remark)
+	line := fmt.Sprintf("\n| %s |%s |", w.title(), remark+w.behind())
 	for _, c := range columns {
 		line += w.cell(figures[c], true) + " |"
 	}

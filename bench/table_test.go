@@ -9,20 +9,28 @@ import (
 	"github.com/gantrymq/gantry/internal/cli/bench"
 )
 
-// The ratio to the floor is the median of those of the rounds, and a broker that was not measured has an empty cell.
+// allWarm returns a step in which every JVM was warm.
+func allWarm(results ...bench.Result) records {
+	rec := record{Scale: 1, Results: results, Warmth: make(map[int]warmth)}
+	for i := range results {
+		rec.Warmth[i] = warmth{}
+	}
+	return records{rec}
+}
+
+// The ratio to the floor is the median of those of the rounds, and a mode that was not measured has an empty cell.
 func TestTableOfBrokers(t *testing.T) {
 	of := func(b broker, rate, cpu float64, limits ...bench.Result) bench.Result {
 		return bench.Result{Name: b.name, Mode: "pull", PerSecond: rate, CPU: cpu, Limits: limits}
 	}
-	p := report{Records: records{{Results: []bench.Result{
+	p := report{Records: allWarm(
 		of(gantryBroker, 100, 2, of(floorBroker, 900, 1)), of(gantryBroker, 200, 3, of(floorBroker, 900, 2)), of(gantryBroker, 300, 9, of(floorBroker, 900, 3)),
 		of(natsBroker, 50, 5), of(kafkaBroker, 400, 3),
-	}}}}
+	)}
 	got := p.Brokers("pull pop")
 	for _, want := range []string{
 		"| gantry | " + gantryBroker.promise + " | 200/s<br>3.00 µs | |\n",
-		"| RocketMQ 5.4.0 | " + rocketMQBroker.promise + " | | |\n",
-		"floor's** | | **2.00 ×** | |\n", "peer's** | | **0.50 ×** | |",
+		"| Kafka 4.4.0 | " + kafkaBroker.promise + " | 400/s<br>3.00 µs | |",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is missing in:\n%s", want, got)
@@ -31,16 +39,19 @@ func TestTableOfBrokers(t *testing.T) {
 	if len(p.ToPeers) != 1 || !strings.HasSuffix(p.ToPeers[0], "Kafka 4.4.0: rate 2.0 ×") {
 		t.Errorf("losses: %q", p.ToPeers)
 	}
+	if got := p.Our("pull", "cpuTo"); got != "2.0 ×" {
+		t.Errorf("CPU to the floor's: %s", got)
+	}
 }
 
 func TestTableOfEverydayLoads(t *testing.T) {
 	of := func(b broker, rate, p99 float64) bench.Result {
 		return bench.Result{Name: b.name, Mode: "everyday", PerSecond: rate, Offered: 10_000, P99: p99}
 	}
-	p := report{Records: records{{Results: []bench.Result{
+	p := report{Records: allWarm(
 		of(gantryBroker, 10_000, 2), of(natsBroker, 10_000, 1), of(kafkaBroker, 9000, 50),
 		of(gantryBroker, 9990, 4), of(natsBroker, 10_000, 1), of(kafkaBroker, 10_000, 10),
-	}}}}
+	)}
 	got := p.Everyday("p99")
 	for _, want := range []string{"| gantry | | 3.00 ms (2.00 ms – 4.00 ms) |", "| Kafka 4.4.0 | **fell behind** | 30.0 ms", "Not measured: 1000 a second;"} {
 		if !strings.Contains(got, want) {
@@ -56,10 +67,10 @@ func TestTableOfEverydayLoads(t *testing.T) {
 func TestPageShowsEverySteadyLoad(t *testing.T) {
 	pageOf := func(results ...bench.Result) string {
 		dir := t.TempDir()
-		if err := writeReport(dir, records{{Scale: 1, Results: results}}); err != nil {
+		if err := writeReport(dir, allWarm(results...)); err != nil {
 			t.Fatal(err)
 		}
-		text, _ := os.ReadFile(filepath.Join(dir, "performance.md"))
+		text, _ := os.ReadFile(filepath.Join(dir, developersPage+".md"))
 		return string(text)
 	}
 	check := func(page string, wanted ...string) {

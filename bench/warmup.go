@@ -2,43 +2,79 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"log"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/cli/bench"
 )
 
-const (
-	// A JVM is warm when its compilers take less than this share of a core.
-	quietCompilers = 0.05
-	// The warm-up of a JVM lasts at most so many times as long as -warm-up says.
-	mostWarmUps = 3
-)
+// A JVM is warm when its compilers take less than this share of a core.
+const quietCompilers = 0.05
 
-// warmUp runs a load for so long, and then on while a JVM still compiles. Until then its code is slow,
-// and the compilers take a core. That lasts longest at a low rate, since a method is compiled after a
-// number of calls. compiling returns the CPU time of the compilers so far.
-func warmUp(d time.Duration, compiling func() time.Duration, run func(time.Duration) error) error {
-	end := time.Now().Add(mostWarmUps * d)
-	part := d / 8
-	if err := run(d - part); err != nil {
-		return err
+// A warmth says what the compilers of the JVMs did during one measurement.
+type warmth struct {
+	Compilers float64 `json:"compilers"` // their share of a core
+	Discarded int     `json:"discarded"` // the measurements before this one, which served as a warm-up
+}
+
+func (w warmth) isWarm() bool { return w.Compilers < quietCompilers }
+
+// untilWarm repeats a measurement until the compilers are quiet during it, or the limit has passed. Until then
+// a JVM's code is slow, and the compilers take a core. That lasts longest at a low rate, since a method is
+// compiled after a number of calls. compiling returns the CPU time of the compilers so far.
+func untilWarm(limit time.Duration, compiling func() time.Duration, measure func() (bench.Result, error)) (bench.Result, *warmth, error) {
+	end := time.Now().Add(limit)
+	for discarded := 0; ; discarded++ {
+		before := compiling()
+		res, err := measure()
+		if err != nil {
+			return res, nil, err
+		}
+		after := compiling()
+		if before == 0 || after < before || res.Seconds == 0 {
+			return res, nil, errors.New("cannot tell whether the JVM is warm from its compiler threads in /proc; use OpenJDK 17")
+		}
+		// What is compiled while measure prepares counts too, so the share errs on the high side.
+		w := &warmth{Compilers: (after - before).Seconds() / res.Seconds, Discarded: discarded}
+		if w.isWarm() || !time.Now().Before(end) {
+			return res, w, nil
+		}
 	}
-	for {
-		began, before := time.Now(), compiling()
-		if err := run(part); err != nil {
-			return err
-		}
-		share := float64(compiling()-before) / float64(time.Since(began))
-		if share < quietCompilers {
-			return nil
-		}
-		if !time.Now().Before(end) {
-			log.Printf("a JVM's compilers still take %.0f %% of a core; a longer -warm-up would be fairer to it", 100*share)
-			return nil
-		}
+}
+
+// keepWith keeps a result with the warmth of its JVMs, which is nil if it had none.
+func (r *runner) keepWith(res bench.Result, w *warmth) {
+	r.keep(res)
+	if w == nil {
+		return
 	}
+	if r.Warmth == nil {
+		r.Warmth = make(map[int]warmth)
+	}
+	r.Warmth[len(r.Results)-1] = *w
+	if !w.isWarm() {
+		log.Printf("a JVM's compilers took %s of a core, so no table shows that result; raise -warm-up-limit", percent(w.Compilers))
+	}
+}
+
+// hasJVM reports whether the broker, the store or the clients of a result ran in a JVM.
+func hasJVM(res bench.Result) bool {
+	return strings.HasPrefix(res.Name, javaName) || steadyLoadOf(res.Mode).clients.jvm ||
+		slices.ContainsFunc(brokers, func(b broker) bool { return b.jvm && b.name == res.Name })
+}
+
+// isCold reports whether result i had a JVM that is not recorded as warm.
+func (r record) isCold(i int) bool {
+	if w, ok := r.Warmth[i]; ok {
+		return !w.isWarm()
+	}
+	return hasJVM(r.Results[i])
 }
 
 // compilerTime returns the CPU time of the compiler threads of those processes that are JVMs.

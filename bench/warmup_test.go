@@ -4,21 +4,31 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/cli/bench"
 )
 
-func TestWarmUpLastsUntilTheCompilersAreQuiet(t *testing.T) {
+func TestMeasurementIsRepeatedUntilTheCompilersAreQuiet(t *testing.T) {
 	const s = time.Second
-	for compiles, want := range map[time.Duration]time.Duration{0: 40 * s, 30 * s: 40 * s, 60 * s: 65 * s, time.Hour: 120 * s} {
+	for compiles, want := range map[time.Duration]warmth{0: {0, 0}, 21 * s: {0, 3}, 20*s + s/4: {0.025, 2}, time.Hour: {1, 5}} {
 		synctest.Test(t, func(t *testing.T) {
-			began := time.Now()
-			err := warmUp(40*s, func() time.Duration { return min(time.Since(began), compiles) }, func(d time.Duration) error {
-				time.Sleep(d)
-				return nil
+			began, runs := time.Now(), 0
+			res, got, err := untilWarm(60*s, func() time.Duration { return s + min(time.Since(began), compiles) }, func() (bench.Result, error) {
+				time.Sleep(10 * s)
+				runs++
+				return bench.Result{Messages: runs, Seconds: 10}, nil
 			})
-			if got := time.Since(began); err != nil || got != want {
-				t.Errorf("compilers that work for %v: a warm-up of %v, %v; want %v", compiles, got, err, want)
+			if err != nil || *got != want || res.Messages != want.Discarded+1 {
+				t.Errorf("compilers that work for %v: run %d with %+v, %v; want %+v", compiles, res.Messages, got, err, want)
 			}
 		})
+	}
+}
+
+func TestUnseenCompilersAreNotQuiet(t *testing.T) {
+	_, got, err := untilWarm(time.Minute, func() time.Duration { return 0 }, func() (bench.Result, error) { return bench.Result{Seconds: 1}, nil })
+	if err == nil {
+		t.Errorf("got %+v, want an error", got)
 	}
 }
 

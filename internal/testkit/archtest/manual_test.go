@@ -236,6 +236,8 @@ const (
 	upgradePage = "docs/operating/upgrading.md"
 	// trustPage reports on the tests. Those include the releases, and belong to a commit.
 	trustPage = "docs/trust.md"
+	// performancePage names the commit at which each figure was measured.
+	performancePage = "docs/reference/performance.md"
 )
 
 var (
@@ -259,7 +261,7 @@ func history(pages map[string]string) (faults []string) {
 			continue
 		}
 		for _, word := range hexWord.FindAllString(text, -1) {
-			if strings.ContainsAny(word, "abcdef") && strings.ContainsAny(word, "0123456789") {
+			if page != performancePage && strings.ContainsAny(word, "abcdef") && strings.ContainsAny(word, "0123456789") {
 				faults = append(faults, page+" names the commit "+word)
 			}
 		}
