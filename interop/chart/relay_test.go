@@ -3,6 +3,7 @@
 package chart
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -25,5 +26,21 @@ func TestRelay(t *testing.T) {
 		if out, ok := render(t, "", values); ok || !strings.Contains(out, want) {
 			t.Errorf("%s: want %s, got %.300s", values, want, out)
 		}
+	}
+}
+
+func TestRelayAffinity(t *testing.T) {
+	const values = "{mode: replicated, broker: {groups: %d}, external: {withoutAuth: true, type: %s, relay: {enabled: true, host: h, sessionAffinity: %s}}}"
+	for _, c := range []struct {
+		groups            int
+		kind, given, want string
+	}{
+		{1, "LoadBalancer", "null", "None"},
+		{1, "LoadBalancer", "ClientIP", "ClientIP"},
+		{2, "LoadBalancer", "''", "ClientIP"},
+		{2, "LoadBalancer", "None", "None"},
+		{1, "NodePort", "''", "ClientIP"},
+	} {
+		wantCounts(t, fmt.Sprintf(values, c.groups, c.kind, c.given), map[string]int{"sessionAffinity: " + c.want: 1})
 	}
 }

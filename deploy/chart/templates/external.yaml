@@ -6,10 +6,15 @@
   {{- $services = append $services (dict "name" (printf "%s-grpc-external" $name) "target" "grpc" "port" 8081 "nodePort" $external.grpc.nodePort
     "selector" (dict "app.kubernetes.io/component" (include "gantry.brokerComponent" .)) "always" $single) }}
 {{- end }}
-{{- /* Only the relay that has passed on the check of a transaction knows where a Go client's response belongs. */}}
+{{- /*
+Among several groups, only the relay that has passed on the check of a transaction knows where a Go client's
+response belongs. One group needs no affinity, which some load balancers refuse.
+*/}}
 {{- with include "gantry.relay" . | fromJson }}
+  {{- $sticky := or (gt (int $.Values.broker.groups) 1) (eq $external.type "NodePort") }}
   {{- $services = append $services (dict "name" (printf "%s-relay-external" $name) "target" "relay" "port" 8080 "nodePort" .nodePort
-    "selector" (dict "app.kubernetes.io/component" (include "gantry.brokerComponent" $)) "always" $single "sticky" true) }}
+    "selector" (dict "app.kubernetes.io/component" (include "gantry.brokerComponent" $)) "always" $single
+    "affinity" ($external.relay.sessionAffinity | default (ternary "ClientIP" "None" $sticky))) }}
 {{- end }}
 {{- if $external.remoting.enabled }}
   {{- $services = append $services (dict "name" (printf "%s-namesrv-external" $name) "target" "namesrv" "port" 9876 "nodePort" $external.remoting.nodePort
@@ -39,8 +44,8 @@ spec:
   {{- with $external.sourceRanges }}
   loadBalancerSourceRanges: {{ toJson . }}
   {{- end }}
-  {{- if .sticky }}
-  sessionAffinity: ClientIP
+  {{- with .affinity }}
+  sessionAffinity: {{ . }}
   {{- end }}
   publishNotReadyAddresses: {{ .always }}
   selector:
