@@ -73,6 +73,23 @@ controller:
     requests: {cpu: 50m, memory: 128Mi}
     limits: {memory: 256Mi}
 
+# replicated: a cluster with a standby site. Each site is a release of the same name, and all get the
+# same values but for site. That and the numbers of controllers are fixed once a release is installed.
+site: "" # which of the sites this release is
+sites: {}
+#  east:
+#    # Where all sites and remoting clients reach a pod. {service} stands for its headless Service.
+#    host: "{pod}.{service}.mq.svc.east.local"
+#    # These replace the three values "replicas" above, and are 0 by default.
+#    brokers: 3 # in each group
+#    nameServers: 2
+#    controllers: 1
+#    # If the other sites cannot reach the pods themselves, this gives each a Service POD-east.
+#    services:
+#      type: LoadBalancer # or ClusterIP, for a mesh
+#      annotations: {} # may have {pod} and {service}
+#      sourceRanges: []
+
 # Keeps apart the brokers of a group, the name servers, and the controllers.
 spread:
   required: false # true leaves a pod pending rather than put it beside another

@@ -33,6 +33,7 @@ var runElsewhere = map[string]string{
 	"operating/install.md#":                                       "interop/cluster/pages_test.go",
 	"operating/install.md#As a service":                           "interop/cluster/operator_test.go",
 	"operating/kubernetes.md#Install":                             "interop/containers/deploy_chart_test.go",
+	"operating/kubernetes.md#A standby site":                      "interop/containers/deploy_sites_test.go",
 	"operating/kubernetes.md#Restore a group":                     "interop/containers/deploy_backup_test.go",
 	"operating/replica-groups.md#Before you begin":                "interop/cluster/manual_test.go",
 	"operating/replica-groups.md#Set up a group":                  "interop/cluster/operator_test.go",
@@ -54,6 +55,7 @@ var runElsewhere = map[string]string{
 	"operating/upgrading.md#A replica group":                      "interop/cluster/operator_test.go",
 	"reference/performance.md#Repeat it":                          "interop/cluster/pages_test.go",
 	"reference/go.md#The store in a program":                      "interop/cluster/pages_test.go",
+	"reference/kubernetes.md#Add sites to a release":              "interop/containers/deploy_sites_test.go",
 }
 
 // commandPages returns the text of the pages in these directories of the manual, by their names.

@@ -213,8 +213,8 @@ func TestTheJobRetiresOnlyTheBrokersOfItsRelease(t *testing.T) {
 
 type object = map[string]any
 
-// startCluster serves as much of Kubernetes' API as Helm's look-ups need. The StatefulSets of the
-// release have the checksums of installed, and all pods are ready but those that are down.
+// startCluster serves as much of Kubernetes' API as Helm's look-ups need. The release has the layout
+// and the checksums of installed, and all pods are ready but those that are down.
 func startCluster(t *testing.T, installed string, down []string) (url string) {
 	checksums := make(map[string]string)
 	for _, m := range regexp.MustCompile(`(?s)kind: StatefulSet\nmetadata:\s+name: (\S+).*?checksum/pod: "(\w+)"`).FindAllStringSubmatch(installed, -1) {
@@ -239,6 +239,9 @@ func startCluster(t *testing.T, installed string, down []string) (url string) {
 		switch path.Base(path.Dir(r.URL.Path)) {
 		case "statefulsets":
 			found = object{"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": object{"annotations": object{"checksum/pod": checksums[name]}}}
+		case "configmaps":
+			layout := regexp.MustCompile(`layout: \|\n((?: {4}.*\n)+)`).FindStringSubmatch(installed)[1]
+			found = object{"apiVersion": "v1", "kind": "ConfigMap", "data": object{"layout": layout}}
 		case "pods":
 			ready := "True"
 			if slices.Contains(down, strings.TrimPrefix(name, "gantry-")) {

@@ -25,6 +25,8 @@ func TestDeployChart(t *testing.T) {
 	t.Run("full", c.testFullDisks)
 	t.Run("backup", c.testBackup)
 	t.Run("closed", c.testClosed)
+	t.Run("sites", c.testSites)
+	t.Run("sites-added", c.testSitesAdded)
 }
 
 const (

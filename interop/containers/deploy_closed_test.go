@@ -81,15 +81,15 @@ func (c *cluster) testClosed(t *testing.T) {
 	as("root", "new-root").prints(t, "admin deleteTopic -c DefaultCluster -t Salaries", "success", 2)
 }
 
-// issue returns the data of a secret with a new certificate, for the names that the manual lists.
-func (r *release) issue(ca, caKey string) map[string]string {
+// issue returns the data of a secret with a new certificate, for the names that the manual lists and more.
+func (r *release) issue(ca, caKey string, more ...string) map[string]string {
 	authority, err := tls.LoadX509KeyPair(ca, caKey)
 	public, private, keyErr := ed25519.GenerateKey(nil)
 	if err := errors.Join(err, keyErr); err != nil {
 		r.t.Fatal(err)
 	}
 	template := &x509.Certificate{NotBefore: authority.Leaf.NotBefore, NotAfter: authority.Leaf.NotAfter, IPAddresses: []net.IP{net.ParseIP(nodeIP)}}
-	for _, name := range []string{"gantry", "gantry-namesrv", "*.gantry-controller", "*.gantry-broker"} {
+	for _, name := range append(more, "gantry", "gantry-namesrv", "*.gantry-controller", "*.gantry-broker") {
 		template.DNSNames = append(template.DNSNames, name+"."+r.name+".svc.cluster.local")
 	}
 	cert, err := x509.CreateCertificate(rand.Reader, template, authority.Leaf, public, authority.PrivateKey)

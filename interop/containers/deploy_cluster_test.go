@@ -22,7 +22,7 @@ const (
 	podBridge  = "pods"
 	pauseImage = "localhost/pause:test"
 	// volumes is the number of volumes in the default class. A released one is not used again.
-	volumes = 64
+	volumes = 96
 )
 
 // A cluster is Kubernetes with one node: a control plane, the scheduler, the kubelet, containerd,

@@ -28,6 +28,11 @@ type release struct {
 // newRelease lets its test run beside the others, since they mostly wait. It installs nothing yet.
 func (c *cluster) newRelease(t *testing.T, name string) *release {
 	t.Parallel()
+	return c.anotherRelease(t, name)
+}
+
+// anotherRelease is newRelease for a test that has one already.
+func (c *cluster) anotherRelease(t *testing.T, name string) *release {
 	r := &release{namespace: c.newNamespace(t, name), cluster: c, t: t, chart: chart}
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -66,6 +71,12 @@ func (r *release) install(values string, set ...string) (string, error) {
 }
 
 func (r *release) installWith(flag, values string, set ...string) (string, error) {
+	return r.try("helm", "upgrade", "--install", "gantry", r.chart, "-n", r.name, flag, "--timeout=7m",
+		"-f", writeIn(r.t, r.t.TempDir(), "values.yaml", values), "--set", r.forTheNode(set...))
+}
+
+// forTheNode returns the argument of --set with these values, and those that the test's node needs.
+func (r *release) forTheNode(set ...string) string {
 	repository, tag, _ := strings.Cut(image, ":")
 	// All releases share a small node. No client here keeps its routes, so a broker need not linger.
 	set = append(set, "image.repository="+repository, "image.tag="+tag, "broker.lingerSeconds=1", "broker.settings.mappedFileSizeCommitLog=16777216",
@@ -73,8 +84,7 @@ func (r *release) installWith(flag, values string, set ...string) (string, error
 	if !r.warmUp {
 		set = append(set, "broker.warmUpSeconds=0")
 	}
-	return r.try("helm", "upgrade", "--install", "gantry", r.chart, "-n", r.name, flag, "--timeout=7m",
-		"-f", writeIn(r.t, r.t.TempDir(), "values.yaml", values), "--set", strings.Join(set, ","))
+	return strings.Join(set, ",")
 }
 
 func (r *release) mustInstall(values string, set ...string) string {

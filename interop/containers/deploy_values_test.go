@@ -113,6 +113,9 @@ func (c *controlPlane) testAdmission(t *testing.T) {
 		if err := yaml.Unmarshal([]byte(variant), &values); err != nil {
 			t.Fatal(err)
 		}
+		if values["sites"] != nil {
+			values["site"] = "east"
+		}
 		modes := []any{"single", "replicated"}
 		if values["mode"] != nil {
 			modes = []any{values["mode"]}

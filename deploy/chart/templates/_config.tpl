@@ -5,15 +5,12 @@
 {{- $own := dict "brokerClusterName" $.Values.clusterName -}}
 
 {{- $controllers := list }}{{ $peers := list -}}
-{{- range include "gantry.sets" $ | fromJsonArray -}}
-  {{- if eq .component "controller" -}}
-    {{- range $i, $controller := .pods -}}
-      {{- $controllers = append $controllers (printf "%s:9878" .host) -}}
-      {{- $peers = append $peers (printf "n%d-%s:9878" $i .host) -}}
-      {{- if eq .name $pod.name }}{{ $_ := set $own "controllerDLegerSelfId" (printf "n%d" $i) }}{{ end -}}
-    {{- end -}}
-  {{- end -}}
+{{- range include "gantry.controllers" $ | fromJsonArray -}}
+  {{- $controllers = append $controllers (printf "%s:9878" .host) -}}
+  {{- $peers = append $peers (printf "%s-%s:9878" .id .host) -}}
+  {{- if eq .host $pod.host }}{{ $_ := set $own "controllerDLegerSelfId" .id }}{{ end -}}
 {{- end -}}
+{{- if and $.Values.site (ne $set.component "namesrv") }}{{ $_ := set $own "siteName" $.Values.site }}{{ end -}}
 {{- if eq $set.component "controller" -}}
   {{- $_ := set $own "controllerDLegerPeers" (join ";" $peers) -}}
 {{- else if eq $set.component "broker" -}}
@@ -97,7 +94,7 @@ is, so that it continues its back-up when groups are added. The others get a dir
   {{- if .Release.IsUpgrade }}{{ $users = append $users (dict "name" "root" "super" true) }}{{ end -}}
   {{- range $users }}{{ $_ := set . "passwordFile" (printf "/etc/gantry/passwords/%s" .name) }}{{ end -}}
 {{- end -}}
-{{- if or .Values.topics .Values.groups $users -}}
+{{- if and (include "gantry.hasBrokers" .) (or .Values.topics .Values.groups $users) -}}
 {{- toYaml (dict "topics" .Values.topics "groups" .Values.groups "users" $users) -}}
 {{- end -}}
 {{- end }}
@@ -106,7 +103,12 @@ is, so that it continues its back-up when groups are added. The others get a dir
 {{- define "gantry.layout" -}}
 mode: {{ .Values.mode }}
 clusterName: {{ quote .Values.clusterName }}
-{{- if eq .Values.mode "replicated" }}
+{{- if .Values.site }}
+{{- $ids := list }}
+{{- range include "gantry.controllers" . | fromJsonArray }}{{ $ids = append $ids .id }}{{ end }}
+site: {{ quote .Values.site }}
+sites.*.controllers: {{ join ", " $ids | quote }}
+{{- else if eq .Values.mode "replicated" }}
 controller.replicas: {{ quote .Values.controller.replicas }}
 {{- end }}
 {{- end }}

@@ -39,8 +39,8 @@ labels:
 {{- define "gantry.nameServerComponent" }}{{ ternary "server" "namesrv" (eq .Values.mode "single") }}{{ end }}
 {{- define "gantry.brokerComponent" }}{{ ternary "server" "broker" (eq .Values.mode "single") }}{{ end }}
 
-{{/* The name of a headless Service, with one address for each name server. */}}
-{{- define "gantry.nameServers" -}}
+{{/* The name of a headless Service, with one address for each name server of this release. */}}
+{{- define "gantry.ownNameServers" -}}
 {{ include "gantry.name" . }}-{{ include "gantry.nameServerComponent" . }}.{{ include "gantry.domain" . }}:9876
 {{- end }}
 
@@ -52,30 +52,34 @@ The StatefulSets of the release, as a JSON array; the other templates go through
 */}}
 {{- define "gantry.sets" -}}
 {{- $prefix := include "gantry.name" . -}}
+{{- $replicas := include "gantry.replicas" . | fromJson -}}
 {{- $sets := list (dict "component" "server" "values" "broker" "replicas" 1 "group" "broker-a" "number" 0) -}}
 {{- if eq .Values.mode "replicated" -}}
   {{- $sets = list
-    (dict "component" "namesrv" "values" "nameServer" "replicas" .Values.nameServer.replicas)
-    (dict "component" "controller" "values" "controller" "replicas" .Values.controller.replicas) -}}
+    (dict "component" "namesrv" "values" "nameServer" "replicas" $replicas.nameServer)
+    (dict "component" "controller" "values" "controller" "replicas" $replicas.controller) -}}
   {{- range $n := until (int .Values.broker.groups) -}}
     {{- $group := printf "broker-%s" (substr $n (int (add1 $n)) "abcdefghijklmnopqrstuvwxyz") -}}
-    {{- $sets = append $sets (dict "component" "broker" "values" "broker" "replicas" $.Values.broker.replicas "group" $group "number" $n "name" (printf "%s-%s" $prefix $group)) -}}
+    {{- $sets = append $sets (dict "component" "broker" "values" "broker" "replicas" $replicas.broker "group" $group "number" $n "name" (printf "%s-%s" $prefix $group)) -}}
   {{- end -}}
 {{- end -}}
+{{- $withPods := list -}}
 {{- range $set := $sets -}}
   {{- $service := printf "%s-%s" $prefix $set.component -}}
   {{- $name := $set.name | default $service -}}
   {{- $pods := list -}}
   {{- range $i := until (int $set.replicas) -}}
-    {{- $pod := dict "name" (printf "%s-%d" $name $i) "host" (printf "%s-%d.%s.%s" $name $i $service (include "gantry.domain" $)) -}}
+    {{- $podName := printf "%s-%d" $name $i -}}
+    {{- $pod := dict "name" $podName "host" (include "gantry.host" (list $ $.Values.site $podName $service)) -}}
     {{- if $set.group -}}
       {{- $_ := set $pod "nodePort" (add $.Values.external.remoting.nodePort (mul 10 $set.number) $i 1) -}}
     {{- end -}}
     {{- $pods = append $pods $pod -}}
   {{- end -}}
   {{- $_ := merge $set (dict "name" $name "service" $service "pods" $pods) -}}
+  {{- if $pods }}{{ $withPods = append $withPods $set }}{{ end -}}
 {{- end -}}
-{{- toJson $sets -}}
+{{- toJson $withPods -}}
 {{- end }}
 
 {{/* The labels that select the pods of a set. It takes the root and the set. */}}
@@ -94,7 +98,7 @@ The address and the nodePort of the brokers' relay, as a JSON object. It is empt
 */}}
 {{- define "gantry.relay" -}}
 {{- $relay := .Values.external.relay | default dict -}}
-{{- if $relay.enabled -}}
+{{- if and $relay.enabled (include "gantry.hasBrokers" .) -}}
   {{- $host := required "external.relay.host is missing: the name or address at which clients reach the relay" $relay.host -}}
   {{- $nodePort := $relay.nodePort | default 30080 | int -}}
   {{- $address := printf (ternary "[%s]:%d" "%s:%d" (contains ":" $host)) $host (ternary $nodePort 8080 (eq .Values.external.type "NodePort")) -}}

@@ -36,6 +36,10 @@ terminationMessagePolicy: FallbackToLogsOnError
 {{/* With these, gantry's commands work in the container. */}}
 {{- define "gantry.commandEnv" -}}
 - {name: NAMESRV_ADDR, value: {{ include "gantry.nameServers" . | quote }}}
+{{- include "gantry.userEnv" . }}
+{{- end }}
+
+{{- define "gantry.userEnv" -}}
 {{- if .Values.auth.secretName }}
 - {name: GANTRY_ACCESS_KEY, value: servers}
 - {name: GANTRY_SECRET_KEY_FILE, value: /etc/gantry/passwords/servers}

@@ -8,7 +8,9 @@ would stop a second one. A set that has too few pods already has nothing to lose
 */}}
 {{- define "gantry.checkRestart" -}}
 {{- $ := index . 0 }}{{ $set := index . 1 }}{{ $checksum := index . 2 -}}
-{{- $needed := get (dict "broker" $.Values.broker.minInSyncReplicas "controller" (add1 (div (len $set.pods) 2))) $set.component | default 1 | int -}}
+{{- /* Helm cannot see the controllers of other sites, so they count as running. */ -}}
+{{- $spareControllers := div (include "gantry.controllers" $ | fromJsonArray | len) 2 -}}
+{{- $needed := get (dict "broker" $.Values.broker.minInSyncReplicas "controller" (max 1 (sub (len $set.pods) $spareControllers))) $set.component | default 1 | int -}}
 {{- $installed := lookup "apps/v1" "StatefulSet" $.Release.Namespace $set.name -}}
 {{- if and $installed (ne $checksum (dig "metadata" "annotations" "checksum/pod" "" $installed)) -}}
   {{- $down := list -}}

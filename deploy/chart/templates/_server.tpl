@@ -125,7 +125,8 @@ spec:
         {{- /* "helm upgrade --reuse-values" may lack the broker's value, and 0 is a valid one. */}}
         initialDelaySeconds: {{ dig "warmUpSeconds" 40 $values }}
         {{- end }}
-      {{- with and (gt (len $set.pods) 1) $preStop }}
+      {{- $peers := ternary (include "gantry.controllers" $ | fromJsonArray) $set.pods (eq $set.component "controller") }}
+      {{- with and (gt (len $peers) 1) $preStop }}
       lifecycle:
         preStop:
           exec:

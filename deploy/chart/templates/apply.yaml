@@ -37,7 +37,9 @@ spec:
             - {{ . }}
             {{- end }}
           env:
-            {{- include "gantry.commandEnv" . | nindent 12 }}
+            {{- /* Each site gives the users to its own name servers, so that its upgrade succeeds while another is lost. */}}
+            - {name: NAMESRV_ADDR, value: {{ include "gantry.ownNameServers" . | quote }}}
+            {{- with include "gantry.userEnv" . }}{{ trim . | nindent 12 }}{{ end }}
           resources:
             requests: {cpu: 50m, memory: 64Mi}
             limits: {memory: 256Mi}

@@ -1,8 +1,9 @@
 {{- /* The rules that involve more than one value. values.schema.json has the others. */ -}}
 {{- $replicated := eq .Values.mode "replicated" -}}
+{{- if .Values.sites }}{{ include "gantry.checkSites" . }}{{ end -}}
 
 {{- with .Values.broker -}}
-  {{- if and $replicated (ge (int .minInSyncReplicas) (int .replicas)) -}}
+  {{- if and $replicated (not $.Values.sites) (ge (int .minInSyncReplicas) (int .replicas)) -}}
     {{- fail "broker.minInSyncReplicas must be less than broker.replicas, or no broker could restart without stopping all sends" -}}
   {{- end -}}
   {{- if and (not $replicated) (gt (int .groups) 1) -}}
@@ -21,7 +22,7 @@
   {{- end -}}
 {{- end -}}
 {{- range $group, $_ := .Values.broker.groupSettings -}}
-  {{- if not (has $group $groups) }}{{ fail (printf "broker.groupSettings.%s: the groups are %s" $group (join ", " $groups)) }}{{ end -}}
+  {{- if and $groups (not (has $group $groups)) }}{{ fail (printf "broker.groupSettings.%s: the groups are %s" $group (join ", " $groups)) }}{{ end -}}
 {{- end -}}
 
 {{- if and .Values.auth.users (not .Values.auth.secretName) -}}
@@ -56,8 +57,7 @@
 {{- end -}}
 
 {{- with .Values.external -}}
-  {{- $protected := or $.Values.auth.secretName (eq $.Values.tls.clients "mutual") .withoutAuth -}}
-  {{- if and (or .grpc.enabled .remoting.enabled (.relay).enabled) (not $protected) -}}
+  {{- if and (or .grpc.enabled .remoting.enabled (.relay).enabled) (not (include "gantry.mayOpen" $)) -}}
     {{- fail "external would let anybody read and delete all messages: set auth.secretName, or external.withoutAuth: true on a trusted network" -}}
   {{- end -}}
   {{- if and .sourceRanges (eq .type "NodePort") -}}
@@ -74,6 +74,9 @@
 {{- /* A change of these would start servers without the messages or the votes. */ -}}
 {{- with dig "data" "layout" "" (lookup "v1" "ConfigMap" .Release.Namespace (include "gantry.name" .) | default dict) -}}
   {{- $now := include "gantry.layout" $ | fromYaml -}}
+  {{- if and $now.site (not (fromYaml .).site) -}}
+    {{- fail "this release was installed without sites, and an upgrade cannot move its controllers: see \"Add sites to a release\" in the manual's reference on Kubernetes" -}}
+  {{- end -}}
   {{- range $key, $installed := fromYaml . -}}
     {{- if ne $installed (get $now $key) -}}
       {{- fail (printf "%s is %s in this release and cannot change: install another release and move the clients" $key $installed) -}}

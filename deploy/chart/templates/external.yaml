@@ -2,7 +2,7 @@
 {{- $external := .Values.external }}
 {{- $single := eq .Values.mode "single" }}
 {{- $services := list }}
-{{- if $external.grpc.enabled }}
+{{- if and $external.grpc.enabled (include "gantry.hasBrokers" .) }}
   {{- $services = append $services (dict "name" (printf "%s-grpc-external" $name) "target" "grpc" "port" 8081 "nodePort" $external.grpc.nodePort
     "selector" (dict "app.kubernetes.io/component" (include "gantry.brokerComponent" .)) "always" $single) }}
 {{- end }}

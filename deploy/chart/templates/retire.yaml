@@ -1,8 +1,9 @@
 {{- /* Other brokers may use these name servers too. Those of the release are known by their pods' names in their addresses. */}}
 {{- $host := printf "{pod}.%s-broker.%s" (include "gantry.name" .) (include "gantry.domain" .) }}
 {{- if .Values.external.remoting.enabled }}{{ $host = .Values.external.remoting.host }}{{ end }}
+{{- if .Values.sites }}{{ $host = "{pod}" }}{{ end }}
 {{- /* An install renders the Job without running it, because a rollback runs the hooks of the revision that it returns to. */}}
-{{- if and (eq .Values.mode "replicated") (contains "{pod}" $host) }}
+{{- if and (eq .Values.mode "replicated") (contains "{pod}" $host) (include "gantry.hasBrokers" .) }}
 {{- $groups := list }}
 {{- range include "gantry.sets" . | fromJsonArray }}{{ $groups = append $groups .group | compact }}{{ end -}}
 # Tells the name servers which brokers the values have, so that the doctor does not miss those of a scale-down.
@@ -32,7 +33,7 @@ spec:
             - retire
             - --cluster={{ .Values.clusterName }}
             - --keep={{ join "," $groups }}
-            - --replicas={{ .Values.broker.replicas }}
+            - --replicas={{ include "gantry.groupSize" . }}
             - {{ printf "--only-at=%s:*" (replace "{pod}" (printf "%s-broker-?-*" (include "gantry.name" .)) $host) | quote }}
             - --best-effort
             {{- range include "gantry.tlsArgs" . | fromJsonArray }}

@@ -1,4 +1,5 @@
 {{- $name := include "gantry.name" . -}}
+{{- if include "gantry.hasBrokers" . -}}
 # For clients. Each port leads to the pods that have a port of its name.
 apiVersion: v1
 kind: Service
@@ -12,6 +13,7 @@ spec:
   ports:
     - {name: tcp-namesrv, port: 9876, targetPort: namesrv}
     - {name: tcp-grpc, port: 8081, targetPort: grpc}
+{{- end }}
 
 {{- $services := dict }}
 {{- range include "gantry.sets" . | fromJsonArray }}{{ $_ := set $services .service .component }}{{ end }}
