@@ -44,6 +44,7 @@ var runElsewhere = map[string]string{
 	"operating/replica-groups.md#Turn a lone broker into a group": "interop/cluster/operator_test.go",
 	"operating/standby.md#Set it up":                              "interop/cluster/standby_sites_test.go",
 	"operating/standby.md#Use it":                                 "interop/cluster/standby_sites_test.go",
+	"operating/standby.md#Clients":                                "interop/cluster/standby_load_test.go",
 	"operating/standby.md#A drill":                                "interop/cluster/standby_test.go",
 	"operating/standby.md#A disaster":                             "interop/cluster/standby_test.go",
 	"operating/standby.md#The way back":                           "interop/cluster/standby_test.go",

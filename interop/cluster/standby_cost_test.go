@@ -19,7 +19,7 @@ type sendTimes struct{ PerSecond, P50Ms, P99Ms, MaxMs float64 }
 
 // bench sends messages of 1 KiB at a fixed rate. It fails if one send does.
 func (s *twoSites) bench(rate, seconds int) (r sendTimes, _ error) {
-	out, err := s.try(s.desk, fmt.Sprintf("gantry bench broker --json --topic Load --mode sync --size 1024 --rate %d --count %d", rate, rate*seconds))
+	out, err := s.try(s.desk, fmt.Sprintf("gantry bench broker --json --topic Load --mode sync --callers 256 --size 1024 --rate %d --count %d", rate, rate*seconds))
 	if err != nil {
 		return r, err
 	}

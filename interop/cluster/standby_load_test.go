@@ -13,14 +13,11 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/manual"
 )
 
-const (
-	siteUser, sitePassword = "worker", "workersecret"
-
-	// silentLimit bounds how long a client keeps a connection to a silent server.
-	silentLimit = 6 * time.Minute
-)
+const siteUser, sitePassword = "worker", "workersecret"
 
 // A siteLoad is Apache's clients at work on two sites. None of them is ever restarted.
 type siteLoad struct {
@@ -61,8 +58,18 @@ func standbyClassPaths(t *testing.T) (java4, java5, grpc string) {
 		classPath(t, "grpc-java", "5.2.0", "11", "clients", "grpc", "java")
 }
 
+// startBalancer runs the page's HAProxy, which ends with the test's namespaces.
+func (s *twoSites) startBalancer() {
+	blocks := manual.Read(s.t, "operating/standby.md#Clients")
+	writeText(s.t, filepath.Join(s.desk, blocks[0].File), blocks[0].Text)
+	p, _, err := start("haproxy", filepath.Join(s.t.ArtifactDir(), "haproxy.log"), []string{"env", "-C", s.desk, "bash", "-ec", blocks[1].Text}, nil, nil)
+	s.check(err)
+	s.t.Cleanup(func() { logTail(s.t, p.name, p.log) })
+}
+
 // startClients returns when every stream flows.
 func (s *twoSites) startClients() *siteLoad {
+	s.startBalancer()
 	_, r := s.master("east")
 	l := &siteLoad{sites: s, from: r.End, steadyLoad: &steadyLoad{operator: &operator{machines: &machines{t: s.t}}, events: make(map[string]ledger)}}
 	l.streams = append(slices.Clone(steadyStreams), stream{name: "java4"}, stream{name: "go"})
@@ -80,7 +87,7 @@ func (s *twoSites) startClients() *siteLoad {
 	java4, java5, grpc := standbyClassPaths(s.t)
 	l.startClass("java5", java5, "interop.Steady", env, namesrv, "broker-a")
 	l.startClass("java4", java4, "interop.Steady", append(env, "INTEROP_STREAM=java4"), namesrv, "broker-a")
-	l.startClass("grpc", grpc, "interop.Steady", env, s.list(siteBroker, ":8081"))
+	l.startClass("grpc", grpc, "interop.Steady", env, "127.0.0.1:8081")
 	l.flow(50)
 	return l
 }
@@ -92,19 +99,6 @@ func (l *siteLoad) begin(p sitePhase) {
 	}
 	l.phases = append(l.phases, p)
 	l.t.Logf("at %s: %s", p.from.Format(time.TimeOnly), p.name)
-}
-
-// awaitRecovery waits until all clients work again.
-func (l *siteLoad) awaitRecovery() {
-	now := time.Now()
-	for _, s := range l.streams {
-		await(l.t, silentLimit, "the stream "+s.name, func() (bool, error) {
-			acked, _ := l.ledger(s).last("acked")
-			got, _ := l.ledger(s).last("got")
-			return acked.at.After(now) && got.at.After(now), fmt.Errorf("its last successes: %v; %v", acked, got)
-		})
-	}
-	l.flow(100)
 }
 
 // conclude stops the producers, waits for their messages, and prints and checks what each phase has cost.

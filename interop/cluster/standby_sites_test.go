@@ -25,7 +25,7 @@ import (
 	"github.com/gantrymq/gantry/internal/testkit/manual"
 )
 
-var runStandby = flag.Bool("standby", false, "run the page about a standby site (Linux; needs root, unshare, nsenter, ip, nft and openssl)")
+var runStandby = flag.Bool("standby", false, "run the page about a standby site (Linux; needs root, unshare, nsenter, ip, nft, openssl and haproxy)")
 
 // The kinds of servers, as the page's table names them, and in the order of its commands.
 const siteController, siteNamesrv, siteBroker = "controller", "name server", "broker"

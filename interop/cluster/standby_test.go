@@ -78,7 +78,8 @@ func TestStandby(t *testing.T) {
 	s.show(manual.Scripts(t, "operating/standby.md#A disaster", 1)[0])
 	t.Logf("west is promoted %.1f s after the loss", time.Since(lost).Seconds())
 	checkPending(lost)
-	load.awaitRecovery()
+	load.flow(100)
+	time.Sleep(routeInterval) // a consumer may resume its other queues later
 
 	load.begin(sitePhase{name: "east returns"})
 	for _, repair := range repairs {
