@@ -238,6 +238,7 @@ func TestPromotedSiteTakesTheArchiveFromAHomeThatRunsOn(t *testing.T) {
 				healThird()
 				west.Send("C", 0, "new", message.PropKeys, "k")
 				time.Sleep(time.Minute)
+				time.Sleep(time.Minute) // the fork of the promotion closes
 				west.must(s.switchTo(t.Context(), "east"))
 				time.Sleep(30 * time.Second)
 				east.wantQueue("T", "old", "new")

@@ -243,7 +243,10 @@ func TestLostSiteIsReplacedAndReturns(t *testing.T) {
 				t.Error("the message that only the east had was not set aside")
 			}
 		}
-		time.Sleep(5 * time.Second)
+		if err := s.switchTo(t.Context(), "east"); err == nil || !strings.Contains(err.Error(), "a minute after") {
+			t.Errorf("a switch before the east's consumers have shown themselves: %v", err)
+		}
+		time.Sleep(65 * time.Second)
 		if forks := master.b.replica.Forks(); forks.Overlaps(0, time.Second) || !forks.Overlaps(0, time.Minute) {
 			t.Error("the fork was not closed at the return")
 		}

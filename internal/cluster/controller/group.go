@@ -30,9 +30,10 @@ type group struct {
 	Epoch    int32             `json:"epoch"`    // 0: there has never been a master
 	Set      []int64           `json:"set"`      // the in-sync set, sorted
 	SetEpoch int32             `json:"setEpoch"` // rises with each election and each change of Set
-	// Home and Target are those of sitewire.Layout.
-	Home   string `json:"home,omitempty"`
-	Target string `json:"target,omitempty"`
+	// These three are those of sitewire.Layout.
+	Home       string `json:"home,omitempty"`
+	Target     string `json:"target,omitempty"`
+	PromotedIn int32  `json:"promotedIn,omitempty"`
 }
 
 // A replica is one broker of a group.

@@ -22,7 +22,7 @@ const pauseLasts = time.Second
 // layout leaves out the members whose site is unknown. It also leaves out those that have come back with a
 // new disk and id, or a master would keep messages for them for ever.
 func (g *group) layout() sitewire.Layout {
-	l := sitewire.Layout{Home: g.Home, Target: g.Target, Sites: make(map[int64]string)}
+	l := sitewire.Layout{Home: g.Home, Target: g.Target, PromotedIn: g.PromotedIn, Sites: make(map[int64]string)}
 	for id, r := range g.Replicas {
 		if r.Successor == 0 && !r.IsUnplaced || slices.Contains(g.Set, id) {
 			l.Sites[id] = r.Site
@@ -103,6 +103,7 @@ func (e election) promoteSite(site string) error {
 	}
 	e.clearMaster() // by the epoch without a master, the winner sees that it has missed one
 	e.promote(e.best(candidates))
+	e.PromotedIn = e.Epoch
 	return nil
 }
 

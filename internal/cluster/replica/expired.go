@@ -22,7 +22,7 @@ func (n *Node) dropExpired(ctx context.Context, master *profile, theirs remoteLo
 	fork := theirEpochs.after(own)
 	// A master forgets the epochs before its log. One of those may have been the promotion of another site,
 	// which lacked any part of this log.
-	mayHideFork := n.Layout().Home != "" && len(theirEpochs) > 0 && theirEpochs[0].Number > own.Number+1
+	mayHideFork := own.Number < n.Layout().PromotedIn && len(theirEpochs) > 0 && theirEpochs[0].Number > own.Number+1
 	if min(end, fork) > theirs.first || mayHideFork {
 		return nil
 	}

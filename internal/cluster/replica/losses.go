@@ -22,6 +22,8 @@ const (
 	// restartTime is how long a master keeps a Restart. Running consumers return within a minute, and
 	// restarts are too common for their pulls to be checked for a day.
 	restartTime = time.Hour
+	// returnTime is how long a fork stays open after the old site is back. Its running consumers show themselves by then.
+	returnTime = time.Minute
 	// forkSaveInterval is the time between two attempts to save the forks on a full disk.
 	forkSaveInterval = time.Second
 )
@@ -106,7 +108,7 @@ func (n *Node) beginForks(mayHaveLost, hasMissedMaster bool) {
 		return
 	}
 	f := Fork{At: end, MayBeEarlier: hasMissedMaster || n.stoppedAt < n.env.OpenedAt && !n.caughtUp.Load()}
-	f.IsOpen = hasMissedMaster && len(n.Layout().Standbys()) > 0
+	f.IsOpen = hasMissedMaster && n.epochs.get().last().Number < n.Layout().PromotedIn
 	if err := n.version.setForks(withFork(n.version.current().Forks, f)); err != nil {
 		n.env.Logger.Warn("cannot save where the log may have lost its end", "err", err)
 	}
@@ -184,18 +186,25 @@ func (n *Node) expireForks(ctx context.Context, q *Quorum) {
 	n.publishForks(time.Time{})
 }
 
+func (n *Node) hasOpenFork() bool {
+	return slices.ContainsFunc(n.version.current().Forks, func(f Fork) bool { return f.IsOpen })
+}
+
 // closeForks waits until every member of the other sites follows this master or has been removed, and
 // then closes the open forks. It reports false if ctx ends first.
 func (n *Node) closeForks(ctx context.Context, q *Quorum) bool {
-	forks := n.version.current().Forks
-	if !slices.ContainsFunc(forks, func(f Fork) bool { return f.IsOpen }) {
+	if !n.hasOpenFork() {
 		return true
 	}
+	forks := n.version.current().Forks
 	for !q.hasMetStandbys() {
 		_ = n.version.setForks(forks) // it does nothing once they are saved
 		if !base.Sleep(ctx, forkSaveInterval) {
 			return false
 		}
+	}
+	if !base.Sleep(ctx, returnTime) {
+		return false
 	}
 	forks = slices.Clone(forks)
 	for i := range forks {

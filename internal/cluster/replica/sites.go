@@ -106,6 +106,7 @@ func (n *Node) SiteReport() (r sitewire.Report, err error) {
 	r = sitewire.Report{Replicas: cfg.Replicas, AllAck: settings.AllAckInSyncStateSet.Of(cfg.Settings), AsyncLearner: settings.AsyncLearner.Of(cfg.Settings)}
 	r.Epoch, r.End, _ = n.Position()
 	if r.IsMaster = n.Role().Master; r.IsMaster {
+		r.HasOpenFork = n.hasOpenFork()
 		r.Lags, err = n.StandbyLags()
 		return r, err
 	}

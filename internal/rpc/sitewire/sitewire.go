@@ -14,6 +14,8 @@ type Layout struct {
 	Home string `json:"home,omitempty"`
 	// Target is the site to which a switch is under way.
 	Target string `json:"target,omitempty"`
+	// PromotedIn is the epoch that the last promotion began, or 0.
+	PromotedIn int32 `json:"promotedIn,omitempty"`
 	// Sites has each member's siteName, which may be empty, by broker id.
 	Sites map[int64]string `json:"sites,omitempty"`
 }
@@ -108,6 +110,8 @@ type Report struct {
 	LastStored  int64 `json:"lastStoredTimestamp,omitempty"`
 	LastContact int64 `json:"lastContactTimestamp,omitempty"`
 
+	// HasOpenFork says that a master still expects consumers from the site that a promotion has replaced.
+	HasOpenFork bool `json:"openFork,omitempty"`
 	// Lags has an entry for each member outside the home, if the broker is the master.
 	Lags []Lag `json:"lags,omitempty"`
 }
