@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -200,13 +199,7 @@ func (s *Store) beginDeletions(ctx context.Context) error {
 		s.deletionWaits.Note(s.env.Log, slog.LevelInfo, due[0].Topic, "the archive of a deleted topic stays until the slaves have that change", "topic", due[0].Topic)
 		return nil
 	}
-	var cause strings.Builder
-	for _, d := range due {
-		fmt.Fprintln(&cause, d.ID, d.Time, d.Undone)
-	}
-	if len(due) == 0 || !s.standbyHasPassed(&s.deletionBarrier, cause.String()) {
-		return nil
-	}
+	due = s.passedByStandby(due)
 	next := make(map[string]*deletion) // nil drops the entry
 	for _, d := range due {
 		if err := s.advanceDeletion(ctx, d, next); err != nil {

@@ -70,6 +70,21 @@ func (s *Store) standbyHasPassed(b *barrier, cause any) bool {
 	return false
 }
 
+// passedByStandby returns the deletions that need not wait for the standby. Each has its own barrier, or a steady
+// flow of them would keep all waiting. The caller holds s.undoing.
+func (s *Store) passedByStandby(due []deletion) (passed []deletion) {
+	barriers := make(map[string]barrier)
+	for _, d := range due {
+		b := s.deletionBarriers[d.ID]
+		if s.standbyHasPassed(&b, fmt.Sprint(d.Time, d.Undone)) {
+			passed = append(passed, d)
+		}
+		barriers[d.ID] = b
+	}
+	s.deletionBarriers = barriers
+	return passed
+}
+
 // publishForStandby publishes one version of the tables for all new barriers.
 func (s *Store) publishForStandby(ctx context.Context) {
 	if s.standbyWaits.needsVersion.Swap(false) {

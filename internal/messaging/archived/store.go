@@ -95,7 +95,7 @@ type Store struct {
 	idle               idleState
 	refusedAt          base.Atomic[*time.Time] // when the archive last had no room for a write
 	deletionWaits      base.RefusalLog
-	deletionBarrier    barrier // undoing guards it
+	deletionBarriers   map[string]barrier // undoing guards it
 	standbyWaits       standbyWaits
 
 	// ctx ends with Run, and with it the goroutines that readers have started.
