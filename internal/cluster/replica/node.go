@@ -45,7 +45,9 @@ type roleState struct {
 	quorum *Quorum // a slave has one too, because a starting master may fetch from it
 	tasks  *tasks  // the connections of this role, and a slave's replication loop
 	since  time.Time
-	pause  base.Atomic[*pause] // set while a master hands over
+	// confirmed is when the controller last named this master.
+	confirmed base.Atomic[*time.Time]
+	pause     base.Atomic[*pause] // set while a master hands over
 }
 
 // A Node is one broker's part in replication.

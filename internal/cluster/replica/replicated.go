@@ -5,8 +5,10 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/sitewire"
+	"github.com/gantrymq/gantry/internal/settings"
 )
 
 // The members share an archive, so no fail-over brings back what was deleted there. A deletion
@@ -107,6 +109,8 @@ type SiteState struct {
 	// Epoch is the master's, and Version is that of its tables.
 	Epoch   int32
 	Version int64
+	// IsConfirmed says that the controller has just named this master, so no other site has been promoted.
+	IsConfirmed bool
 
 	acked map[int64]offset
 	saved map[int64]int64
@@ -116,6 +120,9 @@ type SiteState struct {
 func (n *Node) SiteState() SiteState {
 	rs := n.state.Load()
 	s := SiteState{Layout: n.Layout(), Epoch: rs.Epoch}
+	if at := rs.confirmed.Load(); at != nil {
+		s.IsConfirmed = time.Since(*at) < settings.ControllerPoll.Of(n.env.Config().Settings)+probeTimeout
+	}
 	if q := rs.quorum; rs.Master && s.Home != "" {
 		q.mu.Lock()
 		defer q.mu.Unlock()

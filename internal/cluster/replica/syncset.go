@@ -293,6 +293,7 @@ func (n *Node) Refused(epoch, setEpoch int32, set []int64) {
 // ignored.
 func (n *Node) Agreed(epoch, setEpoch int32, set []int64) {
 	if rs := n.state.Load(); rs.Master && rs.Epoch == epoch {
+		rs.confirmed.Store(new(time.Now()))
 		rs.quorum.agree(setEpoch, set)
 	}
 }

@@ -328,7 +328,7 @@ func (s *Store) makeClaim(ctx context.Context, register archive.Register, st *ow
 		return errAwaitsSlaves
 	}
 	c := archive.Claim{ID: st.claim, Address: s.env.Address, Dir: s.Dir(), Time: s.env.Now(), Uncontrolled: !isControlled}
-	if sites := s.env.Sites(); sites.Home != "" {
+	if sites := s.env.Sites(); sites.Home != "" && len(foreign) == 0 { // no epoch may outrank a claim that disputes
 		c.Site, c.Epoch = sites.Home, sites.Epoch
 	}
 	s.ledger.use(func(l *ledgerContent) { c.Earlier = slices.Clone(l.Claims[:max(slices.Index(l.Claims, st.claim), 0)]) })

@@ -60,6 +60,7 @@ type rig struct {
 	hasReplicas bool
 	isSlave     bool
 	layout      sitewire.Layout
+	isConfirmed bool
 	epoch       int32
 	slaveLags   atomic.Bool // so compaction leaves all of the log alone
 	// With slavesBehind they never have the newest change, and with slavesSilent they ack none.
@@ -135,7 +136,9 @@ func (r *rig) open() {
 		Store: st, Topics: must(metadata.OpenTopics(r.fs, r.dir+"/config", metadata.Defaults{}, log)), Offsets: must(metadata.OpenOffsets(r.fs, r.dir+"/config", log)),
 		Address: r.address, Objects: r.bucket, IsShared: r.bucket != nil, Limits: archive.DefaultLimits, Memory: cmp.Or(r.memory, 16<<20), Settings: r.values.Load, Now: now, Log: log,
 		HasReplicas: func() bool { return r.hasReplicas }, Slaves: func(context.Context) int { return 1 },
-		Sites: func() replica.SiteState { return replica.SiteState{Layout: r.layout, Epoch: r.epoch} },
+		Sites: func() replica.SiteState {
+			return replica.SiteState{IsConfirmed: r.isConfirmed, Layout: r.layout, Epoch: r.epoch}
+		},
 		CheckShared: func() error {
 			if r.hasReplicas && r.bucket == nil {
 				return fmt.Errorf("set archiveLocation")

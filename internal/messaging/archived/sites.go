@@ -116,7 +116,8 @@ func (s *Store) StandbyHolds() []lifetime.Hold {
 // becomes obsolete. A later one is returned as the successor.
 //
 // A home that is cut off still has its in-sync set. Without this rule it would renew its claim, and so stop the
-// archiving of the promoted site for as long as it runs.
+// archiving of the promoted site for as long as it runs. But a master that its controllers still name has no successor.
+// The later claim is then that of a copy under other controllers, as in a rehearsal, and is disputed.
 func (s *Store) rankClaims(ctx context.Context, register archive.Register, active []string) (successor string, _ error) {
 	sites := s.env.Sites()
 	if sites.Home == "" {
@@ -127,7 +128,7 @@ func (s *Store) rankClaims(ctx context.Context, register archive.Register, activ
 		case ignoreDamage(err) != nil:
 			return "", err
 		case err != nil || c.Site == "" || c.Site == sites.Home:
-		case c.Epoch > sites.Epoch:
+		case c.Epoch > sites.Epoch && !sites.IsConfirmed:
 			return id, nil
 		case c.Epoch < sites.Epoch:
 			s.ledger.use(func(c *ledgerContent) { c.noteObsolete(id) })

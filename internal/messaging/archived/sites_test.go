@@ -59,3 +59,19 @@ func TestLatePurgeOfAFormerHomeHidesNoNewMessage(t *testing.T) {
 		}
 	})
 }
+
+func TestRehearsalWithACopyOfTheStandbyIsDisputed(t *testing.T) {
+	withRig(t, forADay, func(east *rig) {
+		east.stop()
+		east.isConfirmed = true
+		east.open()
+		east.leadAt("east", 1)
+		east.archiveNumbers(0, 10)
+		copied := east.copyOfDirectory()
+		copied.leadAt("west", 2)
+		copied.pass(3 * gracePeriod)
+		if copied.Status().Dispute == "" || copied.mayErase() {
+			t.Error("the copy owns the archive")
+		}
+	})
+}
