@@ -97,6 +97,22 @@ groups:
         annotations:
           summary: "Replication to or from {{ $labels.instance }} has stopped"
           description: "The broker's log says why. See gantry admin haStatus."
+      - alert: GantryStandbyBehind
+        expr: gantry_standby_lag_seconds > 30 unless gantry_standby_connected == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Site {{ $labels.site }} lacks the last {{ $value | humanizeDuration }} of {{ $labels.instance }}"
+          description: "A promotion would lose those messages. See gantry site status."
+      - alert: GantryStandbyDisconnected
+        expr: gantry_standby_connected == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Site {{ $labels.site }} does not copy from {{ $labels.instance }}"
+          description: "A promotion would lose all messages since then. See gantry site status."
       - alert: GantryDoctorFinding
         expr: max by (cause, broker, topic, consumer_group) (gantry_doctor_finding_info{severity="critical"})
         for: 5m

@@ -66,7 +66,7 @@ var metricSections = []struct{ title, pattern, intro string }{
 	{"Broker and clients", `^rocketmq_|^gantry_(broker|build|connections|malformed)`,
 		"~protocol_type~ is ~remoting~ or ~grpc~, and for requests also ~http~. A gRPC client counts as ~grpc~ at each Gantry broker of its topics, also behind ~gantry proxy~.\n" +
 			"The proxy exports ~rocketmq_proxy_up~, and its own clients and calls, with ~node_type~ ~proxy~ and its host name as ~node_id~."},
-	{"Replication", `^gantry_(replica|controller)_`,
+	{"Replication", `^gantry_(replica|controller|standby)_`,
 		"A master forgets a slave after ~gantry cluster retire~."},
 	{"Archive", `^gantry_archive_`, ""},
 	{"Back-up", `^gantry_backup_`, ""},
@@ -92,6 +92,8 @@ const metricsPageTail = `
 // The reference of metrics is the name, type, labels and help of each metric that a server exports.
 func TestMetricsPage(t *testing.T) {
 	t.Parallel()
+	ofStandby := metricsOfAHome(t)
+	maps.DeleteFunc(ofStandby, func(name string, _ *dto.MetricFamily) bool { return !strings.HasPrefix(name, "gantry_standby_") })
 	synctest.Test(t, func(t *testing.T) {
 		p, missing := startBusyProcess(t), declaredMetrics(t)
 		quick := p.newDoctor(doctor.Options{Window: time.Millisecond})
@@ -105,6 +107,7 @@ func TestMetricsPage(t *testing.T) {
 				t.Fatalf("%s are declared but not exported: let causeEveryEvent cause them", missing)
 			}
 			families = scrape(t, p)
+			maps.Copy(families, ofStandby)
 			for name := range families {
 				missing = slices.DeleteFunc(missing, func(declared string) bool { return strings.HasSuffix(name, declared) })
 			}

@@ -44,7 +44,7 @@ func TestMonitoring(t *testing.T) {
 	command("send", "Orders", "--body", "first")
 	command("receive", "Orders", "--group", "billing", "--from-earliest", "-n", "1")
 	for _, metric := range regexp.MustCompile(`(gantry|rocketmq)_\w+`).FindAllString(rules, -1) {
-		if metric != "gantry_doctor_finding_info" && metric != "gantry_expired_unread_messages_total" { // they need a finding and a loss
+		if metric != "gantry_doctor_finding_info" && metric != "gantry_expired_unread_messages_total" && !strings.HasPrefix(metric, "gantry_standby_") { // they need a finding, a loss and a second site
 			prom.await(t, metric)
 		}
 	}

@@ -64,7 +64,8 @@ func (q *Quorum) describe(st *Status) {
 	defer q.mu.Unlock()
 	end := endOf(q.log)
 	st.Master, st.MasterCommitLogMaxOffset = true, int64(end)
-	st.Stopped = len(q.slaves) < max(q.config().Replicas-1, q.peakSlaves)
+	atHome := q.countLocked(func(s *slave) bool { return !s.isKeptOut.Load() })
+	st.Stopped = atHome < q.config().Replicas-1 || len(q.slaves) < q.peakSlaves
 	for _, s := range q.slaves {
 		row := remoting.HASlave{
 			Addr: s.addr, InSync: s.near(end), SlaveAckOffset: int64(s.acked),

@@ -43,6 +43,9 @@ func (c collector) replication() {
 	c.plain(descReplicaInSync, prometheus.GaugeValue, float64(st.InSyncSlaveNums))
 	c.plain(descReplicaRefused, prometheus.CounterValue, float64(st.Refused))
 	c.plain(descReplicaSetAside, prometheus.CounterValue, float64(st.SetAside))
+	if st.Master {
+		c.standbys()
+	}
 }
 
 var (

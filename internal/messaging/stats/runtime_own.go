@@ -25,6 +25,7 @@ func (r *Reporter) AddOwnInfo(table map[string]string) {
 		table[ownfield.BackupDamaged], table[ownfield.BackupDamage] = decimal(backup.Damaged), backup.Damage
 		table[ownfield.BackupHeld] = strconv.FormatBool(backup.PruningHeld)
 	}
+	r.addDiverged(table)
 	archive := r.Ops.Archive().Status()
 	addIncidents(table, ownfield.ArchiveFailures, archive.Failures)
 	addIncidents(table, ownfield.ArchiveHoles, archive.Holes)

@@ -22,6 +22,9 @@ const HasGroup = "gantryHasGroup"
 // the broker drains, also without WantsOwn.
 const DrainingSince = "gantryDrainingSince"
 
+// Standing is another such entry, a sitewire.Standing as JSON, of a broker whose group has sites.
+const Standing = "gantryStanding"
+
 // Entries that only Gantry has in the table of 28 GET_BROKER_RUNTIME_INFO.
 const (
 	OpenPorts          = "gantryOpenPorts"          // listeners without access control beyond loopback, separated by spaces
@@ -47,6 +50,8 @@ const (
 	OwnNameServer = "gantryOwnNameServer"
 	OwnController = "gantryOwnController"
 	OwnRelay      = "gantryOwnRelay"
+
+	Diverged = "gantryDiverged" // a sitewire.Diverged as JSON, if the broker has a siteName
 
 	Holds = "gantryHolds" // a JSON array of lifetime.Hold; left out if empty
 	// These are JSON arrays of base.Incident, and are left out if empty.
