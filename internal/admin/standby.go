@@ -10,6 +10,8 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -81,4 +83,12 @@ func (a *Admin) KeepersOfOffsets(ctx context.Context, addrs []string) (broadcast
 		}
 	}
 	return broadcasting, pulling, err
+}
+
+// Standing returns the zero value for a broker whose group has no sites.
+func (r Runtime) Standing() (s sitewire.Standing) {
+	if err := r.Decode(ownfield.Standing, &s); err != nil {
+		s.Error = err.Error()
+	}
+	return s
 }

@@ -39,7 +39,7 @@ type Server struct {
 	Kind    string `json:"kind"`
 	Cluster string `json:"clusterName,omitempty"`
 	Name    string `json:"name,omitempty"`
-	Role    string `json:"role,omitempty"` // master or slave; leader or follower
+	Role    string `json:"role,omitempty"` // master, slave or standby; leader or follower
 	Addr    string `json:"addr"`           // "" for a member that is only known to be missing
 	State   string `json:"state"`
 	Detail  string `json:"detail,omitempty"`
@@ -73,6 +73,9 @@ func (s *Server) fail(err error) {
 		s.State = Unknown
 	}
 }
+
+// roleStandby is the role of a running slave outside the home of its group, which is not meant to be in sync.
+const roleStandby = "standby"
 
 func roleOf(id int64) string {
 	if id == 0 {
@@ -176,6 +179,12 @@ func (a *Admin) brokerStatus(ctx context.Context, b Broker) Server {
 		s.Draining = r.Runtime.Draining()
 		s.Relays = r.Runtime.Relays()
 	}
+	if s.runtime.Standing().IsStandby() {
+		s.Role = roleStandby
+		if s.runtime[ownfield.ReplicationStopped] == "true" {
+			s.State, s.Detail = Degraded, "not connected to a master"
+		}
+	}
 	return s
 }
 
@@ -243,7 +252,7 @@ func addReplicas(brokers []Server, of Server, g remoting.ReplicasInfo) []Server 
 		brokers = addMissing(brokers, Server{Cluster: of.Cluster, Name: of.Name, Role: "slave", Addr: r.BrokerAddress, Detail: detail})
 		s := &brokers[indexOfMember(brokers, of.Name, r.BrokerAddress)]
 		// A broker that has lost its disk has a new id at its address, and the old id is not alive.
-		if s.State == Up && r.Alive && !slices.Contains(g.InSync, r) {
+		if s.State == Up && s.Role != roleStandby && r.Alive && !slices.Contains(g.InSync, r) {
 			s.State, s.Detail = Degraded, "not in sync"
 		}
 	}
@@ -314,7 +323,8 @@ func judgeReplicas(group []Server, listings []Listing) []Server {
 				s.Detail = strings.TrimPrefix(s.Detail+", "+humanize.IBytes(uint64(behind))+" behind", ", ")
 			}
 		}
-		stopped := len(group) == 1 && master.runtime[ownfield.ReplicationStopped] == "true" && !master.worksWithoutRetired(listings)
+		isAloneAtHome := !slices.ContainsFunc(group, func(s Server) bool { return s.Addr != master.Addr && (s.Role != roleStandby || s.State != Up) })
+		stopped := isAloneAtHome && master.runtime[ownfield.ReplicationStopped] == "true" && !master.worksWithoutRetired(listings)
 		if MissesSlave(master.config, len(group)-1, stopped) {
 			missing.Role, missing.Detail = "slave", "its master lacks a replica"
 		}

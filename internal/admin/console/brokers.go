@@ -22,10 +22,11 @@ type brokerRow struct {
 	OutTPS    float64 `json:"deliveredPerSecond"`
 	DiskRatio float64 `json:"diskRatio"`
 	Draining  bool    `json:"draining"`
+	Standby   bool    `json:"standby,omitempty"`
 }
 
 func brokerRowOf(b admin.BrokerStatus) brokerRow {
-	return brokerRow{b.Broker, answers(b), b.Version, b.Release, b.InTPS, b.OutTPS, b.DiskRatio, b.Runtime.Draining()}
+	return brokerRow{b.Broker, answers(b), b.Version, b.Release, b.InTPS, b.OutTPS, b.DiskRatio, b.Runtime.Draining(), b.Runtime.Standing().IsStandby()}
 }
 
 func brokerTable(v *visit, name string, brokers []admin.BrokerStatus) table[brokerRow] {
@@ -42,7 +43,7 @@ func (v *visit) brokers() {
 	}
 	brokers, err := brokerStatus(v.ctx(), v.admin)
 	v.need(err)
-	v.render("brokers", "brokers", phrase.Of("Brokers"), data{"Brokers": brokerTable(v, "", brokers), "Absent": v.absentTable(v.absences())})
+	v.render("brokers", "brokers", phrase.Of("Brokers"), v.addStandbys(data{"Brokers": brokerTable(v, "", brokers), "Absent": v.absentTable(v.absences())}, brokers))
 }
 
 // onBroker wraps a page about the broker of the parameter "addr". The console connects only to
@@ -96,7 +97,7 @@ func (v *visit) broker(b admin.Broker, all []admin.Broker) {
 	}
 	d["Controllers"], d["Replicas"] = set.Controllers, tableOf(v, "replicas", replicaRows(replicas, set))
 	d["Settings"] = tableOf(v, "", matching(v, configRows(config), func(r configRow) string { return r.Name }))
-	v.render("broker", "brokers", phrase.Verbatim(b.Name), d)
+	v.render("broker", "brokers", phrase.Verbatim(b.Name), v.addStandbys(d, replicas))
 }
 
 // holds returns what keeps the log of a broker, but for topics and groups that the user may not see.

@@ -38,6 +38,8 @@ func replicaRows(registered []admin.BrokerStatus, set admin.ReplicaSet) (rows []
 			row.State, row.Tone = phrase.Of("does not respond"), "bad"
 		case has(set.InSync, b.Addr):
 			row.State, row.Tone = phrase.Of("in sync"), "good"
+		case b.Runtime.Standing().IsStandby():
+			row.State = phrase.Of("standby")
 		case has(set.NotInSync, b.Addr):
 			row.State, row.Tone = phrase.Of("not in sync"), "warn"
 		default:

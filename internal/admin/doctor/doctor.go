@@ -82,6 +82,10 @@ var diagnoses = []diagnosis{
 	{NameServersDiffer, nameServersDiffer},
 	{DuplicateBroker, duplicateBroker},
 	{ReplicaBehind, replicaBehind},
+	{StandbyBehind, perBroker(standbyBehind)},
+	{SiteMajority, siteMajority},
+	{SiteMissing, perBroker(siteMissing)},
+	{DivergedMessages, perBroker(divergedMessages)},
 	{BrokerRestarts, brokerRestarts},
 	{ServerDown, serverDown},
 	{WrongClock, perBroker(wrongClock)},
@@ -180,6 +184,7 @@ type exam struct {
 	leaders   []*server // one of each name, whose tables were read
 	groups    []*group  // ordered by name
 	flights   flights
+	sites     []admin.Sites  // of each set of controllers
 	status    []admin.Server // at the first look
 	refusals  []refusal      // the latest first
 	covered   []refusal      // the denials of which a finding tells
@@ -212,6 +217,7 @@ func Examine(ctx context.Context, a *admin.Admin, opts Options) (Report, error) 
 		return Report{}, errors.New("no broker is registered with the name server; start one, or check its namesrvAddr")
 	}
 	e.lookAtBrokers(brokers)
+	status.Go(e.lookAtSites)
 	e.lookAtGroups()
 	status.Wait()
 	e.lookAgainAtBrokers()

@@ -451,7 +451,7 @@ func TestEachCauseIsFoundAlone(t *testing.T) {
 	plants := slices.Concat(plants, limitPlants, mixedPlants, strandedPlants, unreadPlants, namespacePlants, comparePlants, deniedPlants)
 	for _, cause := range Causes() {
 		isTrouble := slices.ContainsFunc(slices.Concat(troubles, symptoms), func(c trouble) bool { return c.cause == cause })
-		if cause != OpenPorts && !isTrouble && !slices.ContainsFunc(plants, func(p plant) bool { return p.cause == cause }) { // see TestOpenPorts
+		if cause != OpenPorts && !slices.Contains(siteCauses, cause) && !isTrouble && !slices.ContainsFunc(plants, func(p plant) bool { return p.cause == cause }) { // see TestOpenPorts
 			t.Errorf("%s is not planted", cause)
 		}
 	}

@@ -47,7 +47,7 @@ func serverDown(e *exam) {
 
 // isToldOf reports whether a finding or a note says why a server is not well.
 func (e *exam) isToldOf(s admin.Server) bool {
-	causes := []Cause{Unreachable, VanishedBroker, NoMaster, ReplicaBehind}
+	causes := []Cause{Unreachable, VanishedBroker, NoMaster, ReplicaBehind, StandbyBehind}
 	switch {
 	case s.Kind == admin.KindNameServer && s.State == admin.Degraded:
 		return slices.ContainsFunc(e.found(), func(f Finding) bool { return f.Cause == NameServersDiffer })

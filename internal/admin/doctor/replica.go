@@ -15,10 +15,12 @@ const ReplicaBehind Cause = "replica-behind"
 func (s *server) logEnd(look int) float64 { return s.runtime[look].Number("commitLogMaxOffset") }
 
 // replicaBehind compares a slave's log at the second look with its master's at the first. However
-// busy the master is, a slave that follows it has got that far.
+// busy the master is, a slave that follows it has got that far. Standbys are left to standbyBehind.
 func replicaBehind(e *exam) {
 	for _, master := range only(e.described(), func(s *server) bool { return s.ID == 0 }) {
-		slaves := only(e.servers, func(s *server) bool { return s.Name == master.Name && s.ID != 0 })
+		slaves := only(e.servers, func(s *server) bool {
+			return s.Name == master.Name && s.ID != 0 && !master.standing().Layout.IsStandby(s.ID)
+		})
 		f := Finding{
 			Severity: Note, Broker: master.Name,
 			Summary:  textf("A replica of %s is behind its master.", master.Name),
@@ -53,19 +55,22 @@ func replicaBehind(e *exam) {
 // judgeMembers reports a master that lacks a replica, and whether it has. f is the finding about the
 // slaves that are behind, whose place it takes.
 func (e *exam) judgeMembers(master *server, slaves int, f Finding) bool {
-	gone := e.goneReplicas(master)
+	gone, standbys := e.goneReplicas(master), master.standing().Lags
 	// A replica that was stopped in order a moment ago is probably being restarted.
 	overdue := slices.ContainsFunc(gone, func(m admin.AbsentMember) bool {
 		return !(m.Gone == rosterwire.Stopped && m.For < 2*e.Patience) && !e.isAboutToRegister(m)
 	})
 	needed := max(master.number("inSyncReplicas", 1), master.number("minInSyncReplicas", 1))
 	works := float64(slaves+1) >= needed && !(slaves == 0 && master.waitsForSlave())
-	accepted := works && (len(gone) > 0 || e.hasRetiredReplica(master) && float64(slaves+1) >= master.number("totalReplicas", 1))
+	accepted := works && (len(gone) > 0 || e.hasRetiredReplica(master) && float64(slaves+len(standbys)+1) >= master.number("totalReplicas", 1))
 	stopped := master.runtime[0][ownfield.ReplicationStopped] == "true" && master.runtime[1][ownfield.ReplicationStopped] == "true"
+	if works && slices.ContainsFunc(standbys, isAway) { // that is the slave which it misses
+		stopped = false
+	}
 	// Java's broker does not tell that it has lost a slave, but a SYNC_MASTER is meant to have one.
 	stopped = stopped || slaves == 0 && !master.isGantry() && admin.IsSyncMaster(master.config)
 	switch {
-	case overdue, len(f.Evidence) == 0 && admin.MissesSlave(master.config, slaves, stopped) && !accepted:
+	case overdue, len(f.Evidence) == 0 && admin.MissesSlave(master.config, slaves+len(standbys), stopped) && !accepted:
 		f.Severity = Critical
 	case len(gone) == 0 || f.Severity != Note:
 		return false
@@ -92,10 +97,11 @@ func (e *exam) judgeMembers(master *server, slaves int, f Finding) bool {
 	return true
 }
 
-// goneReplicas returns the members of a master's group that have left. One that its controllers
+// goneReplicas returns the members of a master's home that have left. One that its controllers
 // were told to forget has been retired by that.
 func (e *exam) goneReplicas(master *server) []admin.AbsentMember {
-	gone := e.absenceOf(master.Name).Gone
+	layout := master.standing().Layout
+	gone := only(e.absenceOf(master.Name).Gone, func(m admin.AbsentMember) bool { return !layout.IsStandby(m.ID) })
 	if len(gone) == 0 || e.absenceOf(master.Name).Whole {
 		return nil
 	}
@@ -104,7 +110,9 @@ func (e *exam) goneReplicas(master *server) []admin.AbsentMember {
 		return gone
 	}
 	return only(gone, func(m admin.AbsentMember) bool {
-		return slices.ContainsFunc(slices.Concat(set.InSync, set.NotInSync), func(r remoting.ReplicaIdentity) bool { return r.BrokerAddress == m.Addr })
+		return slices.ContainsFunc(slices.Concat(set.InSync, set.NotInSync), func(r remoting.ReplicaIdentity) bool {
+			return r.BrokerAddress == m.Addr && !layout.IsStandby(r.BrokerID) // the name servers know a former master as 0
+		})
 	})
 }
 

@@ -40,6 +40,9 @@ func unreachable(e *exam) {
 		default:
 			continue
 		}
+		if s.ID == 0 {
+			e.offerPromotion(&f)
+		}
 		e.add(f)
 	}
 }

@@ -1,0 +1,176 @@
+package doctor
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
+	"github.com/gantrymq/gantry/internal/settings"
+)
+
+const (
+	// StandbyBehind is a replica outside the home that is not connected, or lacks more than the Patience.
+	StandbyBehind Cause = "standby-behind"
+	// SiteMajority is a site without which the controllers have no majority.
+	SiteMajority Cause = "site-majority"
+	// SiteMissing is a replica that counts as having no site, although sites are configured in its group.
+	SiteMissing Cause = "site-missing"
+	// DivergedMessages are those that a broker with a site has set aside.
+	DivergedMessages Cause = "diverged-messages"
+)
+
+func (s *server) standing() sitewire.Standing { return s.runtime[1].Standing() }
+
+// lookAtSites asks each set of controllers that has a group with sites.
+func (e *exam) lookAtSites() {
+	asked := make(map[string]bool)
+	for _, s := range e.servers {
+		addrs := s.config["controllerAddr"]
+		if s.runtime[0][ownfield.Standing] == "" || asked[addrs] || e.siteGroup(s.Name).Name != "" {
+			continue
+		}
+		asked[addrs] = true
+		if sites, err := e.admin.Sites(e.ctx, admin.SplitAddrs(addrs)); err != nil {
+			e.cannotTell("", textf("A request has failed: %s", err.Error()), SiteMajority)
+		} else {
+			e.sites = append(e.sites, sites)
+		}
+	}
+}
+
+// siteGroup returns the zero value if no controller has told of the group.
+func (e *exam) siteGroup(name string) admin.SiteGroup {
+	for _, sites := range e.sites {
+		if i := slices.IndexFunc(sites.Groups, func(g admin.SiteGroup) bool { return g.Name == name }); i >= 0 {
+			return sites.Groups[i]
+		}
+	}
+	return admin.SiteGroup{}
+}
+
+// nameOfMember returns the address of a member, or else its id.
+func (e *exam) nameOfMember(name string, id int64) string {
+	members := e.siteGroup(name).Members
+	if i := slices.IndexFunc(members, func(m admin.SiteMember) bool { return m.ID == id }); i >= 0 {
+		return members[i].Addr
+	}
+	return fmt.Sprint(id)
+}
+
+func isAway(l sitewire.Lag) bool { return !l.IsConnected }
+
+func standbyBehind(e *exam, master *server) {
+	now, wereAway := master.standing(), only(master.runtime[0].Standing().Lags, isAway)
+	if now.Error != "" {
+		e.failed(errors.New(now.Error), master.Name, StandbyBehind)
+	}
+	f := Finding{
+		Severity: Warning, Broker: master.Name,
+		Summary:  textf("A standby of %s is behind or away.", master.Name),
+		Harm:     textf("Sends do not wait for a standby. What all of its replicas lack is lost if site %s fails.", now.Layout.Home),
+		Remedy:   textf("Start the replica if it is down. Otherwise check the link between the sites, and its disk. If it is gone for good, give its address to gantry cluster retire."),
+		Commands: []string{e.line("site status")},
+	}
+	for _, l := range now.Lags {
+		who, lacks := e.nameOfMember(master.Name, l.ID), time.Duration(l.Millis)*time.Millisecond
+		staysAway := isAway(l) && slices.ContainsFunc(wereAway, func(was sitewire.Lag) bool { return was.ID == l.ID })
+		if staysAway {
+			f.Evidence = append(f.Evidence, textf("Replica %s in site %s is not connected to the master.", who, l.Site))
+		}
+		if l.IsKnown && (lacks >= e.Patience || staysAway && l.Bytes > 0) {
+			f.Evidence = append(f.Evidence, textf("Replica %s in site %s lacks the last %s (%s).", who, l.Site, span(lacks), size(float64(l.Bytes))))
+		}
+	}
+	if len(f.Evidence) > 0 {
+		e.add(f)
+	}
+}
+
+// offerPromotion adds the standby, if there is one, to a finding about a master that is lost.
+func (e *exam) offerPromotion(f *Finding) {
+	if standbys := only(e.servers, func(s *server) bool { return s.Name == f.Broker && s.standing().IsStandby() }); len(standbys) > 0 {
+		site := standbys[0].config[settings.SiteName]
+		f.Evidence = append(f.Evidence, textf("The standby in site %s is never elected by itself. If site %s is lost, promote it.", site, standbys[0].standing().Layout.Home))
+		f.Commands = append(f.Commands, e.line("site promote", site))
+	}
+}
+
+func siteMajority(e *exam) {
+	for _, sites := range e.sites {
+		sites.Groups = only(sites.Groups, func(g admin.SiteGroup) bool { return len(g.Standbys()) > 0 })
+		running := admin.Map(only(sites.Controllers, func(c admin.SiteController) bool { return c.Responds }), func(c admin.SiteController) string {
+			return fmt.Sprintf("%s (siteName=%s)", c.Addr, c.Site)
+		})
+		for _, site := range slices.DeleteFunc(sites.Names(), sites.Survives) {
+			f := Finding{
+				Severity: Note,
+				Summary:  textf("The controllers would not survive the loss of site %s.", site),
+				Evidence: []Text{textf("Of %d controllers, these respond: %v.", len(sites.Controllers), listUpTo(running, len(running), len(running)))},
+				Harm:     textf("While that site is away, the home can neither elect a master nor shrink its in-sync set, so one restart there stops sends."),
+				Remedy:   textf("Run one controller in each site and one in a third place, each with its siteName. With two places only, put the majority into the standby site."),
+				Commands: []string{e.line("site status")},
+			}
+			if slices.ContainsFunc(sites.Groups, func(g admin.SiteGroup) bool { return g.Home == site }) {
+				f.Severity, f.Harm = Warning, textf("That site is the home. If it is lost, the standby cannot be promoted.")
+			}
+			e.add(f)
+		}
+	}
+}
+
+func siteMissing(e *exam, s *server) {
+	f := Finding{
+		Severity: Warning, Broker: s.Name,
+		Summary:  textf("A replica of %s is in no site.", s.Name),
+		Harm:     textf("Sends may wait for the link between the sites, a distant replica may be elected, and a switch is refused."),
+		Remedy:   textf("Restart each replica with its siteName, those of the home first. Sites need controllers of Gantry 0.3.0 or later."),
+		Commands: []string{e.line("site status")},
+	}
+	sites := s.standing().Layout.Sites
+	// The master may be of an earlier release, so the first member that has a siteName speaks for the group.
+	if s != cmp.Or(only(e.described(), func(m *server) bool { return m.Name == s.Name && m.config[settings.SiteName] != "" })...) {
+		return
+	}
+	if sites == nil {
+		f.Evidence = []Text{textf("Replica %s has a siteName, but no controller has stored it.", s.Addr)}
+	}
+	for _, id := range only(base.SortedKeys(sites), func(id int64) bool { return sites[id] == "" }) {
+		f.Evidence = append(f.Evidence, textf("Replica %s has no siteName, but %s has one.", e.nameOfMember(s.Name, id), s.Addr))
+	}
+	if len(f.Evidence) > 0 {
+		e.add(f)
+	}
+}
+
+// divergedMessages is a note at home, where an ordinary fail-over sets unconfirmed messages aside.
+func divergedMessages(e *exam, s *server) {
+	var d sitewire.Diverged
+	err := s.runtime[1].Decode(ownfield.Diverged, &d)
+	if d.Error != "" {
+		err = errors.New(d.Error)
+	}
+	if e.failed(err, s.Name, DivergedMessages) || len(d.Dirs) == 0 {
+		return
+	}
+	f := Finding{
+		Severity: Note, Broker: s.Name,
+		Summary: textf("Replica %s of %s has set aside messages that its master lacks.", s.Addr, s.Name),
+		Harm:    textf("Consumers do not get them. If another site was promoted, they may have been confirmed to their producers."),
+		Remedy:  textf("Export them on that broker's machine, and send again what is still needed. Then move the directory out of diverged/, which ends this finding."),
+	}
+	if s.standing().IsStandby() {
+		f.Severity = Warning
+	}
+	for _, dir := range d.Dirs {
+		f.Evidence = append(f.Evidence, textf("They are in %s.", dir))
+		f.Commands = append(f.Commands, "gantry store export "+admin.ShellWord(dir)+" --out "+admin.ShellWord(path.Base(dir)+".ndjson"))
+	}
+	e.add(f)
+}
