@@ -2,9 +2,13 @@ package admin
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin/phrase"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -20,7 +24,12 @@ func OnMasters(brokers []Broker, do func(Broker) error) error {
 
 // OnNameServers sends a request to every name server.
 func (a *Admin) OnNameServers(ctx context.Context, code int32, h remoting.Header, body []byte) error {
-	return Each(a.NameServers(), func(addr string) error { return a.Do(ctx, addr, code, h, body) })
+	errs := Map(a.NameServers(), func(addr string) error { return a.Do(ctx, addr, code, h, body) })
+	err := errors.Join(errs...)
+	if err != nil && slices.Contains(errs, nil) && call.Code(err) == call.NoResponse {
+		return fmt.Errorf("%w; the other name servers have the change; leave one that is lost out of --namesrv", err)
+	}
+	return err
 }
 
 // Named completes a broker of which only the address is known.

@@ -163,7 +163,7 @@ func (a *Admin) Retire(ctx context.Context, what string) (name string, err error
 		return "", cmp.Or(unreached, NotFoundf("no name server remembers a broker %q", what))
 	}
 	if unreached != nil {
-		unreached = fmt.Errorf("repeat the command when all name servers respond: %w", unreached)
+		unreached = fmt.Errorf("repeat the command when all name servers respond: %w; leave one that is lost out of --namesrv", unreached)
 	}
 	return name, errors.Join(unreached, Each(remembering, func(addr string) error {
 		_, err := ownreq.RetireBroker.Call(ctx, a.Invoke, addr, r)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/broker"
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
@@ -22,9 +23,10 @@ const siteNameServers = "10.1.0.1:9876;10.2.0.1:9876"
 // The first two have name servers, and clients run on the third.
 type Sites struct {
 	*admin.Admin
-	Net   *memnet.Net
-	Hosts map[string]*memnet.Host
-	t     testing.TB
+	Net         *memnet.Net
+	Hosts       map[string]*memnet.Host
+	Credentials access.Credentials // of the clients that connect from now on
+	t           testing.TB
 }
 
 // StartSites starts no brokers. third is the siteName of the third controller.
@@ -51,7 +53,7 @@ func StartSites(t testing.TB, third string) *Sites {
 func (s *Sites) Connect() *client.Client { return s.connectAt("third") }
 
 func (s *Sites) connectAt(site string) *client.Client {
-	c, err := client.New(client.Options{NameServers: []string{siteNameServers}, Network: s.Hosts[site], Timeout: 5 * time.Second})
+	c, err := client.New(client.Options{NameServers: []string{siteNameServers}, Network: s.Hosts[site], Credentials: s.Credentials, Timeout: 5 * time.Second})
 	must(s.t, err)
 	s.t.Cleanup(func() { c.Close() })
 	return c

@@ -1,14 +1,18 @@
 package nouncmd
 
 import (
+	"context"
 	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin/admintest"
+	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/testkit/servertest"
+	"github.com/gantrymq/gantry/message"
 )
 
 func withTwoSites(t *testing.T, third string, test func(*rig, *admintest.Sites)) {
@@ -69,5 +73,42 @@ func TestSitePromoteWhileTheHomeIsSilent(t *testing.T) {
 			r.t.Errorf("a command takes %v, which is more than one timeout", each)
 		}
 		r.failsWith("site status", "not connected", `a west \S+ east unknown not connected`)
+	})
+}
+
+func TestCommandsWorkAfterAPromotion(t *testing.T) {
+	withTwoSites(t, "third", func(r *rig, s *admintest.Sites) {
+		s.Credentials = access.Credentials{AccessKey: "root", SecretKey: "hush"}
+		guarded := []string{
+			"authenticationEnabled=true", `initAuthenticationUser={"username":"root","password":"hush"}`,
+			`innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"between"}`,
+		}
+		master := s.Start("east", "a", guarded...)
+		s.Start("east", "a", guarded...)
+		s.Start("west", "a", guarded...)
+		s.Send("east", master)
+		r.prints("cluster status", `a standby 10.2\S+ up`)
+		r.prints("group create G", "")
+		_, err := client.NewConsumer(r.t.Context(), s.Connect(), client.ConsumerOptions{
+			Group: "radio", Broadcast: true, Subscriptions: map[string]client.Expression{"T": {}},
+			Handler: func(context.Context, message.Ext) (consumed client.Result) { return consumed },
+		})
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		time.Sleep(40 * time.Second)
+		s.Silence("east")
+		r.prints("site promote west --force", "these broadcast: radio\n")
+		r.refuses("user create u", "repeat the command in two minutes")
+		for _, line := range []string{"topic create U", "topic update U --retention 1h", "group create H", "group seek G --topic T --to earliest", "topic list"} {
+			r.prints(line, "")
+		}
+		time.Sleep(2 * time.Minute)
+		r.prints("user create u", "created")
+		for _, line := range []string{"group delete H", "topic delete U", "cluster retire " + master.Addr()} {
+			r.refuses(line, "leave one that is lost out of --namesrv")
+		}
+		r.refuses("group describe H", "not exist")
+		r.refuses("topic describe U", "not exist")
 	})
 }

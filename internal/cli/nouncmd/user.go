@@ -189,7 +189,8 @@ func (s *session) holdersOf(ctx context.Context, brokers []admin.Broker) (holder
 	for _, b := range brokers {
 		u, err := admin.Users.Get(ctx, s.Admin, b.Addr, s.Args[0])
 		if err != nil && call.Code(err) == call.NoResponse {
-			err = fmt.Errorf("%w; nothing is changed, and --broker limits the command to others", err)
+			err = fmt.Errorf("%w; nothing is changed, and --broker limits the command to others%s", err,
+				when(b.ID != 0, "; if this slave is lost, repeat the command in two minutes, when the name servers have dropped it"))
 		}
 		if err != nil {
 			return nil, nil, fmt.Errorf("broker %s: %w", b.Name, err)
