@@ -41,7 +41,7 @@ func sharedCauses() []doctor.Cause {
 	own := []doctor.Cause{doctor.ArchiveDisputed, doctor.ArchiveErased, doctor.ArchiveLacks, doctor.ArchiveFails, doctor.BackupBehind, doctor.BackupDamaged, doctor.BackupHeld, doctor.LostUnarchived, doctor.ExpiredUnread, doctor.MalformedRequests, doctor.BrokersDiffer, doctor.ReplicaCannotKeep,
 		doctor.VanishedBroker, doctor.NoRoute, doctor.SendsRefused, doctor.MissingGroup, doctor.PartialTopic, doctor.WrongClock, doctor.LogHeld,
 		doctor.GroupPaused, doctor.RateLimited, doctor.SendsLimited, doctor.SubscriptionSkips, doctor.PullAndPop, doctor.StrandedRetries, doctor.FIFOUnordered,
-		doctor.ConsumerDenied, doctor.SharedNamespaces, doctor.UnreadQueues, doctor.StandbyBehind, doctor.SiteMajority, doctor.SiteMissing, doctor.DivergedMessages,
+		doctor.ConsumerDenied, doctor.SharedNamespaces, doctor.UnreadQueues, doctor.StandbyBehind, doctor.StandbyLearners, doctor.SiteMajority, doctor.SiteMissing, doctor.DivergedMessages,
 		doctor.DuplicateBroker, doctor.BrokerRestarts, doctor.ServerDown, doctor.ClientsRefused, doctor.NoCommits, doctor.LagGrows}
 	return slices.DeleteFunc(doctor.Causes(), func(c doctor.Cause) bool { return slices.Contains(own, c) })
 }

@@ -83,6 +83,7 @@ var diagnoses = []diagnosis{
 	{DuplicateBroker, duplicateBroker},
 	{ReplicaBehind, replicaBehind},
 	{StandbyBehind, perBroker(standbyBehind)},
+	{StandbyLearners, perBroker(standbyLearners)},
 	{SiteMajority, siteMajority},
 	{SiteMissing, perBroker(siteMissing)},
 	{DivergedMessages, perBroker(divergedMessages)},

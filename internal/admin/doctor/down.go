@@ -47,12 +47,14 @@ func serverDown(e *exam) {
 
 // isToldOf reports whether a finding or a note says why a server is not well.
 func (e *exam) isToldOf(s admin.Server) bool {
-	causes := []Cause{Unreachable, VanishedBroker, NoMaster, ReplicaBehind, StandbyBehind}
+	causes := []Cause{Unreachable, VanishedBroker, NoMaster, ReplicaBehind}
 	switch {
 	case s.Kind == admin.KindNameServer && s.State == admin.Degraded:
 		return slices.ContainsFunc(e.found(), func(f Finding) bool { return f.Cause == NameServersDiffer })
 	case s.Kind != admin.KindBroker:
 		return false
+	case e.isStandby(s.Name, s.Addr):
+		causes = append(causes, StandbyBehind)
 	}
 	return slices.ContainsFunc(e.found(), func(f Finding) bool { return f.Broker == s.Name && slices.Contains(causes, f.Cause) }) ||
 		slices.ContainsFunc(e.absenceOf(s.Name).Gone, func(m admin.AbsentMember) bool { return m.Addr == s.Addr && e.isAboutToRegister(m) })

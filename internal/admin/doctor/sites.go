@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -18,6 +18,8 @@ import (
 const (
 	// StandbyBehind is a replica outside the home that is not connected, or lacks more than the Patience.
 	StandbyBehind Cause = "standby-behind"
+	// StandbyLearners is a standby site that cannot be promoted because of asyncLearner.
+	StandbyLearners Cause = "standby-learners"
 	// SiteMajority is a site without which the controllers have no majority.
 	SiteMajority Cause = "site-majority"
 	// SiteMissing is a replica that counts as having no site, although sites are configured in its group.
@@ -37,9 +39,7 @@ func (e *exam) lookAtSites() {
 			continue
 		}
 		asked[addrs] = true
-		if sites, err := e.admin.Sites(e.ctx, admin.SplitAddrs(addrs)); err != nil {
-			e.cannotTell("", textf("A request has failed: %s", err.Error()), SiteMajority)
-		} else {
+		if sites, err := e.admin.Sites(e.ctx, admin.SplitAddrs(addrs)); !e.failed(err, "", SiteMajority) {
 			e.sites = append(e.sites, sites)
 		}
 	}
@@ -62,6 +62,29 @@ func (e *exam) nameOfMember(name string, id int64) string {
 		return members[i].Addr
 	}
 	return fmt.Sprint(id)
+}
+
+// isStandby reports whether the controllers place a member outside its home.
+func (e *exam) isStandby(name, addr string) bool {
+	g := e.siteGroup(name)
+	return slices.ContainsFunc(g.Members, func(m admin.SiteMember) bool { return m.Addr == addr && slices.Contains(g.Standbys(), m.Site) })
+}
+
+// standbyLearners reports a site whose running replicas all have asyncLearner.
+func standbyLearners(e *exam, s *server) {
+	site := s.config[settings.SiteName]
+	there := only(e.described(), func(m *server) bool { return m.Name == s.Name && m.config[settings.SiteName] == site })
+	if !s.standing().IsStandby() || slices.ContainsFunc(there, func(m *server) bool { return !m.enabled("asyncLearner") }) {
+		return
+	}
+	e.add(Finding{
+		Severity: Warning, Broker: s.Name,
+		Summary:  textf("No replica of %s in site %s can be elected.", s.Name, site),
+		Evidence: []Text{textf("Replica %s has asyncLearner=true.", s.Addr)},
+		Harm:     textf("A switch or a promotion is refused."),
+		Remedy:   textf("Restart it without asyncLearner. Its siteName already keeps sends from waiting for it."),
+		Commands: []string{e.line("site status")},
+	})
 }
 
 func isAway(l sitewire.Lag) bool { return !l.IsConnected }
@@ -170,7 +193,9 @@ func divergedMessages(e *exam, s *server) {
 	}
 	for _, dir := range d.Dirs {
 		f.Evidence = append(f.Evidence, textf("They are in %s.", dir))
-		f.Commands = append(f.Commands, "gantry store export "+admin.ShellWord(dir)+" --out "+admin.ShellWord(path.Base(dir)+".ndjson"))
+		cut := dir[strings.LastIndexByte(dir, '-')+1:] // the first file has zeros before this position
+		words := []string{dir, "--from-physical", cut, "--out", "diverged-" + cut + ".ndjson"}
+		f.Commands = append(f.Commands, "gantry store export "+strings.Join(admin.Map(words, admin.ShellWord), " "))
 	}
 	e.add(f)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // siteCauses are planted in this file.
-var siteCauses = []Cause{StandbyBehind, SiteMajority, SiteMissing, DivergedMessages}
+var siteCauses = []Cause{StandbyBehind, StandbyLearners, SiteMajority, SiteMissing, DivergedMessages}
 
 // expectAtSites compares all findings and notes, each as "severity cause", and looks for parts in them.
 func expectAtSites(t *testing.T, s *admintest.Sites, want string, parts ...string) {
@@ -32,6 +32,8 @@ func TestStandbyIsJudgedApartFromSlaves(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := admintest.StartSites(t, "third")
+		// The brokers get machines of their own, so that the slow link spares the controllers.
+		s.Hosts["east"], s.Hosts["west"] = s.Net.Host("10.1.0.2"), s.Net.Host("10.2.0.2")
 		master, slave := s.Start("east", "a", "minInSyncReplicas=2"), s.Start("east", "a", "minInSyncReplicas=2")
 		west := s.Options("west", "a", "listenPort=10911")
 		standby := s.StartWith(west)
@@ -43,7 +45,7 @@ func TestStandbyIsJudgedApartFromSlaves(t *testing.T) {
 
 		servertest.Stop(t, standby)
 		s.Send("east", master)
-		expectAtSites(t, s, "warning standby-behind", "10.2.0.1:10911 in site west is not connected", "lacks the last 7 s")
+		expectAtSites(t, s, "warning standby-behind", "10.2.0.2:10911 in site west is not connected", "lacks the last 7 s")
 
 		s.StartWith(west)
 		heal := s.Net.Delay(s.Hosts["east"], s.Hosts["west"], 10*time.Second)
@@ -83,6 +85,8 @@ func TestSiteMissing(t *testing.T) {
 		s.Start("east", "b")
 		slave := s.Start("east", "b", "siteName=")
 		expectAtSites(t, s, "warning site-missing", master.Addr()+" has no siteName", slave.Addr()+" has no siteName")
+		learner := s.Start("west", "b", "asyncLearner=true")
+		expectAtSites(t, s, "warning standby-learners, warning site-missing", learner.Addr()+" has asyncLearner")
 	})
 }
 
@@ -111,7 +115,7 @@ func TestLostSiteAndItsReturn(t *testing.T) {
 		heal()
 		servertest.Stop(t, old)
 		s.StartWith(east)
-		expectAtSites(t, s, "warning diverged-messages", "gantry store export /a/diverged/2000")
+		expectAtSites(t, s, "warning diverged-messages", "gantry store export /a/diverged/2000", "--from-physical 200 ")
 		if err := east.FS.Rename("/a/diverged", "/kept"); err != nil {
 			t.Fatal(err)
 		}

@@ -95,6 +95,8 @@ func standbyOf(g admin.SiteGroup, site string) standbyRow {
 			warn("the broker at %s in site %s does not tell its state: %v", m.Addr, m.Site, m.Err)
 		} else if !m.IsHeard && m.Addr != "" {
 			warn("the broker at %s in site %s is down", m.Addr, m.Site)
+		} else if m.Report != nil && m.Report.AsyncLearner {
+			warn("the broker at %s has asyncLearner=true and cannot be elected; restart it without that setting", m.Addr)
 		}
 	}
 	if n := len(candidates); n > 0 && n < g.Needs(site) {

@@ -10,12 +10,19 @@ import (
 )
 
 // groupsAt returns the replica groups that have members in a site, and names the others.
-func (s *session) groupsAt(sites admin.SiteSurvey, site string) (groups []admin.SiteGroup, _ error) {
+func (s *session) groupsAt(ctx context.Context, sites admin.SiteSurvey, site string) (groups []admin.SiteGroup, _ error) {
 	if !slices.Contains(sites.Names(), site) {
 		return nil, admin.NotFoundf("site %q has no brokers; the sites are: %s", site, joined(sites.Names()))
 	}
 	if len(clustersOf(sites.Brokers)) > 1 {
 		return nil, s.oneCluster(sites.Brokers)
+	}
+	unknown := slices.DeleteFunc(slices.Clone(sites.Brokers), func(b admin.Broker) bool {
+		return slices.ContainsFunc(sites.Groups, func(g admin.SiteGroup) bool { return g.Name == b.Name && len(g.Members) > 0 })
+	})
+	if others, err := s.SiteControllers(ctx, unknown); err == nil { // otherwise none that runs could move
+		return nil, fmt.Errorf("nothing was changed: among %s are brokers with sites and other controllers (%s); move the replica groups of each set of controllers with --broker",
+			joined(namesOf(unknown)), joined(others))
 	}
 	for _, g := range sites.Groups {
 		if len(g.At(site)) > 0 {
@@ -48,7 +55,7 @@ func siteSwitch(f flags) action {
 	dryRun := f.Bool("dry-run", false, "only check, and change nothing")
 	return withSites(f, func(ctx context.Context, s *session, sites admin.SiteSurvey) error {
 		site := s.Args[0]
-		groups, err := s.groupsAt(sites, site)
+		groups, err := s.groupsAt(ctx, sites, site)
 		if err != nil {
 			return err
 		}
@@ -80,7 +87,7 @@ func sitePromote(f flags) action {
 	force := f.Bool("force", false, "promote the site, and give up the messages that it has not copied")
 	return withSites(f, func(ctx context.Context, s *session, sites admin.SiteSurvey) error {
 		site := s.Args[0]
-		groups, err := s.groupsAt(sites, site)
+		groups, err := s.groupsAt(ctx, sites, site)
 		if err != nil {
 			return err
 		}

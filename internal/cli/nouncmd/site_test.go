@@ -52,6 +52,11 @@ func TestSiteSwitch(t *testing.T) {
 		r.both("site switch west -b a --controllers 10.3.0.1:9878", `^a: site west is the home, and the master is 10.2`, `"changed":false`)
 		r.noted("would not survive the loss of site west")
 		r.prints("site switch east", `a: site east is the home, .*\nb: site east is the home already`)
+
+		s.Start("west", "b", "asyncLearner=true")
+		r.failsWith("site promote west -b b", "nothing was changed", "asyncLearner=true")
+		s.Start("third", "c", "controllerAddr="+servertest.Controller(r.t, s.Hosts["third"]))
+		r.refuses("site switch east --controllers 10.3.0.1:9878", "other controllers")
 	})
 }
 
