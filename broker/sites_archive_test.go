@@ -237,8 +237,7 @@ func TestPromotedSiteTakesTheArchiveFromAHomeThatRunsOn(t *testing.T) {
 				healLink()
 				healThird()
 				west.Send("C", 0, "new", message.PropKeys, "k")
-				time.Sleep(time.Minute)
-				time.Sleep(time.Minute) // the fork of the promotion closes
+				time.Sleep(2 * time.Minute) // the fork of the promotion closes
 				west.must(s.switchTo(t.Context(), "east"))
 				time.Sleep(30 * time.Second)
 				east.wantQueue("T", "old", "new")

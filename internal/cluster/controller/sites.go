@@ -153,9 +153,21 @@ func (s *Server) switchSite(ctx context.Context, _ *remoting.Conn, m sitewire.Mo
 		if time.Since(paused) > pauseLasts {
 			return refusef("the controllers were too slow for the hand-over, so the master of %s stays", g.Name)
 		}
-		return s.election(now).succeed(g.Epoch, []int64{successor})
+		return s.election(now).endSwitch(g.Epoch, successor)
 	})
 	return none, err
+}
+
+// endSwitch elects the successor. The old site leaves the in-sync set at once, which spares the sends that are
+// held four round trips. But a master that is elected alone assumes a loss, so that one shrinks the set itself.
+func (e election) endSwitch(epoch int32, successor int64) error {
+	if err := e.succeed(epoch, []int64{successor}); err != nil {
+		return err
+	}
+	if atHome := slices.DeleteFunc(slices.Clone(e.Set), e.isStandby); len(atHome) > 1 {
+		e.Set = atHome
+	}
+	return nil
 }
 
 // awaitTarget waits until enough members of the target are in the in-sync set, and returns the best.

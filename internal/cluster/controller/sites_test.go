@@ -124,3 +124,12 @@ func TestNearestSiteLeads(t *testing.T) {
 		t.Errorf("with a home in each site: %d, %d", east, third)
 	}
 }
+
+func TestSwitchLeavesItsWinnerNotAlone(t *testing.T) {
+	for _, c := range []struct{ set, want []int64 }{{[]int64{1, 2, 3, 4}, []int64{3, 4}}, {[]int64{1, 2, 3}, []int64{1, 2, 3}}} {
+		e := twoSites(map[int64]hb{1: {}, 3: {InheritsSet: true}}, c.set...)
+		if err := e.endSwitch(e.Epoch, 3); err != nil || !slices.Equal(e.Set, c.want) {
+			t.Errorf("%v became %v: %v", c.set, e.Set, err)
+		}
+	}
+}
