@@ -140,7 +140,7 @@ func (s *twoSites) startHome() (startStandby func()) {
 // try runs a script in a directory, and returns its standard output.
 func (s *twoSites) try(dir, script string) (string, error) {
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(s.t.Context(), "bash", "-ec", script)
+	cmd := exec.CommandContext(s.t.Context(), "timeout", "5m", "bash", "-ec", script)
 	cmd.Dir, cmd.Env, cmd.Stderr = dir, s.env, &stderr
 	out, err := cmd.Output()
 	if err != nil {
