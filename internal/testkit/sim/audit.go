@@ -65,8 +65,10 @@ func (g *group) checkQueues() {
 // checkTopics reads some queues of each topic at every member. Each must serve the acknowledged
 // messages that have not ended, and none that must have. A read may fail for a while, and a slave
 // may take some seconds to learn of a message or a purge.
-func (g *group) checkTopics(topics map[string]int) {
-	for _, b := range g.brokers {
+func (g *group) checkTopics(topics map[string]int) { g.checkTopicsAt(g.brokers, topics) }
+
+func (g *group) checkTopicsAt(members []*host, topics map[string]int) {
+	for _, b := range members {
 		for _, topic := range base.SortedKeys(topics) {
 			for q := range topics[topic] {
 				g.eventually(reading, func() error {

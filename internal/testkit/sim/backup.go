@@ -234,8 +234,8 @@ func (n *nemesis) restoreGroup(*host) {
 		n.note("no restore, since the copy lacks", strings.Join(lacks, ", "))
 		return
 	}
-	first := pick(n.random, n.brokers...)
-	order := slices.Clone(n.brokers)
+	first := pick(n.random, n.electable()...)
+	order := hostsAt(n.home, n.brokers) // the first master decides the home, so awaitHealth starts the standby
 	n.random.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
 	for _, h := range n.brokers {
 		h.kill()

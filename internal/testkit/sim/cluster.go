@@ -38,6 +38,8 @@ type cluster struct {
 	world World
 
 	names, controllers, proxies []*host
+	between                     *host         // stands for the link between two sites in its outages
+	stepped                     chan struct{} // see interruptMove
 	groups                      []*group
 	nameServerTurn              atomic.Int32
 	lastClient                  atomic.Int32
@@ -75,6 +77,9 @@ func newCluster(w World, p *Plan, o Options) *cluster {
 	}
 	for i := range size.groups {
 		c.groups = append(c.groups, c.newGroup(fmt.Sprintf("broker-%c", 'a'+i), size))
+	}
+	if p.hasSites() {
+		c.placeHosts()
 	}
 	if p.has(WithProxy) && (p.works("relayed") || p.works("rates")) {
 		c.openRelay()

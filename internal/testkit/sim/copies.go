@@ -25,6 +25,7 @@ import (
 func (n *nemesis) copyOf(h *host) *host {
 	twin := n.newHosts(1, Broker, "copy-of-"+h.name+"-", 10911)[0]
 	twin.NameServers, twin.Settings = h.NameServers, slices.Clone(h.Settings)
+	twin.Site, twin.isLearner = h.Site, h.isLearner
 	h.virtual().Snapshot()(twin.virtual())
 	n.twins = append(n.twins, twin)
 	return twin
@@ -69,7 +70,7 @@ func (n *nemesis) retireFromPair(gone *host) {
 func (n *nemesis) startLoneCopy(h *host) *host {
 	twin := n.copyOf(h)
 	twin.NameServers = ""
-	twin.set("enableControllerMode=false brokerRole=ASYNC_MASTER inSyncReplicas=1 minInSyncReplicas=1 backupLocation=")
+	twin.set("enableControllerMode=false siteName= brokerRole=ASYNC_MASTER inSyncReplicas=1 minInSyncReplicas=1 backupLocation=")
 	twin.start()
 	twin.mayEnd = anyError
 	return twin

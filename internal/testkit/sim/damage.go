@@ -47,7 +47,7 @@ func (n *nemesis) damageRecord(h *host) {
 	case then == 1 && h != n.master && n.plan.isControlled():
 		n.must(tools, h.flip(d.place))
 		n.elect(h)
-	case then == 1 && h == n.master && len(n.brokers) > 2: // a member that copies the whole log meets the damage
+	case then == 1 && h == n.master && len(n.electable()) > 2: // a member that copies the whole log meets the damage
 		n.must(tools, h.flip(d.place))
 		n.loseDisk(n.slavesOf(h)[0])
 	default:

@@ -85,12 +85,9 @@ const stepsOfAKernelRun = 240
 func Draw(seed uint64, known []Known) *Plan {
 	r := rand.New(rand.NewPCG(seed, 0))
 	p := &Plan{Seed: seed, Known: known}
-	if r.IntN(100) < shortPercent {
-		p.drawShort(r)
-	} else {
-		p.drawLong(r)
-	}
+	p.drawShortOrLong(r)
 	if seed > regularSeeds {
+		p.drawStandbys(rand.New(rand.NewPCG(seed, 4)))
 		p.drawBeside(rand.New(rand.NewPCG(seed, 1)), faultNamed("descriptors-short"), 6)
 		p.drawBeside(rand.New(rand.NewPCG(seed, 2)), faultNamed("listings-late"), 5)
 		if rand.New(rand.NewPCG(seed, 3)).IntN(20) == 0 {
@@ -100,7 +97,15 @@ func Draw(seed uint64, known []Known) *Plan {
 	return p
 }
 
-// regularSeeds are run before each push, beside scenarios for what drawBeside adds to the others.
+func (p *Plan) drawShortOrLong(r *rand.Rand) {
+	if r.IntN(100) < shortPercent {
+		p.drawShort(r)
+	} else {
+		p.drawLong(r)
+	}
+}
+
+// regularSeeds are run before each push, beside scenarios for what drawBeside and drawStandbys add to the others.
 const regularSeeds = 80
 
 // drawBeside gives an outage to one in so many of the plans that allow it, during about half of their rounds.

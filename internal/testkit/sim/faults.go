@@ -21,21 +21,22 @@ type Target string
 const (
 	Master        Target = "master"
 	Slave         Target = "slave"
+	Standby       Target = "standby" // a learner, or a member outside the home
 	Leader        Target = "leader"
 	AnyController Target = "controller"
 	AnyNameServer Target = "namesrv"
 	TheProxy      Target = "proxy"
 )
 
-var targetNeeds = map[Target]need{Slave: aGroup, Leader: controllers, AnyController: controllers, TheProxy: with(WithProxy)}
+var targetNeeds = map[Target]need{Slave: aGroup, Standby: aStandby, Leader: controllers, AnyController: controllers, TheProxy: with(WithProxy)}
 
 func (p *Plan) lacks(t Target) bool { return !targetNeeds[t].isMet(p) }
 
 // A target that is listed twice is drawn twice as often.
 var (
-	anyServer = []Target{Master, Master, Master, Master, Slave, Slave, Slave, Slave, Leader, Leader, AnyController, AnyNameServer, TheProxy}
-	anyStore  = []Target{Master, Master, Master, Slave, Slave, Leader, AnyController}
-	anyBroker = []Target{Master, Slave}
+	anyServer = []Target{Master, Master, Master, Master, Slave, Slave, Slave, Slave, Leader, Leader, AnyController, AnyNameServer, TheProxy, Standby}
+	anyStore  = []Target{Master, Master, Master, Slave, Slave, Leader, AnyController, Standby}
+	anyBroker = []Target{Master, Slave, Standby}
 	theMaster = []Target{Master}
 	aSlave    = []Target{Slave}
 )
@@ -67,7 +68,7 @@ var plannedActions = []string{
 	"terminated", "restarted", "reconfigured", "repaired", "backed-up", "elected", "topic-made-again", "members-change", "joined-from-last-file",
 	"switched-by-election", "switched-by-signal", "subscribed-elsewhere", "drained", "topic-made-under-consumer",
 	"listeners-slow", "consumers-wait", "drained-under-consumers", "transactions-left-open", "static-topic-moved", "transactions-given-up", "groups-sought",
-	"backlog-read",
+	"backlog-read", "site-switched",
 }
 
 var faults = []fault{
@@ -165,4 +166,13 @@ var faults = []fault{
 	{name: "archive-late", class: episode, weight: 1, cause: lateDirectory(archiveOfBroker), virtual: true, needs: with(Archive)},
 	{name: "queue-directory-late", class: episode, weight: 2, cause: lateDirectory(directoriesOfQueues), virtual: true, needs: with(Archive)},
 	{name: "old-generation-late", class: episode, weight: 3, cause: lateDirectory(oldGenerations), virtual: true, needs: with(Archive)},
+
+	// aimAtStandbys draws these.
+	{name: "link-cut", class: outage, cause: (*nemesis).cutLink, virtual: true, needs: twoSites},
+	{name: "link-slow", class: outage, cause: (*nemesis).slowLink, virtual: true, needs: twoSites},
+	{name: "standby-missed", class: episode, cause: (*nemesis).missStandby, virtual: true, needs: aStandby},
+	{name: "site-switched", class: episode, cause: (*nemesis).switchSite, virtual: true, needs: twoSites},
+	{name: "site-switch-interrupted", class: episode, cause: (*nemesis).interruptSwitch, virtual: true, needs: twoSites},
+	{name: "site-lost", class: episode, cause: loseSite(false), virtual: true, needs: twoSites},
+	{name: "site-cut-off", class: episode, cause: loseSite(true), virtual: true, needs: twoSites},
 }

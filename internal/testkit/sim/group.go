@@ -65,6 +65,8 @@ type group struct {
 	twins               []*host // the copies of its members, which may acknowledge as slaves
 	mayConfirmAlone     bool    // see letConfirmAlone
 	confirmedAloneUntil time.Time
+	home                string // the site of every master; "" without sites, and while an operator moves it
+	firstMaster         *host  // since the nemesis has cleared this
 
 	isAwaitingDelivery atomic.Bool // in a check between two steps
 
@@ -77,12 +79,23 @@ type group struct {
 
 func (c *cluster) newGroup(name string, size size) *group {
 	g := &group{cluster: c, name: name, ledger: model.New(), reports: reports{unread: map[reader]int{}, unsafeBeginnings: map[string]time.Time{}}}
-	g.machines = c.newHosts(size.brokers+min(size.controllers, 1), Broker, name, 10911)
-	g.brokers, g.operator = slices.Clone(g.machines[:size.brokers]), g.newClient(root, nil)
+	members := size.brokers
+	if c.plan.hasSites() {
+		members *= 2
+	}
+	if c.plan.has(Learner) {
+		members++
+	}
+	g.machines = c.newHosts(members+min(size.controllers, 1), Broker, name, 10911)
+	g.brokers, g.operator = slices.Clone(g.machines[:members]), g.newClient(root, nil)
 	g.logKept.Store(keptBytes)
 	for _, h := range g.machines {
 		h.group, h.NameServers = g, addresses(c.names)
 		h.set(c.brokerSettings() + " brokerName=" + name)
+	}
+	if last := g.brokers[members-1]; c.plan.has(Learner) {
+		last.isLearner = true
+		last.set("asyncLearner=true")
 	}
 	g.setMaster(g.brokers[0])
 	if c.plan.has(Backup) {
@@ -136,13 +149,20 @@ func (g *group) newID(topic string) string { return fmt.Sprint(topic, "#", g.las
 
 // acceptLoss notes that the group may have gone back to a time; see [model.Ledger.AcceptLoss].
 func (g *group) acceptLoss(e model.Excuse, since time.Time, keptTo int64) {
+	g.acceptLossOf(e, since, model.NotBefore(keptTo), g.isSentBack)
+}
+
+func (g *group) isSentBack(m *model.Message) bool {
+	_, ok := g.sentBackIDs.Load(m.ID)
+	return ok
+}
+
+// acceptLossOf is acceptLoss for a caller that can tell which messages, and whose retries, may be lost.
+func (g *group) acceptLossOf(e model.Excuse, since time.Time, mayLack, mayLackRetry func(*model.Message) bool) {
 	g.note(g.name, "may have lost what came after", since.Format(model.Clock))
 	// The copy of a message that was sent back is later than the message, so it can be lost without it.
-	g.ledger.ExcuseAwaited(model.LostRetry, func(m *model.Message) bool {
-		_, isSentBack := g.sentBackIDs.Load(m.ID)
-		return isSentBack
-	})
-	g.noteLostEnd(g.ledger.AcceptLoss(e, since, keptTo))
+	g.ledger.ExcuseAwaited(model.LostRetry, mayLackRetry)
+	g.noteLostEnd(g.ledger.AcceptLossOf(e, since, mayLack))
 	g.hasLost, g.hasNewLoss = true, true
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -19,8 +19,11 @@ const glanceTimeout = 100 * time.Millisecond
 // view returns the leading controller and what it says of the brokers.
 func (g *group) view(timeout time.Duration) (*host, remoting.ReplicasInfo, error) {
 	errs := []error{errors.New("no controller leads")}
+	if g.plan.hasSites() { // the leader asks a controller in another place
+		timeout += 3 * roundTrip
+	}
 	for _, h := range g.controllers {
-		if !h.isUp() || h.impaired[process] {
+		if !h.isUp() || h.isLost || h.impaired[process] {
 			continue
 		}
 		var data remoting.SyncStateData
@@ -49,7 +52,8 @@ func (g *group) glance() (leader *host) {
 // and the routes are right.
 func (g *group) inSync() (epoch int32, err error) {
 	_, info, err := g.view(requestTimeout)
-	if g.plan.isControlled() && (len(info.InSync) != len(g.brokers) || info.MasterBrokerID == 0) {
+	isInSync := func(h *host) bool { return len(idsOf(h, info.InSync)) > 0 }
+	if g.plan.isControlled() && (len(info.InSync) != len(g.electable()) || slices.ContainsFunc(g.standbys(), isInSync) || info.MasterBrokerID == 0) {
 		return 0, errors.Join(fmt.Errorf("the controller has %s", g.describeReplicas(info)), err)
 	}
 	for _, h := range g.controllers {
@@ -58,7 +62,7 @@ func (g *group) inSync() (epoch int32, err error) {
 			return 0, errors.Join(fmt.Errorf("%s knows no leader", h.name), err)
 		}
 	}
-	if status, err := g.operator.masterStatus(g.master.Addr); err != nil || int(status.InSyncSlaveNums) < len(g.brokers)-1 {
+	if status, err := g.operator.masterStatus(g.master.Addr); err != nil || int(status.InSyncSlaveNums) < len(g.electable())-1 {
 		return 0, errors.Join(fmt.Errorf("%s has %d slaves in sync", g.master.name, status.InSyncSlaveNums), err)
 	}
 	return info.MasterEpoch, g.checkRoutes()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -17,6 +18,11 @@ type host struct {
 	group    *group // of a broker
 	machine  Machine
 	name, ip string
+
+	isLearner bool        // by asyncLearner
+	isLost    bool        // with its site
+	isMaster  bool        // by the last role that it has logged
+	keepsLog  atomic.Bool // the test lets none of its log expire
 
 	ended <-chan error // nil while it is down
 	// mayEnd, unless nil, reports whether the server has a reason to end by itself with an error.

@@ -22,7 +22,7 @@ import (
 func (n *nemesis) changeMembers(*host) {
 	spare := n.spareMachine()
 	if spare == nil {
-		n.retire(pick(n.random, n.brokers...))
+		n.retire(pick(n.random, n.electableAt(n.brokers[len(n.brokers)-1].Site)...)) // where the last one has joined
 		return
 	}
 	n.count(spare, "and joins")
@@ -30,7 +30,7 @@ func (n *nemesis) changeMembers(*host) {
 	spare.start()
 	if n.chance(2) { // it takes the place of an old member at once
 		n.awaitHealth()
-		n.retire(pick(n.random, n.slavesOf(spare)...))
+		n.retire(pick(n.random, n.peersOf(spare)...))
 	}
 }
 
@@ -53,7 +53,7 @@ func (n *nemesis) retire(h *host) {
 	n.count(h, "and is retired")
 	n.brokers = slices.DeleteFunc(n.brokers, func(b *host) bool { return b == h })
 	if n.master == h {
-		n.master = n.brokers[0]
+		n.master = n.peersOf(h)[0]
 	}
 	h.emptyDisk()
 	n.eventually(tools, func() error {
@@ -143,6 +143,9 @@ func (g *group) giveUpLeftOut() error {
 		return nil
 	}
 	for _, b := range g.brokers { // only a master names any
+		if b.isLost {
+			continue
+		}
 		var missing []base.Incident
 		if info, err := g.ownRuntimeInfo(b); err != nil || json.Unmarshal([]byte(info[ownfield.LeftOut]), &missing) != nil {
 			continue

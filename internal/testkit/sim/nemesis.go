@@ -70,7 +70,7 @@ func (n *nemesis) play() {
 		if !n.plan.allows(f) || n.plan.lacks(s.Target) || f.virtual && !isVirtual {
 			continue
 		}
-		if !hasWord("pause long-pause", s.Fault) {
+		if !hasWord("pause long-pause site-switched", s.Fault) {
 			n.isUndisturbed.Store(false)
 		}
 		n.step, n.random = s, rand.New(rand.NewPCG(uint64(s.Seed), 0))
@@ -100,7 +100,9 @@ func (n *nemesis) target(t Target) *host {
 	case t == Master:
 		return n.master
 	case t == Slave:
-		return pick(n.random, n.slavesOf(n.master)...)
+		return pick(n.random, n.peersOf(n.master)...)
+	case t == Standby:
+		return pick(n.random, n.standbys()...)
 	case t == AnyNameServer:
 		return pick(n.random, n.names...)
 	case t == TheProxy:

@@ -51,11 +51,14 @@ const (
 	TwoBrokers   Shape = "two-brokers"   // under one controller
 	ThreeBrokers Shape = "three-brokers" // under three controllers
 	TwoGroups    Shape = "two-groups"    // of two brokers, under one controller
+	TwoSites     Shape = "two-sites"     // with two brokers and a controller each; the third controller is in a third place
+	TwoPlaces    Shape = "two-places"    // the same, but the third controller is in the site that begins as the standby
 )
 
+// A size counts the brokers of one group in one site.
 type size struct{ groups, brokers, controllers int }
 
-var sizes = map[Shape]size{OneBroker: {1, 1, 0}, Pair: {1, 2, 0}, TwoBrokers: {1, 2, 1}, ThreeBrokers: {1, 3, 3}, TwoGroups: {2, 2, 1}}
+var sizes = map[Shape]size{OneBroker: {1, 1, 0}, Pair: {1, 2, 0}, TwoBrokers: {1, 2, 1}, ThreeBrokers: {1, 3, 3}, TwoGroups: {2, 2, 1}, TwoSites: {1, 2, 3}, TwoPlaces: {1, 2, 3}}
 
 // A Trait is a choice of the operator that changes what is promised or checked.
 type Trait string
@@ -73,9 +76,11 @@ const (
 	// ExpireAll lets all of the log expire before the last checks. They then see that disks shrink and that
 	// the archive is whole, but no longer see the log that was written under faults.
 	ExpireAll Trait = "expire-all"
+	Learner   Trait = "learner" // each group has one more member, with asyncLearner
+	Far       Trait = "far"     // the link between the sites is always slow
 )
 
-var traits = []Trait{Users, WithProxy, Archive, LocalArchive, Backup, SyncFlush, Async, ByAge, ExpireAll}
+var traits = []Trait{Users, WithProxy, Archive, LocalArchive, Backup, SyncFlush, Async, ByAge, ExpireAll, Learner, Far}
 
 func (p *Plan) has(t Trait) bool    { return slices.Contains(p.Traits, t) }
 func (p *Plan) tries(k Known) bool  { return k == "" || slices.Contains(p.Known, k) }
@@ -142,7 +147,7 @@ func (p *Plan) parseLine(name string, words []string) (err error) {
 		if p.Shape != "" {
 			return errors.New("the plan has a shape already")
 		}
-		p.Shape, err = oneOf(strings.Join(words, " "), []Shape{OneBroker, Pair, TwoBrokers, ThreeBrokers, TwoGroups})
+		p.Shape, err = oneOf(strings.Join(words, " "), []Shape{OneBroker, Pair, TwoBrokers, ThreeBrokers, TwoGroups, TwoSites, TwoPlaces})
 	case "with":
 		p.Traits, err = addWords(p.Traits, words, traits)
 	case "known":
@@ -189,6 +194,12 @@ func (p *Plan) Check() error {
 		return fmt.Errorf("%s fits only the shape %s, without %s", LocalArchive, OneBroker, Archive)
 	case p.has(Async) && p.isControlled() && !p.has(ByAge):
 		return fmt.Errorf("under controllers, %s needs %s", Async, ByAge)
+	case p.has(Learner) && !p.isControlled():
+		return fmt.Errorf("%s needs %s", Learner, controllers.text)
+	case p.has(Far) && !p.hasSites():
+		return fmt.Errorf("%s needs %s", Far, twoSites.text)
+	case p.has(Async) && p.hasSites():
+		return fmt.Errorf("%s does not fit the shape %s, because a switch is then refused", Async, p.Shape)
 	}
 	for _, setting := range p.Settings {
 		name, value, _ := strings.Cut(setting, "=")

@@ -33,7 +33,7 @@ func TestSeedsDrawEverything(t *testing.T) {
 		}
 	}
 	for _, f := range faults {
-		if !drawn[f.name] && f.weight > 0 {
+		if !drawn[f.name] && (f.weight > 0 || f.needs.text == twoSites.text) {
 			t.Errorf("no seed has the fault %s", f.name)
 		}
 	}
@@ -65,6 +65,8 @@ func TestSharesOfPlans(t *testing.T) {
 			own := slices.DeleteFunc(slices.Clone(p.Workloads), func(w string) bool { return w == overHTTP })
 			return (len(own) == 1 || len(own) == 2 && p.works(forwardedSends)) && len(p.Steps) < stepsOfARun
 		}},
+		{"have two sites", 8, 13, (*Plan).hasSites},
+		{"have a learner", 3, 8, func(p *Plan) bool { return p.has(Learner) }},
 		{"have a spread", 4, 20, func(p *Plan) bool { return has(p, "spread-interrupted") }},
 		{"have a drain", 10, 35, func(p *Plan) bool { return has(p, "drained drained-under-consumers") }},
 		{"have a crash at a write", 45, 100, func(p *Plan) bool { return has(p, "killed-at-write crashed-at-write power-cut-at-write") }},
@@ -110,6 +112,8 @@ func TestWrongPlans(t *testing.T) {
 		"shape pair\nwith tls":             `line 2: "tls" is none of`,
 		"shape pair\nkilled":               "line 2: the target of killed",
 		"shape pair\nkilled proxy":         `killed proxy needs "with proxy"`,
+		"shape pair\nwith learner":         "learner needs a shape with controllers",
+		"shape pair\nkilled standby":       `killed standby needs "with learner"`,
 		"shape pair\nheal master":          "heal takes no target",
 		"shape pair\nshape pair":           "has a shape already",
 		"shape pair\nset slaveTimeot=1":    "slaveTimeot=1: unknown setting",
@@ -158,7 +162,7 @@ func TestScenarios(t *testing.T) {
 }
 
 func TestFocusesNameWhatExists(t *testing.T) {
-	focuses := append(slices.Clone(focuses), focus{faults: commonFaults})
+	focuses := append(slices.Clone(focuses), focus{faults: commonFaults + siteEpisodes})
 	for _, w := range workloads {
 		focuses = append(focuses, focus{faults: w.aims})
 	}

@@ -45,7 +45,7 @@ func (g *group) expireAt(b *host) work {
 // connection is made first, which ties the request to the process whose files are listed, and
 // one more file stays than the horizon asks for.
 func (g *group) expireFile(ctx context.Context, c *client, b *host) bool {
-	if len(b.logFiles()) < 3 {
+	if len(b.logFiles()) < 3 || b.keepsLog.Load() {
 		return false
 	}
 	conn, err := c.rpc.Conn(ctx, b.Addr)
@@ -131,7 +131,7 @@ func (n *nemesis) replaceAfterRetention(slave *host) {
 	defer n.delivering.Unlock()
 	n.pause(3 * time.Second)
 	n.checkTopics(n.workloadQueues()) // before expiry excuses what a member lacks
-	staysAway := n.chance(2) && len(n.brokers) > 2
+	staysAway := n.chance(2) && len(n.electable()) > 2
 	n.count(slave)
 	if staysAway {
 		slave.kill()

@@ -27,7 +27,7 @@ const (
 var promises = []model.Promise{
 	model.Delivery, model.Keeping, model.Order, model.Holding, model.Offsets, model.Ending, model.Compaction, model.Confirmation, model.Reports, model.Restoring,
 	durability, contents, timing, hiding, finding, rights, spreading, limits, relaying, redelivery, promptness, asking,
-	running, stopping, healing, reading, settling, changes, replicas, space, findings, tools, draining,
+	running, stopping, healing, reading, settling, changes, replicas, space, findings, tools, draining, standing,
 }
 
 // Options say how a plan is run.
@@ -108,9 +108,7 @@ func Run(w World, p *Plan, o Options) (outcome Outcome) {
 	if virtual, ok := w.(VirtualWorld); ok && p.hasBucket() {
 		virtual.SetListingLag(usualListingLag)
 	}
-	for _, h := range c.hosts() {
-		h.start()
-	}
+	c.startHosts()
 	for _, g := range c.groups {
 		g.prepare()
 		g.startClients()

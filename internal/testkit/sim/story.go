@@ -98,12 +98,19 @@ func (h *host) logged(r slog.Record) {
 		attrs[a.Key] = a.Value
 		return true
 	})
+	if slices.Contains(stepsOfAMove, r.Message) {
+		base.Signal(h.cluster.stepped)
+	}
 	switch {
 	case r.Message == masterElected:
 		h.tellOfElection(attrs["addr"].String())
 	case h.group == nil:
 	case r.Message == roleChanged:
-		h.group.ledger.SetMaster(h.name, attrs["isMaster"].Bool())
+		h.isMaster = attrs["isMaster"].Bool()
+		h.group.ledger.SetMaster(h.name, h.isMaster)
+		if h.isMaster { // a controller may die before it logs an election
+			h.group.checkElected(h)
+		}
 	default:
 		h.tellOfCut(r.Message, attrs)
 		h.group.reported(r.Message, attrs)
@@ -117,6 +124,7 @@ func (h *host) tellOfElection(addr string) {
 			if b.Addr == addr {
 				g.note(h.name, "elects", b.name)
 				g.ledger.SetMaster(b.name, true)
+				g.checkElected(b)
 			}
 		}
 	}

@@ -51,7 +51,7 @@ func (n *nemesis) leaveLaggingSlave(slave *host) {
 	master := n.master
 	isVaried := n.chance(2) && !n.plan.sets("SyncReplicas")
 	if isVaried {
-		inSync, least := 1+n.random.IntN(len(n.brokers)), 1+n.random.IntN(2)
+		inSync, least := 1+n.random.IntN(len(n.electable())), 1+n.random.IntN(2)
 		if max(inSync, least) == 1 {
 			defer n.letConfirmAlone()()
 		}

@@ -73,6 +73,8 @@ type VirtualMachine interface {
 	SetClock(ahead time.Duration)
 	// ResetConnections breaks those with the machine at an address, or with the clients for "".
 	ResetConnections(ip string)
+	// Delay adds to the time that its segments take to the machines with some addresses.
+	Delay(ips []string, by time.Duration) (undo func())
 	SlowDisk(most time.Duration) (undo func())
 	// RefuseOpens makes one in so many of the calls fail that need a descriptor or a mapping. The lack is
 	// that of a server which has started. It ends with that process, or with its clients at a SIGTERM.
@@ -147,6 +149,7 @@ type Server struct {
 	Addr        string
 	NameServers string   // of a broker or a proxy
 	Peers, ID   string   // of a controller
+	Site        string   // where it stands, or "". Only a VirtualWorld has sites.
 	Settings    []string // as name=value; a later one overrules an earlier one, and the list only grows from start to start
 	// Relay is the address of a proxy's relay, and TrustedProxy the IP address whose preambles a
 	// broker believes. Only a VirtualWorld has them.

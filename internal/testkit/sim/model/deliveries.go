@@ -34,6 +34,7 @@ type delivery struct {
 // An ack is an acknowledgement, or the commit of a later offset.
 type ack struct {
 	what           string
+	isCommit       bool
 	sent, answered time.Time
 	err            error
 }
@@ -82,7 +83,7 @@ func (l *Ledger) Committed(r Reader, offset int64, asked time.Time) {
 	if len(l.uncommitted[r]) == 0 {
 		return
 	}
-	a := &ack{what: fmt.Sprint("the commit of offset ", offset), sent: asked, answered: time.Now()}
+	a := &ack{what: fmt.Sprint("the commit of offset ", offset), isCommit: true, sent: asked, answered: time.Now()}
 	l.uncommitted[r] = slices.DeleteFunc(l.uncommitted[r], func(d *delivery) bool {
 		if d.offset < offset {
 			d.ack = a
@@ -158,4 +159,33 @@ func (l *Ledger) Events(m *Message) (events []Event) {
 		}
 	}
 	return events
+}
+
+// CheckNotRepeated returns an error if a message that was sent since a time has come to a group again after
+// a commit, or after an ack within its invisible time. An ordered pop has its own rule; see Delivered.
+func (l *Ledger) CheckNotRepeated(since time.Time, isRetried func(*Message) bool) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, m := range l.messages {
+		if m.Sent.Before(since) || isRetried(m) {
+			continue
+		}
+		first := map[string]*delivery{} // by group
+		for _, d := range m.deliveries {
+			if before := first[d.Group]; before == nil {
+				first[d.Group] = d
+			} else if before.isSettledBy(d.Asked) {
+				return violation(Repeats, m, "%s has finished with a message, and gets it again from %s", d.Group, d.From)
+			}
+		}
+	}
+	return nil
+}
+
+func (d *delivery) isSettledBy(t time.Time) bool {
+	a := d.ack
+	if d.InOrder || a == nil || a.err != nil || a.answered.IsZero() || a.answered.After(t) {
+		return false
+	}
+	return a.isCommit || a.answered.Sub(d.Asked) < d.heldFor
 }

@@ -170,12 +170,22 @@ func (l *Ledger) updateRiskLocked() {
 // begin before the position keptTo are known to be there still. It returns the position of the
 // last message that cannot be lost.
 func (l *Ledger) AcceptLoss(e Excuse, since time.Time, keptTo int64) (lastKept int64) {
+	return l.AcceptLossOf(e, since, NotBefore(keptTo))
+}
+
+// NotBefore matches the messages that may have a record at a position or after it.
+func NotBefore(at int64) func(*Message) bool {
+	return func(m *Message) bool { return !m.Acknowledged || m.Indirect || m.At >= at }
+}
+
+// AcceptLossOf is AcceptLoss for those of the later messages that match.
+func (l *Ledger) AcceptLossOf(e Excuse, since time.Time, match func(*Message) bool) (lastKept int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range l.messages {
 		// The wall clock counts, because a restore names its moment by that.
 		isLater := m.Answered.IsZero() || m.Answered.UnixMilli() >= since.UnixMilli()
-		if isLater && (!m.Acknowledged || m.Indirect || m.At >= keptTo) {
+		if isLater && match(m) {
 			m.lostBy = cmp.Or(m.lostBy, e)
 		}
 		if m.Acknowledged && m.lostBy == "" {

@@ -16,6 +16,7 @@ const (
 	OlderDisk      Excuse = "older-disk"
 	Restore        Excuse = "restore"
 	AsyncFailOver  Excuse = "async-fail-over"
+	Promotion      Excuse = "promotion"
 	LostRetry      Excuse = "lost-retry"
 	ClockAhead     Excuse = "clock-ahead"
 	ForcedCleaning Excuse = "forced-cleaning"
@@ -48,6 +49,7 @@ var Excuses = map[Excuse]string{
 	OlderDisk:      "reference/losses.md#disk-and-power",
 	Restore:        "operating/backup.md#restore",
 	AsyncFailOver:  "reference/losses.md#replication",
+	Promotion:      "reference/standby.md#a-promotion",
 	LostRetry:      "reference/losses.md#replication",
 	ClockAhead:     "operating/clocks.md",
 	ForcedCleaning: "reference/losses.md#disk-and-power",

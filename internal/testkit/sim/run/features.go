@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -34,11 +35,23 @@ func hasFeatures(p *sim.Plan, features string) bool {
 			slices.ContainsFunc(p.Steps, func(s sim.Step) bool { return s.Fault == name })
 	}
 	for alternatives := range strings.FieldsSeq(features) {
-		if !slices.ContainsFunc(strings.Split(alternatives, "|"), has) {
+		alternatives, isUnwanted := strings.CutPrefix(alternatives, "-")
+		if slices.ContainsFunc(strings.Split(alternatives, "|"), has) == isUnwanted {
 			return false
 		}
 	}
 	return true
+}
+
+// firstWithFeatures fails for features that no plan has, for which seeds would search for ever.
+func (s source) firstWithFeatures() (uint64, error) {
+	const tries = 20000
+	for i := range uint64(tries) {
+		if hasFeatures(s.plan(s.first+i), s.features) {
+			return s.first + i, nil
+		}
+	}
+	return 0, fmt.Errorf("none of %d plans has %q; check the names, or write a plan", tries, s.features)
 }
 
 // seeds yields those from the first on whose plans have the features.

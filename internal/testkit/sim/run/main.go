@@ -38,6 +38,7 @@ var (
 
 	planFile = flag.String("plan", "", "run the plan in this `file`, instead of the plans of seeds")
 	keep     = flag.String("keep", "", "run only these `steps` of the plan, counted from 0, such as 0-3,7 or none")
+	only     = flag.String("only", "", "run only the seeds whose plans have all these `features`: shapes, traits, workloads or steps, with | between alternatives and - before an unwanted one")
 	known    = flag.String("known", "", "switch these known `faults` on, separated by commas, or all")
 	mutant   = flag.String("mutation", "", "put the mended fault of this `name` back")
 
@@ -123,7 +124,7 @@ type source struct {
 }
 
 func plansOfFlags() (s source, err error) {
-	s = source{first: *firstSeed, mutation: *mutant, file: *planFile}
+	s = source{first: *firstSeed, mutation: *mutant, file: *planFile, features: *only}
 	if s.known, err = sim.AddKnown(nil, strings.FieldsFunc(*known, func(r rune) bool { return r == ',' })); err != nil {
 		return s, fmt.Errorf("-known: %w", err)
 	}
@@ -143,6 +144,9 @@ func plansOfFlags() (s source, err error) {
 		s.first = cmp.Or(s.first, s.fixed.Seed, 1)
 	}
 	s.first = cmp.Or(s.first, 1+rand.Uint64N(1e9))
+	if s.first, err = s.firstWithFeatures(); err != nil {
+		return s, fmt.Errorf("-only: %w", err)
+	}
 	if kept := len(s.plan(s.first).Steps); kept < len(s.keep) {
 		return s, fmt.Errorf("-keep: the plan has no step %d; the first is 0", s.keep[kept])
 	}

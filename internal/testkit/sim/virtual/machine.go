@@ -161,6 +161,10 @@ func (m *machine) hostAt(ip string) *memnet.Host {
 
 func (m *machine) ResetConnections(ip string) { m.world.net.Reset(m.host, m.hostAt(ip)) }
 
+func (m *machine) Delay(ips []string, by time.Duration) (undo func()) {
+	return m.withOthers(ips, func(other *memnet.Host) func() { return m.world.net.Delay(m.host, other, by) })
+}
+
 // Slow makes the machine a slow reader, or delays what it sends to each other one.
 func (m *machine) Slow(r *rand.Rand) (undo func()) {
 	if r.IntN(3) == 0 {

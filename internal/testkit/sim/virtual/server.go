@@ -60,7 +60,7 @@ func (m *machine) options(s sim.Server, network vnet.Network) (o server.Options,
 	case sim.NameServer:
 		o.NameServer = &namesrv.Options{Listen: s.Addr, Dir: dataDir, FS: fsys, Logger: log}
 	case sim.Controller:
-		o.Controller = &controller.Options{Listen: s.Addr, Dir: dataDir, Peers: s.Peers, SelfID: s.ID, FS: fsys, Logger: log}
+		o.Controller = &controller.Options{Listen: s.Addr, Dir: dataDir, Peers: s.Peers, SelfID: s.ID, Site: s.Site, FS: fsys, Logger: log}
 	case sim.Broker:
 		o.Broker, users.Dir = &b, filepath.Join(dataDir, "config")
 	case sim.Proxy:
