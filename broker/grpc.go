@@ -64,7 +64,7 @@ func (b *Broker) newGRPC() func(net.Conn) {
 	}
 	cluster := proxy.New(proxy.Options{
 		CurrentNameServers: b.NameServers, Client: b.toPeers(),
-		Local: local, IsMaster: b.ops.IsMaster, CheckFirstUse: b.ops.CheckFirstUse,
+		Local: local, IsMaster: b.ops.IsMaster, LocalsMaster: b.masterAtHome, CheckFirstUse: b.ops.CheckFirstUse,
 	})
 	b.grpc = grpcPart{addr: b.addr, cluster: cluster, server: grpcapi.New(grpcapi.Options{
 		Cluster: cluster.ForGRPC(b.opts.GRPCAnyMessageType), NameServers: b.givenNameServers, CreateTopic: cluster.CreateTopic,
@@ -73,6 +73,15 @@ func (b *Broker) newGRPC() func(net.Conn) {
 		Limits: b.values.Load().CallLimits(), Malformed: &b.malformed, Refused: &b.counters.Refused,
 	})}
 	return b.grpc.server.ServeConn
+}
+
+// masterAtHome returns the master that a slave follows, if its group has sites. The name server of a site that
+// was cut off still lists that site's master, which confirms sends until it learns of the promotion.
+func (b *Broker) masterAtHome() string {
+	if b.replica.Layout().Home == "" {
+		return ""
+	}
+	return b.replica.Duty().Master
 }
 
 // serveGRPCPort opens and serves the port for gRPC alone, if there is to be one.

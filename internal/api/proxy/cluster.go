@@ -32,6 +32,9 @@ type Options struct {
 	// IsMaster returns true.
 	Local    *grpcapi.Local
 	IsMaster func() bool
+	// LocalsMaster, if set, returns the address of the master of Local's replica group, or "" to
+	// leave that to the name servers.
+	LocalsMaster func() string
 	// CheckFirstUse, if set, may keep CreateTopic from creating a topic. Each broker has a say too.
 	CheckFirstUse func(topic string) error
 }
@@ -159,6 +162,11 @@ func (c *Cluster) Group(ctx context.Context, name, broker string) (*remoting.Gro
 func (c *Cluster) Broker(ctx context.Context, name string) (grpcapi.Broker, error) {
 	if c.isLocal(name) {
 		return c.opts.Local, nil
+	}
+	if c.opts.LocalsMaster != nil && name == c.opts.Local.Name {
+		if addr := c.opts.LocalsMaster(); addr != "" {
+			return c.remoteAt(name, addr), nil
+		}
 	}
 	return c.remote(ctx, name)
 }

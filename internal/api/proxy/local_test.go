@@ -52,3 +52,21 @@ func TestOwnMasterIsAskedForAGroupBeforeItHasRegistered(t *testing.T) {
 		})
 	}
 }
+
+func TestSlaveKnowsItsMasterBetterThanNameServers(t *testing.T) {
+	withMock(t, func(t *testing.T, m *mock) {
+		const promoted = "promoted:10911"
+		m.opts.Local, m.opts.IsMaster = &grpcapi.Local{Name: "a"}, func() bool { return false }
+		m.become(mockBroker{}, mockBroker{}, 0)
+		for _, c := range []struct {
+			broker, followed string
+			isPromoted       bool
+		}{{"a", promoted, true}, {"a", "", false}, {"b", promoted, false}} {
+			m.opts.LocalsMaster = func() string { return c.followed }
+			b, err := m.Broker(t.Context(), c.broker)
+			if got, _ := b.(remote); err != nil || got.addr == "" || (got.addr == promoted) != c.isPromoted {
+				t.Errorf("%+v: got %q, %v", c, got.addr, err)
+			}
+		}
+	})
+}
