@@ -235,7 +235,7 @@ func (n *nemesis) restoreGroup(*host) {
 		return
 	}
 	first := pick(n.random, n.electable()...)
-	order := hostsAt(n.home, n.brokers) // the first master decides the home, so awaitHealth starts the standby
+	order := slices.Clone(n.brokers)
 	n.random.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
 	for _, h := range n.brokers {
 		h.kill()
@@ -247,7 +247,7 @@ func (n *nemesis) restoreGroup(*host) {
 		if n.plan.isControlled() {
 			n.forget(n.machines...)
 		}
-		n.epoch, n.wasPutBack = 0, true
+		n.epoch, n.wasPutBack, n.home = 0, true, ""
 		restoredEnd := first.logEnd()
 		for _, h := range order {
 			n.note(h.name, "starts")
@@ -266,7 +266,7 @@ func (n *nemesis) restoreGroup(*host) {
 			}
 			return err
 		})
-		n.awaitHealth()
+		n.settleAt(n.awaitHealth().Site)
 	})
 }
 

@@ -108,7 +108,9 @@ func (g *group) isKeptOut(h *host) bool { return h.isLearner || g.home != "" && 
 
 // checkElected is called for each election that a server logs.
 func (g *group) checkElected(h *host) {
-	g.firstMaster = cmp.Or(g.firstMaster, h)
+	if !h.isLost { // the controllers may elect one whose heartbeat has yet to time out
+		g.firstMaster = cmp.Or(g.firstMaster, h)
+	}
 	if g.isKeptOut(h) {
 		g.fail(standing, fmt.Errorf("%s is elected, although it is a learner or a standby and no operator has asked for that", h.name))
 	}

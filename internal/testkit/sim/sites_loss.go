@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"time"
@@ -126,6 +127,7 @@ func (d *disaster) promoteStandby() {
 			d.must(standing, fmt.Errorf("%s is promoted, although %s has a longer log", elected.name, h.name))
 		}
 	}
+	maps.Copy(copied[elected], d.master.recordsBelow("commitlog")) // after a crash it fetches what its slave has more
 	d.acceptLacked(copied[elected])
 	d.note(elected.name, "has lacked", len(d.lost), "acknowledged messages")
 	d.givenUp, d.undone = nil, append(d.undone, d.givenUp...)
