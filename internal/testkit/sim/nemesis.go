@@ -70,7 +70,8 @@ func (n *nemesis) play() {
 		if !n.plan.allows(f) || n.plan.lacks(s.Target) || f.virtual && !isVirtual {
 			continue
 		}
-		if !hasWord("pause long-pause site-switched", s.Fault) {
+		isQuickSwitch := s.Fault == "site-switched" && !n.plan.has(Far) // over a slow link it holds deliveries for seconds
+		if !hasWord("pause long-pause", s.Fault) && !isQuickSwitch {
 			n.isUndisturbed.Store(false)
 		}
 		n.step, n.random = s, rand.New(rand.NewPCG(uint64(s.Seed), 0))
