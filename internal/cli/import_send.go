@@ -1,13 +1,16 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -17,6 +20,8 @@ type replayer struct {
 	c *client.Client
 	p *client.Producer
 	s *admin.Sender
+
+	sendsDelayed bool
 }
 
 // replayGroup is the producer group of import.
@@ -33,7 +38,7 @@ func (a *app) replay(cf *clientFlags) (*replayer, error) {
 	}
 	s := admin.New(c).Sender(p)
 	s.Note = a.note
-	return &replayer{c, p, s}, nil
+	return &replayer{c: c, p: p, s: s}, nil
 }
 
 func (r *replayer) close() error { return errors.Join(r.p.Close(), r.c.Close()) }
@@ -46,9 +51,32 @@ var brokerProps = []string{
 	"__transactionId__", "TRANSACTION_CHECK_TIMES", message.PropCRC32, message.PropInnerMultiQueueOffset, message.PropCluster, "MSG_REGION", "TRACE_ON", "MIN_OFFSET", "MAX_OFFSET",
 }
 
+// asSent returns the message for which a timer or a record of a delay level waits, and the property that
+// delays it. It returns nil for any other record, and for the recall of a timer.
+func asSent(m *message.Ext) (sent *message.Ext, name, value string) {
+	props := m.Properties.Map()
+	switch {
+	case m.Topic == message.ScheduleTopic:
+		name, value = message.PropDelay, props[message.PropDelay]
+	case m.Topic == message.TimerTopic && props[timer.PropCancels] == "":
+		name, value = message.PropTimerDeliverMS, cmp.Or(props[message.PropTimerDeliverMS], props["TIMER_OUT_MS"])
+	}
+	queue, err := strconv.ParseInt(props[message.PropRealQueueID], 10, 32)
+	if value == "" || props[message.PropRealTopic] == "" || err != nil {
+		return nil, "", ""
+	}
+	sent = new(*m)
+	sent.Topic, sent.QueueID = props[message.PropRealTopic], int32(queue)
+	return sent, name, value
+}
+
 // put sends a message. One that no sender could have sent is a lineError.
 func (r *replayer) put(ctx context.Context, m *message.Ext) error {
-	switch {
+	delayed, delayName, delay := asSent(m)
+	if delayed != nil && !r.sendsDelayed {
+		return lineError{fmt.Errorf("topic %s is a broker's own; --delayed sends this message to %s", m.Topic, delayed.Topic)}
+	}
+	switch m = cmp.Or(delayed, m); {
 	case m.Topic == message.ScheduleTopic || m.Topic == message.TimerTopic || strings.HasPrefix(m.Topic, message.SystemPrefix) || strings.HasPrefix(m.Topic, "RMQ_SYS_"):
 		return lineError{fmt.Errorf("topic %s is a broker's own", m.Topic)}
 	case !m.SysFlag.Queued():
@@ -61,6 +89,9 @@ func (r *replayer) put(ctx context.Context, m *message.Ext) error {
 	out.SysFlag &= compressionFlags | message.MultiTags
 	for _, name := range brokerProps {
 		out.Properties = out.Properties.Delete(name)
+	}
+	if delayed != nil {
+		out.Properties = out.Properties.Set(delayName, delay)
 	}
 	sent, err := r.s.Replay(ctx, &out, m.QueueID)
 	if err == nil && sent.Status != client.SendOK {

@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
@@ -45,6 +47,31 @@ not JSON
 		}
 		if q := queues; len(q) != 5 || len(q["one"]) != 1 || q["one"][0] != q["one again"][0] || q["zero"][0] == q["one"][0] {
 			t.Errorf("queues %v", q)
+		}
+	})
+}
+
+func TestImportOfDelayedMessages(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := newBench(t).serve()
+		began := time.Now().UnixMilli()
+		in := fmt.Sprintf(`{"topic":"rmq_sys_wheel_timer","properties":{%[1]s,"TIMER_OUT_MS":"%[2]d"},"body":"overdue"}
+{"topic":"rmq_sys_wheel_timer","properties":{%[1]s,"TIMER_DELIVER_MS":"%[3]d"},"body":"timer"}
+{"topic":"SCHEDULE_TOPIC_XXXX","queueId":1,"properties":{%[1]s,"DELAY":"2"},"body":"level"}
+{"topic":"rmq_sys_wheel_timer","properties":{%[1]s,"TIMER_OUT_MS":"%[3]d","TIMER_DEL_UNIQKEY":"k"},"body":"recall"}
+`, `"REAL_TOPIC":"Orders","REAL_QID":"1"`, began-60_000, began+10_000)
+		if got := s.askIn(in, "store", "import"); strings.Count(got.stderr, "--delayed sends this message to Orders") != 3 {
+			t.Errorf("without the flag: %+v", got)
+		}
+		if got := s.askIn(in, "store", "import", "--delayed"); !strings.Contains(got.stdout, "3 messages stored, 1 refused") {
+			t.Fatalf("%+v", got)
+		}
+		time.Sleep(15 * time.Second)
+		for _, m := range jsonLines[msgtext.Message](t, s.must(exitOK, "receive", "Orders", "--from-earliest", "-n", "3", "--json")) {
+			want := map[string]int64{"overdue": 0, "level": 5000, "timer": 10_000}[*m.Body]
+			if after := m.StoreTimestamp - began; after < want || after > want+4000 {
+				t.Errorf("%s came after %d ms", *m.Body, after)
+			}
 		}
 	})
 }

@@ -57,7 +57,9 @@ With --namesrv and without DIR the messages are sent to the brokers of a
 cluster, in the order of the lines. Queues are chosen as by gantry send, but a line
 without a message group or a compaction key keeps the queue that it names. They get
 the current time. Refused are messages that are a broker's own, such as delayed
-ones that were still waiting, and those that were not committed.
+ones that were still waiting, and those that were not committed. --delayed sends
+the delayed ones too, even if they have been delivered or recalled: a timer keeps
+its time, and a message of a delay level waits anew.
 
 Lines that cannot be stored are refused with their number and the reason, the
 others are stored; the exit code is then 1. Everything is on stable storage when
@@ -81,6 +83,7 @@ the command ends. One that was interrupted says how to go on.`,
 	format := cmd.Flags().String("format", "", "`FORMAT`: ndjson or csv; default: by the name and the beginning of the input")
 	keepTimes := cmd.Flags().Bool("keep-times", false, "keep the store times")
 	anyTopic := cmd.Flags().Bool("any-topic", false, "also store topics and queues that no broker serves, for a program that embeds the store")
+	delayed := cmd.Flags().Bool("delayed", false, "also send timers and messages of delay levels to servers")
 	first := cmd.Flags().Int("from-line", 1, "begin at this `LINE`; in a JSON array, at this object")
 	return runs(cmd, func(ctx context.Context, args []string) error {
 		if *format != "" && *format != msgtext.FormatJSON && *format != msgtext.FormatCSV {
@@ -94,6 +97,9 @@ the command ends. One that was interrupted says how to go on.`,
 		}
 		if *anyTopic && len(args) == 0 {
 			return usagef("--any-topic is for DIR: servers refuse such topics")
+		}
+		if *delayed && len(args) > 0 {
+			return usagef("--delayed is for servers: DIR always takes delayed messages")
 		}
 		i := importer{a: a, keepTimes: *keepTimes, anyTopic: *anyTopic, meter: a.meter(), next: *first, halves: make(map[message.PhysicalOffset]message.PhysicalOffset)}
 		open := func() io.ReadCloser { return a.input(ctx, "messages") }
@@ -115,7 +121,7 @@ the command ends. One that was interrupted says how to go on.`,
 				return err
 			}
 			defer r.close() // every send has had its answer by then
-			i.put = r.put
+			i.put, r.sendsDelayed = r.put, *delayed
 		} else if err := a.options(&o, args[0]); err != nil {
 			return err
 		}
