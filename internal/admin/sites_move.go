@@ -64,7 +64,7 @@ func (g SiteGroup) CheckSwitch(site string) error {
 		}
 	}
 	if needed := g.Needs(site); keepingUp < needed {
-		return fmt.Errorf("%s: %d of its members in site %s keep up with the master, and sends there need %d", g.Name, keepingUp, site, needed)
+		return fmt.Errorf("%s: too few brokers in site %s are connected and keep up with the master: %d, and the switch needs %d", g.Name, site, keepingUp, needed)
 	}
 	if master.Report.HasOpenFork { // its successor would not know what it has served, and would set all consumers back
 		return fmt.Errorf("%s still checks the consumers of the site that was lost; switch a minute after all its brokers have returned or were retired", g.Name)

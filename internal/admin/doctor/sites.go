@@ -121,7 +121,7 @@ func (e *exam) offerPromotion(f *Finding) {
 	if standbys := only(e.servers, func(s *server) bool { return s.Name == f.Broker && s.standing().IsStandby() }); len(standbys) > 0 {
 		site := standbys[0].config[settings.SiteName]
 		f.Evidence = append(f.Evidence, textf("The standby in site %s is never elected by itself. If site %s is lost, promote it.", site, standbys[0].standing().Layout.Home))
-		f.Commands = append(f.Commands, e.line("site promote", site))
+		f.Commands = []string{e.line("site status"), e.line("site promote", site)} // these need no particular controller
 	}
 }
 
@@ -137,7 +137,7 @@ func siteMajority(e *exam) {
 				Summary:  textf("The controllers would not survive the loss of site %s.", site),
 				Evidence: []Text{textf("Of %d controllers, these respond: %v.", len(sites.Controllers), listUpTo(running, len(running), len(running)))},
 				Harm:     textf("While that site is away, the home can neither elect a master nor shrink its in-sync set, so one restart there stops sends."),
-				Remedy:   textf("Run one controller in each site and one in a third place, each with its siteName. With two places only, put the majority into the standby site."),
+				Remedy:   textf("Start the controllers that are down. Run one in each site and one in a third place, each with its siteName. With two places only, put the majority into the standby site."),
 				Commands: []string{e.line("site status")},
 			}
 			if slices.ContainsFunc(sites.Groups, func(g admin.SiteGroup) bool { return g.Home == site }) {
@@ -186,7 +186,7 @@ func divergedMessages(e *exam, s *server) {
 		Severity: Note, Broker: s.Name,
 		Summary: textf("Replica %s of %s has set aside messages that its master lacks.", s.Addr, s.Name),
 		Harm:    textf("Consumers do not get them. If another site was promoted, they may have been confirmed to their producers."),
-		Remedy:  textf("Export them on that broker's machine, and send again what is still needed. Then move the directory out of diverged/, which ends this finding."),
+		Remedy:  textf("Export them on that broker's machine, and send what is still needed with gantry store import --delayed. Replicas of one site have the same messages, so import only the longest export. Then move the directory out of diverged/, which ends this finding."),
 	}
 	if s.standing().IsStandby() {
 		f.Severity = Warning

@@ -66,6 +66,9 @@ func siteSwitch(f flags) action {
 			switch {
 			case !*dryRun:
 				master, err := s.SwitchSite(ctx, sites.Sites, g, site)
+				if ctx.Err() != nil {
+					s.Note(`%s may have switched or not; "gantry site status" shows its home`, g.Name)
+				}
 				if err != nil {
 					return fmt.Errorf("the switch is not complete, and can be repeated: %w", err)
 				}

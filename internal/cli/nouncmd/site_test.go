@@ -47,7 +47,7 @@ func TestSiteSwitch(t *testing.T) {
 		r.both("site switch west --dry-run", `b stays where it is: it has no member in site west\nplain stays.*\na can switch from east to west`, `"dryRun":true`)
 
 		servertest.Stop(r.t, s.Start("west", "b"))
-		r.refuses("site switch west", "b: 0 of its members")
+		r.refuses("site switch west", "b: too few brokers in site west")
 		r.failsWith("site status", "not connected", `a east .* b east \S+ west \S+ not connected`)
 		r.both("site switch west -b a --controllers 10.3.0.1:9878", `^a: site west is the home, and the master is 10.2`, `"changed":false`)
 		r.noted("would not survive the loss of site west")
