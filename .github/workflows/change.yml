@@ -14,8 +14,6 @@ jobs:
   linux:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    env:
-      GOVULNDB: https://vuln.go.dev
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -26,21 +24,3 @@ jobs:
           go-version-file: .github/.go-version
           cache: false
       - run: .ci/github root .ci/run
-
-  quick:
-    strategy:
-      fail-fast: false
-      matrix:
-        system: [macos-15, windows-2025]
-    runs-on: ${{ matrix.system }}
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with:
-          persist-credentials: false
-      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with:
-          go-version-file: .github/.go-version
-          cache: false
-      - run: .ci/quick
-        shell: bash
