@@ -268,10 +268,17 @@ func (s *Store) findTail(ctx context.Context, plan *recoveryPlan) (commitlog.Tai
 		plan.tally = dispatch.NewTally(s.format.delays, &opts)
 	}
 	tail, err := s.log.FindTail(ctx, plan.checkFrom, opts)
-	if err == nil && s.opts.Live {
+	if err == nil && s.isBesideWriter() {
 		err = s.settleTail(ctx, &tail)
 	}
 	return tail, err
+}
+
+// isBesideWriter reports whether another process may append to the log. A dry run opens the store
+// for writing, on an overlay, so there the file system tells instead of Options.Live.
+func (s *Store) isBesideWriter() bool {
+	overlay, ok := s.opts.FS.(interface{ HasOtherWriter() bool })
+	return s.opts.Live || ok && overlay.HasOtherWriter()
 }
 
 // settleTail checks again what looks damaged beside a running broker. The broker

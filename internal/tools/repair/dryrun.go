@@ -74,8 +74,7 @@ func (p *Prediction) Changes() bool {
 // writer at this moment.
 func Predict(ctx context.Context, dir string, o store.Options) (p Prediction, err error) {
 	p, err = predict(ctx, dir, o)
-	// Beside a writer, zeros may have been seen in front of a record that came
-	// later, and old files are removed. Real damage shows in every try.
+	// Beside a writer, files are added and removed during a try. Real damage shows in every try.
 	for tries := 0; o.Live && tries < liveTries && ctx.Err() == nil && (p.Refused != nil || errors.Is(err, fs.ErrNotExist)); tries++ {
 		p, err = predict(ctx, dir, o)
 	}
@@ -97,7 +96,7 @@ func predict(ctx context.Context, dir string, o store.Options) (p Prediction, er
 	if live {
 		lower = overlayfs.NewSnapshot(notHeld{source}, mappedfile.InTheMaking)
 	}
-	over := &watchFS{FS: lower, touched: map[string]bool{}}
+	over := &watchFS{FS: lower, live: live, touched: map[string]bool{}}
 	o.FS, o.ReadOnly, o.Live, o.NoCreate = over, false, false, true
 	o.CleanInterval, o.NoDelivery, o.WriteWithoutMmap = -1, true, true
 	s, err := store.Open(ctx, dir, &o)
@@ -131,9 +130,14 @@ func predict(ctx context.Context, dir string, o store.Options) (p Prediction, er
 // watchFS notes which files may have changed.
 type watchFS struct {
 	vfs.FS
+	live    bool
 	mu      sync.Mutex
 	touched map[string]bool
 }
+
+// HasOtherWriter tells the store that the log may grow while it is read. The store would otherwise
+// find zeros at the end, then the records that have come since, and take those zeros for damage.
+func (w *watchFS) HasOtherWriter() bool { return w.live }
 
 func (w *watchFS) touch(names ...string) {
 	w.mu.Lock()
