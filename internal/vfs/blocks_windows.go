@@ -33,7 +33,7 @@ func isSparse(fi fs.FileInfo) bool {
 
 // allocate has work only in a sparse file: any other has blocks for its whole length.
 func (f *osFile) allocate(off, n int64) error {
-	fi, err := f.f.Stat()
+	fi, err := f.stat()
 	if err != nil || !isSparse(fi) {
 		return err
 	}

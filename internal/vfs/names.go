@@ -35,7 +35,7 @@ func (osFS) names(dir string) iter.Seq2[Entry, error] {
 		// With the dot, opening fails at once for what is no directory, even for a FIFO.
 		f, err := os.Open(dir + string(filepath.Separator) + ".")
 		if err != nil {
-			yield(Entry{}, err)
+			yield(Entry{}, tellNotDir(err))
 			return
 		}
 		defer f.Close()
@@ -43,7 +43,7 @@ func (osFS) names(dir string) iter.Seq2[Entry, error] {
 			some, err := f.ReadDir(256)
 			if err != nil {
 				if err != io.EOF {
-					yield(Entry{}, err)
+					yield(Entry{}, tellNotDir(err))
 				}
 				return
 			}

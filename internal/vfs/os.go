@@ -117,7 +117,7 @@ func (o osFS) MkdirAll(dir string) error {
 	fi, err := os.Stat(dir)
 	if err == nil {
 		if !fi.IsDir() {
-			return &fs.PathError{Op: "mkdir", Path: dir, Err: syscall.ENOTDIR}
+			return &fs.PathError{Op: "mkdir", Path: dir, Err: ErrNotDir}
 		}
 		return nil
 	}
@@ -155,7 +155,7 @@ func isForbidden(dir string) bool {
 func (osFS) List(dir string) ([]Entry, error) {
 	names, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, err
+		return nil, tellNotDir(err)
 	}
 	entries := make([]Entry, 0, len(names))
 	for _, d := range names {
@@ -181,7 +181,7 @@ func (osFS) List(dir string) ([]Entry, error) {
 func (osFS) Stat(name string) (Entry, error) {
 	fi, err := os.Lstat(name)
 	if err != nil {
-		return Entry{}, err
+		return Entry{}, tellNotDir(err)
 	}
 	return entryOf(filepath.Dir(name), fi), nil
 }
@@ -217,7 +217,7 @@ func (f *osFile) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func (f *osFile) Size() (int64, error) {
-	fi, err := f.f.Stat()
+	fi, err := f.stat()
 	if err != nil {
 		return 0, err
 	}

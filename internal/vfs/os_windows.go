@@ -18,7 +18,7 @@ const nonBlock = 0
 // open, as on other systems.
 func openOS(name string, flag int, _ fs.FileMode) (*os.File, error) {
 	fail := func(err error) (*os.File, error) {
-		return nil, &fs.PathError{Op: "open", Path: name, Err: err}
+		return nil, tellNotDir(&fs.PathError{Op: "open", Path: name, Err: err})
 	}
 	if name == "" {
 		return fail(syscall.ENOENT)
@@ -42,9 +42,17 @@ func openOS(name string, flag int, _ fs.FileMode) (*os.File, error) {
 		windows.FILE_SHARE_READ|windows.FILE_SHARE_WRITE|windows.FILE_SHARE_DELETE,
 		nil, disposition, windows.FILE_ATTRIBUTE_NORMAL, 0)
 	if err != nil {
+		if disposition == windows.CREATE_NEW && isDir(name) {
+			err = windows.ERROR_FILE_EXISTS // Windows says that access is denied
+		}
 		return fail(err)
 	}
 	return os.NewFile(uintptr(h), name), nil
+}
+
+func isDir(name string) bool {
+	fi, err := os.Lstat(name)
+	return err == nil && fi.IsDir()
 }
 
 func isNoSpace(err error) bool {
@@ -66,12 +74,34 @@ func renameOS(oldName, newName string) error {
 	from, err := longPath(oldName)
 	to, toErr := longPath(newName)
 	if err = cmp.Or(err, toErr); err == nil {
-		err = windows.MoveFileEx(from, to, windows.MOVEFILE_REPLACE_EXISTING|windows.MOVEFILE_WRITE_THROUGH)
+		flags := uint32(windows.MOVEFILE_WRITE_THROUGH)
+		if !isDir(oldName) { // a directory must not replace a file
+			flags |= windows.MOVEFILE_REPLACE_EXISTING
+		}
+		err = windows.MoveFileEx(from, to, flags)
+	}
+	if err == windows.ERROR_ACCESS_DENIED && replaceOpenFile(oldName, newName) {
+		return osFS{}.SyncDir(filepath.Dir(newName))
 	}
 	if err != nil {
 		return &os.LinkError{Op: "rename", Old: oldName, New: newName, Err: err}
 	}
 	return nil
+}
+
+// replaceOpenFile renames a file over another of the same directory, and reports whether it has.
+// MoveFileEx refuses that while a reader has the other open; os.Root renames as POSIX does.
+func replaceOpenFile(oldName, newName string) bool {
+	dir := filepath.Dir(oldName)
+	if dir != filepath.Dir(newName) || isDir(oldName) || isDir(newName) {
+		return false
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return false
+	}
+	defer root.Close()
+	return root.Rename(filepath.Base(oldName), filepath.Base(newName)) == nil
 }
 
 // longPath returns a name in the form that is not limited to 260 characters.
@@ -95,7 +125,7 @@ func (osFS) SyncDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	err = syscall.ENOTDIR
+	err = ErrNotDir
 	if fi.IsDir() {
 		err = flushDir(dir)
 	}

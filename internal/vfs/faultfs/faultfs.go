@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -109,7 +110,7 @@ var (
 	ErrNoDescriptor error = syscall.EMFILE
 )
 
-// Call describes one call to rules.
+// Call describes one call to rules. They see its names with slashes on every system.
 type Call struct {
 	Op      Op
 	Name    string // as the file was opened, or the argument
@@ -121,7 +122,7 @@ type Call struct {
 // value of each means any.
 type Rule struct {
 	Ops   Op
-	Name  string          // pattern of filepath.Match for the base name, or for the whole name when it has a separator
+	Name  string          // pattern of path.Match for the base name, or for the whole name when it has a separator
 	Match func(Call) bool // a further condition; must not call the file system
 
 	Nth   int // of the calls that the conditions fit, the first that is hit, from 1; 0 is 1
@@ -229,7 +230,7 @@ func (f *FS) Changes() int {
 // Inject adds a rule. Rules are asked in the order in which they were added.
 // It panics when the name is not a pattern.
 func (f *FS) Inject(r Rule) *Injection {
-	if _, err := filepath.Match(r.Name, ""); err != nil {
+	if _, err := path.Match(filepath.ToSlash(r.Name), ""); err != nil {
 		panic("faultfs: pattern " + r.Name + ": " + err.Error())
 	}
 	i := &Injection{fs: f, rule: r}
@@ -283,10 +284,11 @@ func matchName(pattern, name string) bool {
 	if pattern == "" {
 		return true
 	}
-	if !strings.ContainsRune(pattern, filepath.Separator) {
-		name = filepath.Base(name)
+	pattern, name = filepath.ToSlash(pattern), filepath.ToSlash(name)
+	if !strings.Contains(pattern, "/") {
+		name = path.Base(name)
 	}
-	ok, _ := filepath.Match(pattern, name)
+	ok, _ := path.Match(pattern, name)
 	return ok
 }
 
@@ -306,10 +308,12 @@ type fault struct {
 // before decides about one call: a nil fault lets it through. The answer of a
 // call must go to after.
 func (f *FS) before(c Call) *fault {
-	for _, i := range f.hits(c) {
+	shown := c
+	shown.Name, shown.NewName = filepath.ToSlash(c.Name), filepath.ToSlash(c.NewName)
+	for _, i := range f.hits(shown) {
 		r := &i.rule
 		if r.Hook != nil {
-			r.Hook(c)
+			r.Hook(shown)
 		}
 		switch {
 		case r.Err != nil:

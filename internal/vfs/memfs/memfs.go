@@ -176,7 +176,8 @@ func split(name string) ([]string, error) {
 	if strings.IndexByte(name, 0) >= 0 {
 		return nil, fs.ErrInvalid
 	}
-	clean := path.Clean("/" + filepath.ToSlash(name))
+	// There is one volume, so filepath.Abs does not change which file a name means on Windows.
+	clean := path.Clean("/" + filepath.ToSlash(name[len(filepath.VolumeName(name)):]))
 	if clean == "/" {
 		return nil, nil
 	}
@@ -193,7 +194,7 @@ func (f *FS) walkLocked(parts []string) (*node, error) {
 	n := f.root
 	for _, p := range parts {
 		if !n.dir {
-			return nil, syscall.ENOTDIR
+			return nil, vfs.ErrNotDir
 		}
 		if n = n.entries[p]; n == nil {
 			return nil, fs.ErrNotExist
@@ -216,7 +217,7 @@ func (f *FS) parentLocked(name string) (dir *node, last string, err error) {
 		return nil, "", err
 	}
 	if !dir.dir {
-		return nil, "", syscall.ENOTDIR
+		return nil, "", vfs.ErrNotDir
 	}
 	return dir, parts[len(parts)-1], nil
 }
@@ -369,7 +370,7 @@ func (f *FS) renameLocked(oldName, newName string) error {
 	case target != nil && target.dir:
 		return fs.ErrExist
 	case n.dir && target != nil:
-		return syscall.ENOTDIR
+		return vfs.ErrNotDir
 	case n.dir && inside(newDir, n):
 		return fs.ErrInvalid
 	}
@@ -422,7 +423,7 @@ func (f *FS) MkdirAll(name string) error {
 			delete(n.history, p) // durable at once
 		}
 		if !next.dir {
-			return pathError("mkdir", name, syscall.ENOTDIR)
+			return pathError("mkdir", name, vfs.ErrNotDir)
 		}
 		n = next
 	}
@@ -435,7 +436,7 @@ func (f *FS) SyncDir(dir string) error {
 	defer f.mu.Unlock()
 	n, err := f.findLocked(dir)
 	if err == nil && !n.dir {
-		err = syscall.ENOTDIR
+		err = vfs.ErrNotDir
 	}
 	if err != nil {
 		return pathError("sync", dir, err)
@@ -523,7 +524,7 @@ func (f *FS) List(dir string) ([]vfs.Entry, error) {
 	defer f.mu.RUnlock()
 	n, err := f.findLocked(dir)
 	if err == nil && !n.dir {
-		err = syscall.ENOTDIR
+		err = vfs.ErrNotDir
 	}
 	if err != nil {
 		return nil, pathError("list", dir, err)

@@ -141,7 +141,7 @@ func (f *FS) rootLocked(root string) *node {
 // does not enter it into the directory; walkLocked and openLocked do.
 func (f *FS) childLocked(dir *node, name string) (*node, error) {
 	if !dir.dir {
-		return nil, syscall.ENOTDIR
+		return nil, vfs.ErrNotDir
 	}
 	if n, ok := dir.children[name]; ok {
 		if n == nil {
@@ -221,7 +221,7 @@ func (f *FS) parentLocked(name string) (dir *node, last string, err error) {
 	}
 	dir, err = f.walkLocked(root, parts[:len(parts)-1], true)
 	if err == nil && !dir.dir {
-		err = syscall.ENOTDIR
+		err = vfs.ErrNotDir
 	}
 	if err != nil {
 		return nil, "", err
@@ -404,7 +404,7 @@ func (f *FS) renameLocked(oldName, newName string) error {
 	case to.node != nil && to.node.dir:
 		return fs.ErrExist
 	case n.dir && to.node != nil:
-		return syscall.ENOTDIR
+		return vfs.ErrNotDir
 	case n.dir && inside(to.dir, n):
 		return fs.ErrInvalid
 	}
@@ -459,7 +459,7 @@ func (f *FS) MkdirAll(name string) error {
 		case err != nil:
 			return pathError("mkdir", name, err)
 		case !next.dir:
-			return pathError("mkdir", name, syscall.ENOTDIR)
+			return pathError("mkdir", name, vfs.ErrNotDir)
 		}
 		n.setChild(p, next)
 		n = next
@@ -481,7 +481,7 @@ func (f *FS) dirOf(op, name string) (*node, error) {
 		_, err = f.base.Stat(n.below)
 	}
 	if err == nil && !n.dir {
-		err = syscall.ENOTDIR
+		err = vfs.ErrNotDir
 	}
 	if err != nil {
 		return nil, pathError(op, name, err)

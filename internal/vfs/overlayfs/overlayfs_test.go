@@ -107,7 +107,7 @@ func tree(t *testing.T, fsys vfs.FS, dir string) map[string]string {
 		entries, err := fsys.List(filepath.Join(dir, at))
 		must(t, err)
 		for _, e := range entries {
-			name := filepath.Join(at, e.Name)
+			name := filepath.ToSlash(filepath.Join(at, e.Name))
 			if e.IsDir() {
 				got[name+"/"] = ""
 				walk(name)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"math/rand/v2"
+	"path/filepath"
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -102,7 +103,7 @@ func TestPages(t *testing.T) {
 				}
 			}
 			n := 0
-			for _, ref := range o.roots["/"].children["c"].pages {
+			for _, ref := range o.roots[string(filepath.Separator)].children["c"].pages {
 				if ref > 0 {
 					n++
 				}

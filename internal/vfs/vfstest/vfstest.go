@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -65,7 +66,19 @@ func Run(t *testing.T, newFS NewFS) {
 			tt.run(t, env{fsys, dir})
 		})
 	}
-	t.Run("Model", func(t *testing.T) { Model(t, newFS, nil) })
+	t.Run("Model", func(t *testing.T) {
+		fsys, _ := newFS(t)
+		needNamelessFiles(t, fsys)
+		Model(t, newFS, nil)
+	})
+}
+
+// needNamelessFiles is for tests that remove or replace a file while it is open.
+func needNamelessFiles(t *testing.T, fsys vfs.FS) {
+	t.Helper()
+	if fsys == vfs.OS() {
+		platform.SkipUnderWine(t, "POSIX semantics for deleting and replacing an open file")
+	}
 }
 
 type env struct {
@@ -327,6 +340,7 @@ func testRemove(t *testing.T, e env) {
 }
 
 func testRemoveOpenFile(t *testing.T, e env) {
+	needNamelessFiles(t, e.FS)
 	f := e.create(t, "f", "abcdef")
 	m := mapFile(t, f, true)
 	must(t, e.Remove(e.path("f")))
@@ -396,6 +410,7 @@ func testRenameNew(t *testing.T, e env) {
 }
 
 func testRenameOpenFile(t *testing.T, e env) {
+	needNamelessFiles(t, e.FS)
 	a, b := e.create(t, "a", "aaa"), e.create(t, "b", "bbb")
 	must(t, e.Rename(e.path("a"), e.path("b")))
 	writeAt(t, a, "A", 0)
@@ -468,7 +483,7 @@ func testList(t *testing.T, e env) {
 	_, err = e.List(e.path("no"))
 	wantErr(t, "List of nothing", err, fs.ErrNotExist)
 	_, err = e.List(e.path("a"))
-	wantAnyErr(t, "List of a file", err)
+	wantErr(t, "List of a file", err, vfs.ErrNotDir)
 }
 
 func testStat(t *testing.T, e env) {
