@@ -86,7 +86,7 @@ func tinyStore(tb testing.TB) map[string][]byte {
 			b.must(f.Close())
 			rel, err := filepath.Rel("/s", path)
 			b.must(err)
-			files[rel] = data
+			files[filepath.ToSlash(rel)] = data
 		}
 	}
 	walk("/s")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"math"
+	"os"
 	"path/filepath"
 	"slices"
 	"sort"
@@ -92,7 +93,7 @@ func (c *checker) commitLogDirs() []string {
 		if n == "" {
 			continue
 		}
-		if !filepath.IsAbs(n) {
+		if !filepath.IsAbs(n) && !os.IsPathSeparator(n[0]) { // on Windows, a path from the root may lack its drive
 			n = filepath.Join(c.dir, n)
 		}
 		if !slices.Contains(dirs, n) {
