@@ -17,7 +17,11 @@ func tempDir() (dir string, remove func()) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	return filepath.Join(parent, "store"), func() { os.RemoveAll(parent) }
+	restore := ignoreDiskUse()
+	return filepath.Join(parent, "store"), func() {
+		restore()
+		os.RemoveAll(parent)
+	}
 }
 
 func Example() {

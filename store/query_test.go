@@ -297,7 +297,7 @@ func TestQueryPagesNewestFirst(t *testing.T) {
 // and must not crash the process when the file is cut under it.
 func TestFrequentQueries(t *testing.T) {
 	dir := t.TempDir()
-	s, err := Open(t.Context(), dir, smallOptions(nil, newClock()))
+	s, err := Open(t.Context(), dir, smallOptions(nil, newClock()).with(func(o *Options) { o.DiskWarningPercent = 100 }))
 	must(t, err)
 	defer s.abandon()
 	for i := range 3 {

@@ -2,13 +2,21 @@ package retention
 
 import (
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
+// IgnoreDiskUse makes every store of the process take its disk for empty. It is only for tests
+// that must keep the default limits, such as examples: the machine's disk may be above those.
+var IgnoreDiskUse atomic.Bool
+
 // DiskUse returns the used percentage of the fullest file system that the
 // store writes to.
 func (c *Cleaner) DiskUse() (float64, error) {
+	if IgnoreDiskUse.Load() {
+		return 0, nil
+	}
 	worst := 0.0
 	for _, dir := range c.env.Dirs {
 		use, err := UsedPercent(c.env.FS, dir)

@@ -17,12 +17,16 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/cli"
+	"github.com/gantrymq/gantry/internal/storage/retention"
 	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
 
 // releases has the commit of each release, the oldest first. a6646012 is 0.1.0, and 6ee19cd3 is 0.2.0.
 var releases = []string{"d561750", "03bff58", "a6646012", "6ee19cd3"}
+
+// The recorded programs and settings have the default limits, which refuse messages on a crowded disk.
+func init() { retention.IgnoreDiskUse.Store(true) }
 
 // since runs a test in virtual time with the directories of a release, and of each later one.
 func since(t *testing.T, first string, test func(t *testing.T, r recorded)) {
