@@ -21,6 +21,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/check/checktest"
 	"github.com/gantrymq/gantry/internal/storage/indexfile"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
@@ -517,7 +518,7 @@ func (c *site) said(s *Store) []string {
 func mentions(lines []string, text string) int {
 	n := 0
 	for _, l := range lines {
-		if strings.Contains(l, text) {
+		if platform.Contains(l, text) {
 			n++
 		}
 	}
@@ -528,7 +529,7 @@ func mentions(lines []string, text string) int {
 func holds(t testing.TB, err error, parts ...string) {
 	t.Helper()
 	for _, p := range parts {
-		if err == nil || !strings.Contains(err.Error(), p) {
+		if err == nil || !platform.Contains(err.Error(), p) {
 			t.Errorf("error %q does not say %q", fmt.Sprint(err), p)
 		}
 	}

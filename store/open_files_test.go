@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
@@ -138,6 +139,7 @@ func TestOpenIgnoresForeignFiles(t *testing.T) {
 					must(t, c.fs.MkdirAll(c.path(dir, "lost+found")))
 					foreign = append(foreign, filepath.Join(dir, "lost+found"))
 					if v.os {
+						platform.SkipUnderWine(t, "symbolic links")
 						first := c.names(dir)[slices.Index(c.names(dir), "00000000000000000000")]
 						link := filepath.Join(dir, "00000000000000999999")
 						if err := os.Symlink(c.path(dir, first), c.path(link)); err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -156,6 +157,9 @@ func TestRunIsOneAppend(t *testing.T) {
 
 // Neither a run nor a single put allocates, and the pooled state keeps no body.
 func TestRunAllocatesAndKeepsNothing(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux maps files; elsewhere a write allocates")
+	}
 	c := newSite(t, variant{os: true, async: true})
 	c.opts.CommitLogFileSize, c.opts.NoIndex, c.opts.ConsumeQueueFileSize = 16<<20, true, 1<<20
 	s := c.open()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/objects/s3/s3test"
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 )
 
@@ -137,7 +138,7 @@ func TestArchiveCheckOfDirectories(t *testing.T) {
 	}
 	before := entries()
 	for location, says := range map[string]string{"/s": "OK: /s/archive can hold", "/s/archive": "OK: /s/archive can hold", "/new/archive": "does not exist yet"} {
-		if got := b.run("archive", "check", location); got.code != exitOK || !strings.Contains(got.stdout+got.stderr, says) {
+		if got := b.run("archive", "check", location); got.code != exitOK || !platform.Contains(got.stdout+got.stderr, says) {
 			t.Errorf("%s: %+v, want %q", location, got, says)
 		}
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -76,7 +77,11 @@ func (b *bench) canMove(verdict string, args ...string) []moveLine {
 // followSteps edits the settings and runs the store commands. It returns what the broker is to start with.
 func (b *bench) followSteps(lines []moveLine, conf, text string) (dir, edited string) {
 	for _, l := range lines {
-		switch args := strings.Fields(l.Command); {
+		args, err := split(l.Command)
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		switch {
 		case len(l.RemoveSettings)+len(l.SetSettings) > 0:
 			kept := slices.DeleteFunc(strings.Fields(strings.TrimPrefix(text, "\ufeff")), func(line string) bool {
 				return slices.Contains(l.RemoveSettings, strings.Split(line, "=")[0])
@@ -100,7 +105,11 @@ func TestCanMoveChangesNothing(t *testing.T) {
 	b.unpack(dir, "4.9.8-crash-torn")
 	before := b.tree(dir)
 	out := b.must(exitOK, "can-move", "--config", writeFile(t, "broker.conf", plainConf+"listenPort=20911\nstorePathRootDir="+dir))
-	for _, want := range []string{`--data '/it'\''s mine' --listen 0.0.0.0:20911`, "not clean", "The way back", "\nYes: "} {
+	root, err := filepath.Abs("/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{`--data '` + root + `it'\''s mine' --listen 0.0.0.0:20911`, "not clean", "The way back", "\nYes: "} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in:\n%s", want, out)
 		}

@@ -3,6 +3,7 @@ package cli
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -96,6 +97,9 @@ func TestEveryCommandUsesTheContext(t *testing.T) {
 		b.says(exitOK, "user delete bob", where)
 		b.says(exitOK, "topic delete GantryBench --force", where)
 		b.says(exitOK, "admin deleteTopic -c DefaultCluster -t Orders", where)
+		if runtime.GOOS == "windows" {
+			return // it has no such modes
+		}
 		if err := os.Chmod(file, 0o644); err != nil {
 			t.Fatal(err)
 		}

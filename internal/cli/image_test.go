@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/cli/image"
 	"github.com/gantrymq/gantry/internal/settings"
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 )
 
 // inImage returns an app in a container that has stores in some directories.
@@ -61,7 +63,7 @@ func TestJavaCommand(t *testing.T) {
 		class[len(class)-1] = "org.apache.rocketmq." + class[len(class)-1]
 		a := inImage(io.Discard)
 		args, err := a.javaCommand(append(class, strings.Fields(strings.ReplaceAll(tc.args, "FILES", conf))...))
-		if got := strings.ReplaceAll(strings.Join(args, " "), conf, "FILES"); err != nil || got != tc.want {
+		if got := strings.ReplaceAll(strings.Join(args, " "), conf, "FILES"); err != nil || platform.Slashed(got) != tc.want {
 			t.Errorf("%s %s: %s, %v", tc.class, tc.args, got, err)
 		}
 		if a.java == nil {
@@ -85,6 +87,9 @@ func TestJavaCommand(t *testing.T) {
 
 // storePathRootDir counts, but does not take a broker away from the store that an earlier image has given it.
 func TestImageDefaults(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("the image has the paths of Linux")
+	}
 	for _, tc := range []struct {
 		root       string
 		stores     []string

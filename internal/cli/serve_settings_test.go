@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/base/certs/certstest"
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
@@ -110,7 +111,7 @@ serverWorkerThreads=8
 		if !strings.Contains(got.stderr, "gantry: --set: not used here: brokerName\n") {
 			t.Errorf("%s", got.stderr)
 		}
-		if want := "gantry: " + file + ": not used here: serverWorkerThreads\n"; !strings.Contains(got.stderr, want) || !strings.Contains(got.stderr, "/kv/kvConfig.json") {
+		if want := "gantry: " + file + ": not used here: serverWorkerThreads\n"; !platform.Contains(got.stderr, want) || !platform.Contains(got.stderr, "/kv/kvConfig.json") {
 			t.Errorf("%s", got.stderr)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
@@ -219,7 +220,7 @@ func TestServeDamage(t *testing.T) {
 			t.Fatalf("exit code %d, %q", got.code, got.stdout)
 		}
 		for _, want := range []string{"commitlog/00000000000000000000", "0", "gantry store verify /data", "gantry store repair /data --out"} {
-			if !strings.Contains(got.stderr, want) {
+			if !platform.Contains(got.stderr, want) {
 				t.Errorf("%q is not in\n%s", want, got.stderr)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -23,7 +24,7 @@ func TestBackupAndRestore(t *testing.T) {
 	b := newBench(t)
 	says := func(code int, text string, args ...string) {
 		t.Helper()
-		if o := b.run(append([]string{"store"}, args...)...); o.code != code || !strings.Contains(o.stdout+o.stderr, text) {
+		if o := b.run(append([]string{"store"}, args...)...); o.code != code || !platform.Contains(o.stdout+o.stderr, text) {
 			t.Errorf("store %v: exit code %d, want %d and %q:\n%s%s", args, o.code, code, text, o.stdout, o.stderr)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/testkit/manual"
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
@@ -233,7 +234,7 @@ func TestCommandsWaitOutThrottling(t *testing.T) {
 			end := time.Now().Add(c.lasts)
 			url := b.serveThrottled(objects.Dir(b.fs, "/backup"), func(name string) bool { return strings.HasPrefix(name, c.object) && time.Now().Before(end) })
 			got := b.run(strings.Fields(strings.Replace(c.command, "URL", url, 1))...)
-			if got.code != c.code || !strings.Contains(got.stdout+got.stderr, c.says) || strings.Count(got.stderr, "waiting for the bucket") < 10 {
+			if got.code != c.code || !platform.Contains(got.stdout+got.stderr, c.says) || strings.Count(got.stderr, "waiting for the bucket") < 10 {
 				t.Errorf("%d, %s: %+v", i, c.command, got)
 			}
 		}

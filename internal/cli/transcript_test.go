@@ -7,14 +7,17 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -53,7 +56,7 @@ func TestTranscripts(t *testing.T) {
 			got := s.play(string(text))
 			if *update {
 				err = os.WriteFile(name, []byte(got), 0o644)
-			} else if d := cmp.Diff(string(text), got); d != "" {
+			} else if d := cmp.Diff(platform.Slashed(string(text)), platform.Slashed(got)); d != "" {
 				t.Errorf("(-want +got; go test ./internal/cli -update writes it anew)\n%s", d)
 			}
 			if err != nil {
@@ -66,6 +69,15 @@ func TestTranscripts(t *testing.T) {
 // bytesRead is how much verify has read, which depends on how its goroutines
 // share the work.
 var bytesRead = regexp.MustCompile(`("type":"summary".*"bytes":)[0-9]+(,)|(?m:( files?, )[0-9.]+ [KM]?i?B( read)$)`)
+
+// missingFile gives the two errors of Windows for a missing file the words of other systems.
+var missingFile = func() *strings.Replacer {
+	if runtime.GOOS != "windows" {
+		return strings.NewReplacer()
+	}
+	const words = "no such file or directory"
+	return strings.NewReplacer(syscall.ENOENT.Error(), words, syscall.ENOTDIR.Error(), words)
+}()
 
 // script is a transcript being played.
 type script struct {
@@ -124,7 +136,7 @@ func (s *script) command(line, input string) string {
 		s.t.Errorf("%s: the output does not end a line", line)
 	}
 	for l := range strings.Lines(got.stderr) {
-		out.WriteString("! " + l)
+		out.WriteString("! " + missingFile.Replace(l))
 	}
 	if got.code != 0 {
 		fmt.Fprintf(&out, "exit %d\n", got.code)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -75,6 +76,7 @@ func TestRewriteChangesOnlyValues(t *testing.T) {
 }
 
 func TestRewriteKeepsLinkAndPermissions(t *testing.T) {
+	platform.SkipUnderWine(t, "symbolic links")
 	dir := t.TempDir()
 	name, link := filepath.Join(dir, "file"), filepath.Join(dir, "link")
 	must(t, os.WriteFile(name, []byte("a=1\n"), 0o640))

@@ -8,11 +8,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/store"
 )
 
+// samePaths compares paths of the system with those that a test has written with slashes.
+func samePaths(got, want []string) bool {
+	return slices.EqualFunc(got, want, func(g, w string) bool { return filepath.ToSlash(g) == w })
+}
+
 func TestVariablesInPaths(t *testing.T) {
 	t.Setenv("HOME", "/home/u")
+	t.Setenv("USERPROFILE", "/home/u")
 	t.Setenv("ROCKETMQ_HOME", "")
 	t.Chdir(t.TempDir())
 	must(t, os.MkdirAll("~/old/commitlog", 0o700))
@@ -42,7 +49,7 @@ func TestVariablesInPaths(t *testing.T) {
 		if dir := cmp.Or(c.data, root); dir != "" {
 			err = src.Apply(Target{Store: &o}, dir)
 		}
-		if err != nil && !strings.HasPrefix(err.Error(), c.want) || err == nil && !slices.Equal(o.CommitLogDirs, []string{c.want}) {
+		if err != nil && !strings.HasPrefix(platform.Slashed(err.Error()), platform.Slashed(c.want)) || err == nil && !samePaths(o.CommitLogDirs, []string{c.want}) {
 			t.Errorf("%+v: %q, %v", c, o.CommitLogDirs, err)
 		}
 		if notes := src.Notes(); err == nil && (len(notes) == 1) != strings.Contains(c.want, "old") {
@@ -80,7 +87,7 @@ func TestSettingsPaths(t *testing.T) {
 				}
 				return
 			}
-			if err != nil || !slices.Equal(o.CommitLogDirs, tc.log) || !slices.Equal(o.ReadOnlyCommitLogDirs, tc.readOnly) {
+			if err != nil || !samePaths(o.CommitLogDirs, tc.log) || !samePaths(o.ReadOnlyCommitLogDirs, tc.readOnly) {
 				t.Errorf("got %q and %q, %v, want %q and %q", o.CommitLogDirs, o.ReadOnlyCommitLogDirs, err, tc.log, tc.readOnly)
 			}
 		})

@@ -74,8 +74,8 @@ var storeSamples = map[string]struct {
 	"deleteWhen":                      {"04;16", store.Options{DeleteWhen: "04;16"}},
 	"messageDelayLevel":               {"1s 2s", store.Options{DelayLevels: "1s 2s"}},
 	"keepDelayLevel":                  {"false", store.Options{DropDelayLevel: true}},
-	"storePathCommitLog":              {"/a/log, /b/log/,", store.Options{CommitLogDirs: []string{"/a/log", "/b/log"}}},
-	"readOnlyCommitLogStorePaths":     {"/old/log", store.Options{ReadOnlyCommitLogDirs: []string{"/old/log"}}},
+	"storePathCommitLog":              {"/a/log, /b/log/,", store.Options{CommitLogDirs: []string{filepath.FromSlash("/a/log"), filepath.FromSlash("/b/log")}}},
+	"readOnlyCommitLogStorePaths":     {"/old/log", store.Options{ReadOnlyCommitLogDirs: []string{filepath.FromSlash("/old/log")}}},
 	"fileReservedTime":                {"48", store.Options{Reserved: 48 * time.Hour}},
 	"timerMaxDelaySec":                {"60", store.Options{TimerMaxDelay: time.Minute}},
 	"timerCongestNumEachSlot":         {"20", store.Options{TimerSlotLimit: 20}},
@@ -203,7 +203,7 @@ func TestBrokerConf(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := store.Options{
-		CommitLogDirs: []string{"/data/rocketmq/store/commitlog"}, DeleteWhen: "04;16", Reserved: 120 * time.Hour,
+		CommitLogDirs: []string{filepath.FromSlash("/data/rocketmq/store/commitlog")}, DeleteWhen: "04;16", Reserved: 120 * time.Hour,
 		CommitLogFileSize: 512 << 20, ConsumeQueueFileSize: 3_000_000, MaxMessageSize: 8 << 20, DiskMaxUsedPercent: 88,
 		Flush: store.FlushSync, FlushLeastPages: 1, FlushThoroughInterval: time.Millisecond, WarmUpFiles: true, LockMemory: true,
 		DelayLevels: "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h 1d",

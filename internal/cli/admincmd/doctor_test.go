@@ -18,6 +18,7 @@ import (
 	"github.com/gantrymq/gantry/internal/cli/nouncmd"
 	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -66,6 +67,7 @@ func TestDoctorsCommandsMend(t *testing.T) {
 				t.Errorf("%q: %v, want %s", flags, causes, want)
 			}
 		}
+		platform.SkipUnderWine(t, "sh, which comes with Git on Windows")
 		_, commands := r.findings("")
 		for _, command := range commands {
 			words, err := exec.CommandContext(t.Context(), "sh", "-c", `printf '%s\n' `+command).Output()

@@ -36,6 +36,7 @@ func newRig(t testing.TB, settings ...string) *rig {
 	r := &rig{Cluster: admintest.Start(t, settings...), t: t, dir: t.TempDir()}
 	r.connect = func() (*client.Client, error) { return r.Connect(), nil }
 	t.Setenv("TMPDIR", r.dir)
+	t.Setenv("TMP", r.dir)
 	t.Chdir(r.dir)
 	return r
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -571,6 +572,9 @@ func TestCreateTimeout(t *testing.T) {
 }
 
 func TestAppendAllocatesNothing(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux maps files; elsewhere a write allocates")
+	}
 	if testing.CoverMode() != "" {
 		t.Skip("coverage counters change what escapes")
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -454,7 +455,7 @@ func TestOpenFails(t *testing.T) {
 		opt := small(ffs)
 		opt.workers = 4
 		_, _, err := OpenTable(context.Background(), opt, all)
-		if !errors.Is(err, faultfs.ErrIO) || !strings.Contains(err.Error(), "T/13") {
+		if !errors.Is(err, faultfs.ErrIO) || !platform.Contains(err.Error(), "T/13") {
 			t.Errorf("%s fails: %v", op, err)
 		}
 	}

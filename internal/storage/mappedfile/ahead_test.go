@@ -1,6 +1,7 @@
 package mappedfile
 
 import (
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 
@@ -75,7 +76,7 @@ func TestPagesAreMadeWhileTheDiskIsBusy(t *testing.T) {
 		defer close(gate)
 		// Only the first reservation passes: creating and reserving both hang.
 		fsys.Inject(faultfs.Rule{Ops: faultfs.OpAllocate, Hook: func(c faultfs.Call) {
-			if c.Off > 0 || c.Name != seg(0) {
+			if c.Off > 0 || c.Name != filepath.ToSlash(seg(0)) {
 				<-gate
 			}
 		}})

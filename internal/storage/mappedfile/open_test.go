@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 )
@@ -110,7 +111,7 @@ func TestWrongSizesAndForeignFiles(t *testing.T) {
 				return
 			}
 			must(t, err)
-			if d := cmp.Diff(tt.want, rep); d != "" {
+			if d := cmp.Diff(tt.want, rep, cmp.Transformer("slashes", filepath.ToSlash)); d != "" {
 				t.Errorf("report (-want +got):\n%s", d)
 			}
 			var starts []int64
@@ -136,6 +137,7 @@ func TestWrongSizesAndForeignFiles(t *testing.T) {
 }
 
 func TestSymbolicLinkIsForeign(t *testing.T) {
+	platform.SkipUnderWine(t, "symbolic links")
 	dir := t.TempDir()
 	fsys := vfs.OS()
 	writeFile(t, fsys, filepath.Join(dir, FileName(0)), nil, 100)

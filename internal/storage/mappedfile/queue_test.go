@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"path/filepath"
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -426,7 +427,7 @@ func TestSeveralDirectories(t *testing.T) {
 	for _, other := range []string{"/a/", "/c/"} { // in front of and behind the good one, "/b/"
 		writeFile(t, mem, other+FileName(size), nil, 0)
 		q, rep := openReport(t, mem, size, set)
-		if len(q.Files()) != 6 || !equal(rep.Empty, []string{other + FileName(size)}) || q.Find(size).Path() != "/b/"+FileName(size) {
+		if len(q.Files()) != 6 || !equal(rep.Empty, []string{filepath.Join(other, FileName(size))}) || q.Find(size).Path() != filepath.Join("/b", FileName(size)) {
 			t.Errorf("an empty double in %s: %s, report %+v", other, describe(q), rep)
 		}
 		must(t, q.Close())
@@ -435,7 +436,7 @@ func TestSeveralDirectories(t *testing.T) {
 	writeFile(t, mem, "/c/"+FileName(size), nil, size)
 	_, _, err := OpenQueue(Options{FS: mem, Dirs: dirs, FileSize: size})
 	var corrupt *base.CorruptError
-	if !errors.As(err, &corrupt) || corrupt.File != "/c/"+FileName(size) {
+	if !errors.As(err, &corrupt) || corrupt.File != filepath.Join("/c", FileName(size)) {
 		t.Errorf("one name in two directories: %v", err)
 	}
 }
