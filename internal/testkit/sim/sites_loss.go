@@ -48,6 +48,9 @@ func loseSite(isAlive bool) func(*nemesis, *host) {
 			h.keepsLog.Store(true)
 			defer h.keepsLog.Store(false)
 		}
+		if n.plan.has(Far) { // at copiedAt the standby had the log, and the tables take twelve round trips more
+			time.Sleep(1500 * time.Millisecond)
+		}
 		d.leaveStandbyBehind()
 		d.begin()
 		d.promoteStandby()
