@@ -28,6 +28,11 @@ func (a *Agent) pauseMaster(ctx context.Context, _ *remoting.Conn, h remoting.Pa
 	timeout := pauseTime
 	if a.opts.Replica.Layout().IsStandby(h.SuccessorID) {
 		timeout = sitewire.PauseTimeout
+		// The successor has only just joined the in-sync set. This request may have overtaken the response
+		// that says so, for which the running round waits.
+		if err := a.inLoop(ctx, func() error { return nil }); err != nil {
+			return ownreq.None{}, err
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
