@@ -262,7 +262,7 @@ func TestSiteThatReturnsAfterTheRetentionKeepsItsOwnMessages(t *testing.T) {
 		healLink := s.cut("east", "west")
 		s.east.Send("F", 0, "only in the east")
 		healThird := s.promoteWest()
-		for range 2 { // the west forgets the epoch of its promotion
+		for range 2 { // the epoch of the promotion leaves the west's log
 			s.west.leaveToArchive()
 			s.west = s.restartMaster(s.west, "west")
 		}
@@ -274,6 +274,9 @@ func TestSiteThatReturnsAfterTheRetentionKeepsItsOwnMessages(t *testing.T) {
 			return strings.Contains(string(data), "only in the east")
 		}) {
 			t.Error("diverged/ lacks the message")
+		}
+		if n := s.east.b.replica.Status().SetAside; n > 1000 {
+			t.Errorf("%d bytes were set aside for one message", n)
 		}
 	})
 }

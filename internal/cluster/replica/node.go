@@ -281,7 +281,12 @@ func (n *Node) prepareEpoch(ctx context.Context, role Role, mayHaveLost bool) er
 	// The fork is saved first: once the new epoch is, a later promotion no longer sees what was missed.
 	n.beginForks(mayHaveLost, n.epochs.get().hasMissedEpoch(role.Epoch))
 	first, start := n.env.Log.Range()
-	list := n.epochs.get().upTo(start).since(first)
+	list := n.epochs.get().upTo(start)
+	kept := len(list.since(first))
+	if n.Layout().PromotedIn > 0 {
+		kept = max(kept, min(len(list), epochsForLostSite))
+	}
+	list = list[len(list)-kept:]
 	if len(list) == 0 { // a log from before controller mode belongs to the first epoch
 		start = first
 	}

@@ -10,6 +10,10 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
+// epochsForLostSite is how many epochs a master keeps beyond its log after a promotion. They tell a site
+// that returns late where its own messages begin. Without them it must set its whole log aside.
+const epochsForLostSite = 256
+
 // SetLayout tells the node where the members of its group are. A master treats those outside the home
 // as learners, whatever their handshakes say. So a switch begins and ends on the same connections.
 func (n *Node) SetLayout(l sitewire.Layout) {
