@@ -163,12 +163,18 @@ func (c *Cluster) Broker(ctx context.Context, name string) (grpcapi.Broker, erro
 	if c.isLocal(name) {
 		return c.opts.Local, nil
 	}
-	if c.opts.LocalsMaster != nil && name == c.opts.Local.Name {
-		if addr := c.opts.LocalsMaster(); addr != "" {
-			return c.remoteAt(name, addr), nil
-		}
+	if addr := c.followedMaster(name); addr != "" {
+		return c.remoteAt(name, addr), nil
 	}
 	return c.remote(ctx, name)
+}
+
+// followedMaster returns Options.LocalsMaster for the local broker's group, and otherwise "".
+func (c *Cluster) followedMaster(name string) string {
+	if c.opts.LocalsMaster == nil || name != c.opts.Local.Name {
+		return ""
+	}
+	return c.opts.LocalsMaster()
 }
 
 func (c *Cluster) remote(ctx context.Context, name string) (remote, error) {

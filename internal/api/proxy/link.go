@@ -118,6 +118,9 @@ func (l *link) probe(ctx context.Context) {
 // isReplaced reports whether a broker is known to have another master than addr. It does
 // not wait for the name servers, but has them asked for its next call.
 func (c *Cluster) isReplaced(broker, addr string) bool {
+	if followed := c.followedMaster(broker); followed != "" {
+		return followed != addr
+	}
 	c.masters.renew("")
 	now := c.masters.last("")[broker]
 	return now != "" && now != addr || c.isLocal(broker)

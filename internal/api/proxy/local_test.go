@@ -67,6 +67,10 @@ func TestSlaveKnowsItsMasterBetterThanNameServers(t *testing.T) {
 			if got, _ := b.(remote); err != nil || got.addr == "" || (got.addr == promoted) != c.isPromoted {
 				t.Errorf("%+v: got %q, %v", c, got.addr, err)
 			}
+			_, _ = m.masters.getFresh(t.Context(), "")
+			if m.isReplaced(c.broker, promoted) == c.isPromoted {
+				t.Errorf("%+v: sends go to one master, and connections are kept to another", c)
+			}
 		}
 	})
 }
