@@ -154,8 +154,8 @@ func openEdge(t testing.TB, opts broker.Options) *edge {
 	}))
 	role.Role = b.Replica.Role
 	reporter := &stats.Reporter{Env: stats.Env{
-		Malformed: b.Malformed,
-		Counters:  b.Counters, Requests: b.Requests, Connections: func() remoting.Stats { return b.server.Stats() },
+		Malformed: b.Malformed, Replica: b.Replica,
+		Counters: b.Counters, Requests: b.Requests, Connections: func() remoting.Stats { return b.server.Stats() },
 		Ops: b.Ops, Store: b.Store, Topics: b.Topics, Groups: b.Groups, Offsets: b.Offsets, Clients: b.Clients,
 		FS: fs, Dir: opts.Dir, Settings: b.Settings, Started: time.Now(), Now: b.Now,
 	}}
