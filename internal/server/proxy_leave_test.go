@@ -57,6 +57,7 @@ func TestConsumerThatHasLeftTakesNoMessage(t *testing.T) {
 		receive(killed)
 		awaitPops("1")
 		killed.Close()
+		synctest.Wait() // a response that is written before the server sees the end is a lost one
 
 		must(pb.NewMessagingServiceClient(next).SendMessage(ctx, &pb.SendMessageRequest{Messages: []*pb.Message{
 			{Topic: topic, Body: []byte("m"), SystemProperties: &pb.SystemProperties{MessageId: "m"}},
