@@ -197,3 +197,51 @@ func TestOlderDirectoryMakesNoConsumerOfAStaticTopicSkip(t *testing.T) {
 		}
 	})
 }
+
+// The consumer has read up to 4 in a lost history, and is suspended while the broker goes on.
+func TestAbsentConsumerSkipsNothing(t *testing.T) {
+	for name, meanwhile := range map[string]func(g *replicaGroup, m *groupMember) *groupMember{
+		"over an hour": func(_ *replicaGroup, m *groupMember) *groupMember {
+			time.Sleep(61 * time.Minute)
+			return m
+		},
+		"two restarts": func(g *replicaGroup, m *groupMember) *groupMember {
+			return g.start(g.start(m.stop(), asAsyncMaster).stop(), asAsyncMaster)
+		},
+		"a crash": func(g *replicaGroup, m *groupMember) *groupMember {
+			m.must(m.b.store.Sync(g.t.Context()))
+			disk := m.snapshot()
+			m.stop()
+			return g.start(disk, asAsyncMaster)
+		},
+		"a fail-over": func(g *replicaGroup, m *groupMember) *groupMember {
+			slave := g.start(nil, asSlave)
+			slave.awaitOffset(1)
+			m.stop()
+			return g.start(slave.stop(), asAsyncMaster)
+		},
+	} {
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			m := g.start(g.stoppedAtFork((*groupMember).stop), asAsyncMaster)
+			m.sendAll("c", "d", "e")
+			m = meanwhile(g, m)
+			m.Peer = m.newPeer("")
+			m.commitAsConsumer(4)
+			wantTexts(t, consumeFrom(m.Peer, 4), "b", "c", "d", "e")
+			if statefile.AbsentGroups.In(m.stop(), "/store").Exists() {
+				t.Error("the group is still absent")
+			}
+		})
+	}
+}
+
+func TestConsumerThatHasPulledWithoutACommitIsNotAbsent(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		m := g.start(g.stoppedAtFork((*groupMember).stop), atOnePort)
+		m.sendAll("c", "d")
+		wantTexts(t, m.Bodies("T", 0, 2), "c", "d")
+		m = g.start(m.stop(), atOnePort)
+		m.sendAll("e")
+		wantTexts(t, consumeFrom(m.Peer, 4), "e")
+	})
+}

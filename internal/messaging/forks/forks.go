@@ -10,12 +10,14 @@
 // that has looked it up. A [Guard] remembers those offsets, and sets the others back.
 //
 // After a clean restart the volume may be an older snapshot. That is rare, and a script must be able to
-// choose its offsets. So there the rule holds only for the requests of a running consumer.
+// choose its offsets. So there the rule holds only for the requests of a running consumer. It holds
+// for those also after the fork has ended, until their group has pulled again.
 //
 // All methods may be called concurrently.
 package forks
 
 import (
+	"log/slog"
 	"maps"
 	"net/netip"
 	"slices"
@@ -26,6 +28,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -42,6 +45,9 @@ type Env struct {
 	// EndAt returns where a queue ended when the log ended at a position. It is not final while
 	// the queue may lack records before that position.
 	EndAt func(topic string, queueID int32, at message.PhysicalOffset) (end message.QueueOffset, isFinal bool)
+	// File is that of statefile.AbsentGroups.
+	File *statefile.File
+	Log  *slog.Logger
 }
 
 // A Request is a pull or a commit of a clustering group.
@@ -68,6 +74,7 @@ type Guard struct {
 	ends    map[queueAt]message.QueueOffset
 	served  map[metadata.GroupQueue]message.QueueOffset
 	lookups lookups
+	absent  absentees
 }
 
 // A queueAt is a queue at a fork.
@@ -77,16 +84,26 @@ type queueAt struct {
 }
 
 // New returns a Guard.
-func New(env Env) *Guard { return &Guard{env: env} }
+func New(env Env) *Guard {
+	g := &Guard{env: env}
+	g.loadAbsent()
+	return g
+}
 
-// IsActive reports whether there is a fork or a restart. Without one, the other methods have no effect.
-func (g *Guard) IsActive() bool { return !g.env.Forks().IsEmpty() }
+// Concerns reports whether a group's requests for a queue may have to be checked. It is cheap.
+func (g *Guard) Concerns(q metadata.GroupQueue) bool {
+	if !g.env.Forks().IsEmpty() {
+		return true
+	}
+	_, isAbsent := g.absentEnd(q, 0)
+	return isAbsent
+}
 
 // lock takes g.mu, and forgets what was given out before the forks have changed.
 func (g *Guard) lock() {
 	g.mu.Lock()
 	if forks := g.env.Forks(); forks != g.forks {
-		g.forks, g.lookups = forks, lookups{}
+		g.forks, g.lookups, g.absent.returned = forks, lookups{}, map[metadata.GroupQueue]returnee{}
 		g.ends, g.served = map[queueAt]message.QueueOffset{}, map[metadata.GroupQueue]message.QueueOffset{}
 	}
 }
@@ -99,6 +116,9 @@ func (g *Guard) lock() {
 func (g *Guard) Check(r Request) (to message.QueueOffset, isAhead bool) {
 	stored, hasStored := g.env.Stored(r.GroupQueue)
 	fork, kind := g.forkOf(r.GroupQueue, stored)
+	if end, isAbsent := g.absentEnd(r.GroupQueue, stored); isAbsent && hasStored && r.IsRunning && (kind == passed || end < fork) {
+		fork, kind = end, max(kind, restart)
+	}
 	if kind == passed || kind == restart && !r.IsRunning {
 		return 0, false
 	}
@@ -183,11 +203,12 @@ func (g *Guard) endAt(q queueAt) message.QueueOffset {
 // be told what it is served. It may wait for the store.
 //
 // After a fork the group also needs the master, which learns nothing of reads at another replica. After
-// a restart it may go there, if it is taken to be served everything.
-func (g *Guard) IsChecked(q metadata.GroupQueue) (isChecked, needsMaster bool) {
+// a restart it may go there once the master has seen it, if it is taken to be served everything.
+func (g *Guard) IsChecked(q metadata.GroupQueue, isMaster bool) (isChecked, needsMaster bool) {
 	stored, _ := g.env.Stored(q)
 	_, kind := g.forkOf(q, stored)
-	return kind != passed, kind > restart
+	_, isAbsent := g.absentEnd(q, stored)
+	return kind != passed || isAbsent, kind > restart || isAbsent && !isMaster
 }
 
 // Served notes that a group that IsChecked may go on at an offset, because of a pull or a seek.
@@ -208,13 +229,13 @@ func (g *Guard) serveLocked(q metadata.GroupQueue, next message.QueueOffset) {
 // LookedUp notes that a client was told an offset, such as the end of a queue or that for a time. A new
 // group begins there, and mqadmin commits that offset to seek a group that is offline.
 func (g *Guard) LookedUp(client netip.AddrPort, topic string, queueID int32, offset message.QueueOffset) {
-	if g.IsActive() {
+	if !g.env.Forks().IsEmpty() || g.absent.any.Load() {
 		g.lock()
 		defer g.mu.Unlock()
 		q := base.Queue{Topic: topic, ID: queueID}
 		g.lookups.add(lookup{client, q, offset})
 		g.lookups.add(lookup{client, q, anyOffset})
-		if g.forks.Restart != nil {
+		if g.forks.Restart != nil || g.absent.any.Load() {
 			g.lookups.add(lookup{client, q, someOffset})
 			g.lookups.add(lookup{hostOf(client), q, offset})
 		}
@@ -227,5 +248,11 @@ func (g *Guard) DropTopics(topics []string) {
 	g.lock()
 	defer g.mu.Unlock()
 	maps.DeleteFunc(g.ends, func(q queueAt, _ message.QueueOffset) bool { return dropped[q.Topic] })
-	maps.DeleteFunc(g.served, func(q metadata.GroupQueue, _ message.QueueOffset) bool { return dropped[q.Topic] })
+	isDropped := func(q metadata.GroupQueue, _ message.QueueOffset) bool { return dropped[q.Topic] }
+	maps.DeleteFunc(g.served, isDropped)
+	maps.DeleteFunc(g.absent.returned, func(q metadata.GroupQueue, _ returnee) bool { return dropped[q.Topic] })
+	before := len(g.absent.ends)
+	if maps.DeleteFunc(g.absent.ends, isDropped); len(g.absent.ends) < before {
+		g.absent.changed()
+	}
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -40,6 +42,7 @@ func run(t *testing.T, name string, test func(*rig)) {
 		synctest.Test(t, func(t *testing.T) {
 			r := &rig{t: t, forks: begun(replica.Fork{At: 10}), stored: 7, dispatchedTo: 1000}
 			r.Guard = New(Env{
+				File:   statefile.AbsentGroups.In(memfs.New(), "/store"),
 				Forks:  func() *replica.Forks { return r.forks },
 				Stored: func(metadata.GroupQueue) (offset, bool) { return max(r.stored, 0), r.stored != none },
 				EndAt: func(_ string, _ int32, at message.PhysicalOffset) (offset, bool) {
@@ -127,9 +130,9 @@ func TestGuard(t *testing.T) {
 		r.env.EndAt = endAt
 		r.want(14, 14)
 		time.Sleep(overlap)
-		before, _ := r.IsChecked(queue)
+		before, _ := r.IsChecked(queue, true)
 		r.stored = 11
-		if after, _ := r.IsChecked(queue); !before || after {
+		if after, _ := r.IsChecked(queue, true); !before || after {
 			r.t.Errorf("checked before the fork: %v, after it: %v", before, after)
 		}
 	})

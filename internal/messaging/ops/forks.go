@@ -2,24 +2,31 @@ package ops
 
 import (
 	"log/slog"
+	"maps"
 	"math"
 	"net/netip"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/forks"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
 func newForkGuard(b *Broker) *forks.Guard {
 	env := forks.Env{
-		Forks: b.env.Forks,
+		Forks: b.env.Forks, File: statefile.AbsentGroups.In(b.env.Store.Options().FS, b.env.Store.Dir()), Log: b.env.Log,
 		Stored: func(q metadata.GroupQueue) (message.QueueOffset, bool) {
 			offset, ok := b.env.Offsets.Query(q.Group, q.Topic, q.ID)
 			return message.QueueOffset(offset), ok
 		},
 		EndAt: func(topic string, queueID int32, at message.PhysicalOffset) (message.QueueOffset, bool) {
 			isFinal := b.env.Store.Stats().DispatchedTo >= at
+			// A promotion asks for all queues, and as a rule no file need be read for that.
+			if _, end, _ := b.env.Store.QueueRange(topic, queueID); b.logEnd() <= at {
+				return end, isFinal
+			}
 			return b.endAt(topic, queueID, at), isFinal
 		},
 	}
@@ -30,10 +37,23 @@ func newForkGuard(b *Broker) *forks.Guard {
 	return forks.New(env)
 }
 
+// Forks returns the part that sets consumers back, for its saved state.
+func (b *Broker) Forks() *forks.Guard { return b.forks }
+
+// pulledOffsets returns the offsets that an application's consumer may have in its memory too.
+func (b *Broker) pulledOffsets() metadata.OffsetTable {
+	all := b.env.Offsets.Table().OffsetTable
+	maps.DeleteFunc(all, func(key string, _ map[int32]int64) bool {
+		topic, group, _ := base.SplitOffsetKey(key)
+		return !metadata.IsApplicationGroup(group) || b.hasParent(topic) // lite topics are popped
+	})
+	return all
+}
+
 // isAhead is forks.Guard.Check for the groups that keep their offsets at the broker. The caller
 // guesses r.MaySeek, for the time before the group's first heartbeat.
 func (b *Broker) isAhead(r forks.Request) (to message.QueueOffset, isAhead bool) {
-	if !b.forks.IsActive() || !metadata.IsApplicationGroup(r.Group) {
+	if !b.forks.Concerns(r.GroupQueue) || !metadata.IsApplicationGroup(r.Group) {
 		return 0, false
 	}
 	g, isConnected := b.env.Clients.Members.Group(r.Group)
@@ -55,13 +75,13 @@ func (b *Broker) isAhead(r forks.Request) (to message.QueueOffset, isAhead bool)
 // OffsetToCommit returns what to store when a client commits an offset. That is another offset if the
 // client may be a consumer that is ahead; see package forks, also for isRunning.
 func (b *Broker) OffsetToCommit(client netip.AddrPort, group, topic string, queueID int32, offset int64, isRunning bool) int64 {
-	if !b.forks.IsActive() {
+	q := metadata.GroupQueueOf(group, topic, queueID)
+	if !b.forks.Concerns(q) {
 		return offset
 	}
 	if queues, err := b.committable(group, topic); err != nil || queueID < 0 || queueID >= queues {
 		return offset // the commit will be refused
 	}
-	q := metadata.GroupQueueOf(group, topic, queueID)
 	to, isAhead := b.isAhead(forks.Request{GroupQueue: q, Offset: message.QueueOffset(offset), Client: client, MaySeek: true, IsCommit: true, IsRunning: isRunning})
 	if !isAhead {
 		return offset
@@ -83,7 +103,7 @@ func (p *pull) queue() metadata.GroupQueue {
 
 // isAhead reports whether the pull must not read where it is, and where its consumer should go on.
 func (p *pull) isAhead() (to message.QueueOffset, isAhead bool) {
-	if p.req.OnlyLook || !p.b.forks.IsActive() {
+	if p.req.OnlyLook || !p.b.forks.Concerns(p.queue()) {
 		return 0, false
 	}
 	// A pull consumer sends its subscription with each pull, and commits by other requests.
@@ -112,10 +132,10 @@ func (p *pull) setBack(res PullResult, to message.QueueOffset) PullResult {
 // isChecked reports whether the pull has to call noteServed. It may wait for the store, so it
 // comes before the read, whose records may pin the log.
 func (p *pull) isChecked() (isChecked, needsMaster bool) {
-	if !p.b.forks.IsActive() || p.req.OnlyLook || !metadata.IsApplicationGroup(p.req.Group) {
+	if !p.b.forks.Concerns(p.queue()) || p.req.OnlyLook || !metadata.IsApplicationGroup(p.req.Group) {
 		return false, false
 	}
-	return p.b.forks.IsChecked(p.queue())
+	return p.b.forks.IsChecked(p.queue(), p.b.IsMaster())
 }
 
 // noteServed tells the guard where the consumer goes on. A pull that has advanced may have passed res.End,
@@ -131,4 +151,7 @@ func (p *pull) noteServed(res *PullResult, needsMaster bool) {
 		next = min(next, res.End)
 	}
 	p.b.forks.Served(p.queue(), next)
+	if p.b.IsMaster() {
+		p.b.forks.Returned(p.queue())
+	}
 }

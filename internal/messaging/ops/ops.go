@@ -258,6 +258,7 @@ func (b *Broker) uptime() time.Duration { return time.Since(b.start) }
 // Save writes what has changed of topics, groups, offsets, filters and subscriptions.
 func (b *Broker) Save() error {
 	b.transactions.CommitOffsets()
+	b.forks.Save()
 	b.beginnings.start() // for the first offsets that no request waits for
 	return errors.Join(b.compactReviveLog(), b.SaveOffsets(), b.env.Filters.Save(), b.subs.Save())
 }

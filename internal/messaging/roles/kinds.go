@@ -286,6 +286,20 @@ var kinds = []kind{{
 	files: []*statefile.Row{statefile.Modes},
 	take:  func(ctx context.Context, x *taking) error { return x.copyModes(ctx, x.source) },
 }, {
+	files: []*statefile.Row{statefile.AbsentGroups},
+	ask:   func(x *taking) { x.req.Absent = new(x.theirs.AbsentChanges) },
+	give: func(_ context.Context, x *giving) {
+		if x.req.Absent != nil {
+			x.c.Absent, x.c.AbsentChanges = x.Ops.Forks().Absent(*x.req.Absent)
+		}
+	},
+	take: func(_ context.Context, x *taking) error {
+		if x.theirs.AbsentChanges = x.c.AbsentChanges; x.c.Absent != nil {
+			x.Ops.Forks().TakeAbsent(x.c.Absent)
+		}
+		return nil
+	},
+}, {
 	// FetchProgress takes the offsets, because they must wait for the log.
 	files: []*statefile.Row{statefile.Offsets, statefile.LightOffsets, statefile.DelayOffsets},
 	give: func(_ context.Context, x *giving) {
