@@ -221,7 +221,7 @@ func (n *Node) catchUpFrom(ctx context.Context, slave *profile, self int64) erro
 	if err != nil {
 		return err
 	}
-	if !tables.HasRestarted {
+	if n.hasKeptRunning(theirs, tables) {
 		n.hasWitness.Store(true)
 	}
 	if (empty || theirs.end > end) && !n.version.isAfter(tables) {

@@ -128,6 +128,22 @@ func (n *Node) restartAt(end offset) *Restart {
 	return &Restart{At: end, Began: time.Now()}
 }
 
+// hasKeptRunning reports whether a slave cannot have been put back together with this starting master. One that
+// does not tell, as Java's, must have started before this log got its last record.
+func (n *Node) hasKeptRunning(slave remoteLog, tables VersionResponse) bool {
+	if tables.HasCaughtUp != nil {
+		return *tables.HasCaughtUp
+	}
+	stored, _ := storeTime(n.recordBefore(n.stoppedAt)) // 0 if it is not known
+	return 0 < slave.started && slave.started < stored
+}
+
+// recordBefore returns the last record of the log before a position, if there is one.
+func (n *Node) recordBefore(end offset) (record, error) {
+	first, _ := n.env.Log.Range()
+	return lastRecord(n.env.Log, first, end, func(record) (bool, error) { return true, nil })
+}
+
 // inheritedEnd returns the end of the log before this master's own records. The store of a lone broker
 // leads from the start, so it may have delivered delayed messages at the offsets of lost ones already.
 func (n *Node) inheritedEnd() offset {
@@ -275,8 +291,7 @@ func (n *Node) mayHaveBeenJavaSlave() bool {
 	if !n.env.FromJava {
 		return false
 	}
-	first, _ := n.env.Log.Range()
-	last, err := lastRecord(n.env.Log, first, n.env.OpenedAt, func(record) (bool, error) { return true, nil })
+	last, err := n.recordBefore(n.env.OpenedAt)
 	if err != nil || last.bytes == nil {
 		return err != nil
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
+	"github.com/gantrymq/gantry/message"
 )
 
 func TestWinnerKnowsThatItHasMissedAnEpoch(t *testing.T) {
@@ -123,4 +124,26 @@ func TestForkIsSavedWhenTheDiskHasRoomAgain(t *testing.T) {
 			t.Errorf("after a restart the forks are %v", n.Forks().List)
 		}
 	})
+}
+
+// datedLog has one record, which was stored at the time 1000.
+type datedLog struct{ oneRecordLog }
+
+func (l datedLog) RecordAt(from offset) (offset, []byte, error) {
+	if from > 0 {
+		return l.oneRecordLog.RecordAt(from)
+	}
+	var e message.Encoder
+	data, err := e.Append(nil, &message.Message{Topic: "T"})
+	e.Patch(data, 0, 0, 1000)
+	return 0, data, err
+}
+
+func TestSlaveThatDoesNotTellHasKeptRunningIfItIsOlderThanTheLastRecord(t *testing.T) {
+	n := &Node{env: Env{Log: datedLog{oneRecordLog{stalledLog{end: 92}}}}, stoppedAt: 92}
+	for started, want := range map[int64]bool{0: false, 999: true, 1001: false} {
+		if got := n.hasKeptRunning(remoteLog{started: started}, VersionResponse{}); got != want {
+			t.Errorf("started at %d: got %v", started, got)
+		}
+	}
 }

@@ -147,6 +147,7 @@ type remoteLog struct {
 	Peer
 	first, end offset
 	java       bool
+	started    int64 // of its process, in ms; 0 if it is not known
 }
 
 func (p Peer) log(ctx context.Context) (remoteLog, error) {
@@ -160,7 +161,8 @@ func (p Peer) log(ctx context.Context) (remoteLog, error) {
 	if err := errors.Join(err1, err2); err != nil {
 		return remoteLog{}, fmt.Errorf("the range of the log at %s: %w", p.Addr, err)
 	}
-	return remoteLog{p, offset(max(first, 0)), offset(end), resp.Language != remoting.LanguageGo}, nil
+	started, _ := strconv.ParseInt(info.Table["bootTimestamp"], 10, 64)
+	return remoteLog{p, offset(max(first, 0)), offset(end), resp.Language != remoting.LanguageGo, started}, nil
 }
 
 // record returns the bytes that the peer reads as a record at a position, or nil if it

@@ -115,7 +115,6 @@ func (n *Node) SiteReport() (r sitewire.Report, err error) {
 		return r, err
 	}
 	r.LastContact, _ = n.upstream.received.read()
-	first, end := n.env.Log.Range()
-	r.LastStored, err = storeTime(lastRecord(n.env.Log, first, end, func(record) (bool, error) { return true, nil }))
+	r.LastStored, err = storeTime(n.recordBefore(endOf(n.env.Log)))
 	return r, err
 }

@@ -34,8 +34,8 @@ type VersionResponse struct {
 	// Unproven marks a classic master that confirms nothing without a slave, and has never had one
 	// that knows versions.
 	Unproven bool `json:"unproven,omitempty"`
-	// HasRestarted marks a slave that has not caught up with a master since it started.
-	HasRestarted bool `json:"restarted,omitempty"`
+	// HasCaughtUp says whether a slave has caught up with a master since it started. It is nil if the slave does not tell.
+	HasCaughtUp *bool `json:"caughtUp,omitempty"`
 }
 
 // TablesVersion responds to a VersionRequest.
@@ -43,7 +43,7 @@ func (n *Node) TablesVersion(ctx context.Context, req VersionRequest) (VersionRe
 	rs := n.state.Load()
 	if !rs.Master {
 		v := n.version.current()
-		v.HasRestarted = !n.caughtUp.Load()
+		v.HasCaughtUp = new(n.caughtUp.Load())
 		return v, nil
 	}
 	v, err := n.masterVersion(ctx, rs.quorum, req)
