@@ -3,12 +3,14 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"syscall"
 	"testing"
 	"time"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
@@ -484,6 +486,38 @@ func TestGroupWhoseFirstOffsetIsLostGoesBackToTheFork(t *testing.T) {
 		m.b.offsets.DeleteGroup("CG")
 		m.sendAll("c", "d", "e")
 		wantTexts(t, consumeFrom(m.Peer, 4), "c", "d", "e")
+	})
+}
+
+// With this ratio a new group gets no old messages, as when the first ones have expired.
+func TestGroupWhoseFirstOffsetIsLostSkipsNothingWhenItStartsAgain(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master, slave := g.start(nil, asAsyncMaster), g.start(nil, asSlave)
+		master.storeUpToFork()
+		time.Sleep(70 * time.Second)
+		master.sendAll("c") // the group has begun before it, and the slave gets only the message
+		slave.awaitLogOf(master)
+		disk := slave.stop()
+		master.stop()
+		m := g.start(disk, asAsyncMaster+" accessMessageInMemoryMaxRatio=0")
+		m.sendAll("d", "e")
+
+		query := &remoting.QueryOffsetRequest{ConsumerGroup: "lost", Topic: "T", SetZeroIfNotFound: true}
+		if resp := m.Call(remoting.ReqQueryConsumerOffset, query, nil); resp.Code != remoting.CodeQueryNotFound {
+			t.Fatalf("got code %d, but a consumer may want the first message", resp.Code)
+		}
+		end := func(p *Peer) int64 {
+			return Decode(t, p.OK(remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: "T"}, nil), new(remoting.OffsetResponse)).Offset
+		}
+		other := NewPeer(t, "", func() (net.Conn, error) { return m.b.opts.Network.Dial(t.Context(), "tcp", m.b.Addr()) }, nil)
+		defer other.Close()
+		if got := []int64{end(other), end(m.Peer), end(m.Peer)}; !slices.Equal(got, []int64{5, 2, 5}) {
+			t.Errorf("another client, the consumer, and the consumer again are told the ends %v", got)
+		}
+		res, err := m.b.ops.Pop(t.Context(), ops.PopRequest{Group: "popper", Topic: "T", QueueID: -1, MaxMessages: 8, Invisible: time.Minute, FromEnd: true})
+		if m.must(err); len(res.Messages) != 4 { // a pop includes the message before the end
+			t.Errorf("a pop gets %d messages, want b to e", len(res.Messages))
+		}
 	})
 }
 

@@ -63,6 +63,8 @@ func (a *API) atMaster(code int32, own remoting.Handler) remoting.Handler {
 		return a.afterForwarded(own)
 	case !ok:
 		return own
+	case code == remoting.ReqQueryConsumerOffset:
+		return a.notingNewGroups(own, a.Forwarder.Wrap(kind, own, a.Inline))
 	case code == remoting.ReqEndTransaction: // an unknown outcome has no effect and gets no response
 		return unless(isUnknownOutcome, own, a.Forwarder.Wrap(kind, own, a.Inline))
 	}
@@ -76,6 +78,17 @@ func (a *API) afterForwarded(own remoting.Handler) remoting.Handler {
 	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 		a.Forwarder.AwaitEarlier(ctx, c)
 		return own(ctx, c, cmd)
+	}
+}
+
+// notingNewGroups lets a slave learn too that a group has no offset. The consumer asks next for the end of the
+// queue, and that request is not forwarded; see forks.Guard.EndFor.
+func (a *API) notingNewGroups(own, forwarded remoting.Handler) remoting.Handler {
+	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+		if a.Replica.Role().Slave && a.Replica.Forks().OffsetsTo() > 0 {
+			_, _ = own(ctx, c, cmd) // the client gets the master's response
+		}
+		return forwarded(ctx, c, cmd)
 	}
 }
 

@@ -152,7 +152,7 @@ func (a *API) Mux() *remoting.Mux {
 // offsetHandlers answer for the offsets of one physical queue.
 func (a *API) offsetHandlers() map[int32]remoting.Handler {
 	return map[int32]remoting.Handler{
-		remoting.ReqQueryConsumerOffset:     a.savingFirst(handler.WithHeader(a.queryConsumerOffset)),
+		remoting.ReqQueryConsumerOffset:     a.savingFirst(handler.WithRequest(a.queryConsumerOffset)),
 		remoting.ReqUpdateConsumerOffset:    handler.WithRequest(a.updateConsumerOffset),
 		remoting.ReqGetMaxOffset:            handler.WithRequest(a.maxOffset),
 		remoting.ReqGetMinOffset:            handler.WithHeader(a.minOffset),

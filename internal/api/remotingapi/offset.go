@@ -3,11 +3,14 @@ package remotingapi
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/netip"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
@@ -17,8 +20,11 @@ import (
 )
 
 // queryConsumerOffset answers 14 QUERY_CONSUMER_OFFSET.
-func (a *API) queryConsumerOffset(_ context.Context, h *remoting.QueryOffsetRequest) (*remoting.Command, error) {
+func (a *API) queryConsumerOffset(_ context.Context, c *remoting.Conn, _ *remoting.Command, h *remoting.QueryOffsetRequest) (*remoting.Command, error) {
 	off, err := a.Ops.ConsumerOffset(h.ConsumerGroup, h.Topic, h.QueueID, h.SetZeroIfNotFound)
+	if errors.Is(err, ops.ErrNoOffset) && h.SetZeroIfNotFound && c != nil { // tools ask without that flag
+		a.Ops.Forks().FoundNoOffset(c.RemoteAddr(), base.Queue{Topic: h.Topic, ID: h.QueueID})
+	}
 	return offsetResponse(off), err
 }
 
@@ -104,7 +110,7 @@ func (a *API) confirmCommit(ctx context.Context, c *remoting.Conn, cmd *remoting
 
 // maxOffset answers 30 GET_MAX_OFFSET; that of a queue without messages is 0.
 func (a *API) maxOffset(ctx context.Context, c *remoting.Conn, _ *remoting.Command, h *remoting.MaxOffsetRequest) (*remoting.Command, error) {
-	end := a.Ops.QueueEnd(ctx, h.Topic, h.QueueID)
+	end := a.Ops.Forks().EndFor(addrOf(c), base.Queue{Topic: h.Topic, ID: h.QueueID}, a.Ops.QueueEnd(ctx, h.Topic, h.QueueID))
 	a.lookedUp(c, h.Topic, h.QueueID, end)
 	return offsetResponse(int64(end)), nil
 }

@@ -23,6 +23,8 @@ type versionContent struct {
 	// Demoted says that the broker has been a slave since Run began, or without ever saving a version.
 	Demoted bool   `json:"demoted,omitempty"`
 	Forks   []Fork `json:"forks,omitempty"`
+	// OffsetsTo is a position in the log. A slave has the first offsets of all groups that have begun before it. 0 is unknown.
+	OffsetsTo offset `json:"offsetsTo,omitempty"`
 	// Alone says that the file has only Forks and Demoted, because the broker has shared no version with another.
 	Alone bool `json:"alone,omitempty"`
 }
@@ -45,6 +47,8 @@ type versionFile struct {
 	now             versionContent
 	shared          bool // the file has the version
 	hasUnsavedForks bool
+	written         time.Time
+	writtenTo       offset // the OffsetsTo of the file
 }
 
 func (f *versionFile) load(env *Env) {
@@ -186,7 +190,7 @@ func (f *versionFile) advanceLocked(epoch int32, isChange bool) (int64, error) {
 	f.now.Version = max(f.now.Version+1, time.Now().UnixMilli())
 	next := f.now
 	if !next.isPromoted() {
-		next.Run, next.Demoted = rand.Text(), false
+		next.Run, next.Demoted, next.OffsetsTo = rand.Text(), false, 0
 		next.Lineage = next.Lineage.with(Step{Run: next.Run, Epoch: epoch, Version: next.Version})
 	}
 	if isChange {
@@ -220,7 +224,26 @@ func (f *versionFile) set(copied VersionResponse) error {
 	if f.shared && f.now.Version == copied.Version && f.now.Run == "" && slices.Equal(f.now.Lineage, copied.Lineage) && slices.Equal(f.now.Forks, copied.Forks) {
 		return nil
 	}
-	return f.saveLocked(versionContent{Version: copied.Version, Lineage: copied.Lineage[max(len(copied.Lineage)-maxSteps, 0):], Forks: copied.Forks})
+	return f.saveLocked(versionContent{Version: copied.Version, Lineage: copied.Lineage[max(len(copied.Lineage)-maxSteps, 0):], Forks: copied.Forks, OffsetsTo: f.now.OffsetsTo})
+}
+
+// offsetsToInterval is how often a slave saves OffsetsTo by itself. An older one only gives new groups more messages.
+const offsetsToInterval = time.Minute
+
+func (f *versionFile) offsetsTo() offset {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.now.OffsetsTo
+}
+
+// noteCurrent records that a slave has saved a version which was the newest after its log had reached a position.
+func (f *versionFile) noteCurrent(at offset) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.now.OffsetsTo = at
+	if at != f.writtenTo && (f.writtenTo == 0 || time.Since(f.written) >= offsetsToInterval) {
+		_ = f.writeLocked(f.now) // the next call tries again
+	}
 }
 
 func (f *versionFile) saveLocked(c versionContent) error {
@@ -236,7 +259,7 @@ func (f *versionFile) writeLocked(c versionContent) error {
 	if err := f.file.Save(data); err != nil {
 		return err
 	}
-	f.hasUnsavedForks = false
+	f.hasUnsavedForks, f.written, f.writtenTo = false, time.Now(), c.OffsetsTo
 	return nil
 }
 

@@ -59,7 +59,12 @@ func (n *Node) beginTableCopy(ctx context.Context, master remoteLog) (tableCopy,
 // clients change at intervals. Each request for the version acknowledges the last copy.
 func (n *Node) followVersions(ctx context.Context, master Peer, m ExactMirror, req VersionRequest) error {
 	var failures base.RefusalLog
+	// A group chooses its first offset a moment before that brings a new version. So a version vouches only for the
+	// log as it was before the previous request.
+	var vouched offset
+	asked := endOf(n.env.Log)
 	for ctx.Err() == nil {
+		vouched, asked = asked, endOf(n.env.Log)
 		var theirs VersionResponse
 		err := master.AskOwn(ctx, ownreq.GetTablesVersion.Row, req, &theirs)
 		switch {
@@ -67,6 +72,9 @@ func (n *Node) followVersions(ctx context.Context, master Peer, m ExactMirror, r
 			return errors.New("the master has restarted or changed its role")
 		case err == nil:
 			err = n.copyVersion(ctx, master, m, theirs, &req)
+		}
+		if err == nil && req.Saved == theirs.Version {
+			n.version.noteCurrent(vouched)
 		}
 		if err == nil || ctx.Err() != nil {
 			continue

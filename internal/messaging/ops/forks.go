@@ -37,7 +37,7 @@ func newForkGuard(b *Broker) *forks.Guard {
 	return forks.New(env)
 }
 
-// Forks returns the part that sets consumers back, for its saved state.
+// Forks returns the part that sets consumers back.
 func (b *Broker) Forks() *forks.Guard { return b.forks }
 
 // pulledOffsets returns the offsets that an application's consumer may have in its memory too.

@@ -1,0 +1,45 @@
+package forks
+
+import (
+	"net/netip"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/message"
+)
+
+// A promoted replica may lack the first offset of a group. That group is a new one then, and if it chose the end of
+// the queue, it would skip all that was sent since it really began. Nothing tells it from other new groups. So while the
+// fork lasts, the end for a new group is where the queue ended when the replica last had all first offsets.
+
+// EndForNewGroup returns where a group begins that has no offset and chooses the end of a queue.
+func (g *Guard) EndForNewGroup(q base.Queue, end message.QueueOffset) message.QueueOffset {
+	if to := g.env.Forks().OffsetsTo(); to > 0 {
+		return min(end, g.endAt(queueAt{q, to}))
+	}
+	return end
+}
+
+// FoundNoOffset notes that a client was told that its group has no offset in a queue. The broker cannot respond with
+// one, because the consumer may want to begin at the first message or at a time.
+func (g *Guard) FoundNoOffset(client netip.AddrPort, q base.Queue) {
+	if g.env.Forks().OffsetsTo() > 0 {
+		g.lock()
+		defer g.mu.Unlock()
+		g.lookups.add(lookup{client, q, noOffset})
+	}
+}
+
+// EndFor returns what to tell a client that asks for the end of a queue. That request names no group, so the
+// first one after FoundNoOffset counts as that of a new group.
+func (g *Guard) EndFor(client netip.AddrPort, q base.Queue, end message.QueueOffset) message.QueueOffset {
+	if g.env.Forks().OffsetsTo() == 0 {
+		return end
+	}
+	g.lock()
+	isNew := g.lookups.take(lookup{client, q, noOffset})
+	g.mu.Unlock()
+	if isNew {
+		return g.EndForNewGroup(q, end)
+	}
+	return end
+}
