@@ -64,6 +64,9 @@ func (c *Control) authenticate(cl claim) (Caller, error) {
 	if white && !c.cfg.StrictWhiteList && !cl.login {
 		caller.exempt = true
 	} else if !caller.proven && !cl.optional {
+		if why == unknownUser && c.lacksUsers() {
+			return Caller{}, errNoUsersYet
+		}
 		return Caller{}, c.refuse(why, strings.Replace(c.texts[why], "NAME", shorten(cl.name), 1), caller.from)
 	}
 	return caller, nil

@@ -34,6 +34,17 @@ type ReplicaGroup interface {
 	// ChangeUsers gets the change made that a client at from asks for. It calls change if that is this
 	// server's task.
 	ChangeUsers(ctx context.Context, from netip.Addr, req *remoting.Command, change func(atMaster bool) error) error
+	// AwaitsUsers reports whether this server has yet to copy the users from a master.
+	AwaitsUsers() bool
+}
+
+// errNoUsersYet is no refusal, because clients do not repeat a request whose user is unknown.
+var errNoUsersYet = remoting.Errorf(remoting.CodeServiceNotAvailable, "this replica does not know the user, and has not copied the users of its group yet; try again")
+
+// lacksUsers reports whether this is a new or wiped replica, which has only the users of its settings.
+func (c *Control) lacksUsers() bool {
+	g := c.group.Load()
+	return g != nil && c.cfg.hasUsers() && (*g).AwaitsUsers() && !c.HasGroupUsers()
 }
 
 // SetGroup routes all changes of users and policies through g.

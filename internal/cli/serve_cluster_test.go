@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
@@ -252,8 +253,19 @@ func TestClusterWithUsersTLSAndAFurtherGroup(t *testing.T) {
 		as("root", exitOK, "user allow worker --topic Orders --actions pub")
 		s.operator.must(exitFailed, "send", "Orders", "--body", "without TLS")
 		s.three[0].wipe()
+		healFirst, healSecond := s.net.Partition(s.three[0].host, s.three[1].host), s.net.Partition(s.three[0].host, s.three[2].host)
 		s.three[0].join("--http", ":5557", "--http-messages")
-		s.three[0].awaitLog("name server started")
+		s.three[0].awaitLog("waiting for")
+		rpc := remoting.NewClient(remoting.ClientOptions{Options: remoting.Options{
+			Network: s.operator.b.network, TLS: &tls.Config{InsecureSkipVerify: true}, Sign: access.Credentials{AccessKey: "worker", SecretKey: "workersecret"}.Sign,
+		}})
+		defer rpc.Close()
+		resp, err := rpc.Invoke(t.Context(), "10.0.0.1:10911", remoting.NewRequest(remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: "Orders"}))
+		if err != nil || resp.Code != remoting.CodeServiceNotAvailable {
+			t.Errorf("the wiped machine responds to a user with %v, %v", resp, err)
+		}
+		healFirst()
+		healSecond()
 		web := s.operator.b.httpClient(&tls.Config{InsecureSkipVerify: true})
 		s.await("the wiped machine to take a message", func() bool {
 			resp, err := web.Post("https://worker:workersecret@10.0.0.1:5557/topics/Orders/messages", "text/plain", strings.NewReader("hello"))

@@ -36,3 +36,8 @@ func (r *Roles) ChangeUsers(ctx context.Context, from netip.Addr, req *remoting.
 	}
 	return resp.Err()
 }
+
+// AwaitsUsers implements access.ReplicaGroup.
+func (r *Roles) AwaitsUsers() bool {
+	return r.Controlled && !r.Role().Master && r.usersFrom.Load() == nil
+}
