@@ -60,7 +60,7 @@ func (b *Broker) newGRPC() func(net.Conn) {
 		Permission: func() int32 { return b.config().BrokerPermission },
 	}
 	if b.agent != nil {
-		local.Controlled = b.replica
+		local.Controlled, local.Admits = b.replica, b.agent.Admits
 	}
 	cluster := proxy.New(proxy.Options{
 		CurrentNameServers: b.NameServers, Client: b.toPeers(),

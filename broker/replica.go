@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"strconv"
 
 	"github.com/gantrymq/gantry/internal/base/certs"
@@ -79,7 +80,10 @@ func (b *Broker) openReplica(follower replica.Broker) (_ ops.Replicas, err error
 	if err != nil {
 		return nil, err
 	}
-	b.forwarder = forward.New(forward.Env{Node: b.replica, Refresh: func() { b.agent.Wake() }, Client: b.toPeers(), Open: b.access == nil, Log: b.log})
+	b.forwarder = forward.New(forward.Env{
+		Node: b.replica, Client: b.toPeers(), Open: b.access == nil, Log: b.log,
+		Refresh: func() { b.agent.Wake() }, Admits: func(client netip.AddrPort) bool { return b.agent == nil || b.agent.Admits(client) },
+	})
 	b.store.Replication().RestoreFrom(b.replica.RecordSources)
 	b.announceWait()
 	if cfg.mayFollow() || cfg.BrokerRole == SyncMaster {

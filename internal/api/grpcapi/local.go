@@ -30,6 +30,8 @@ type Local struct {
 	Permission func() int32
 	// Controlled is nil unless a controller may replace this broker.
 	Controlled Gate
+	// Admits is failover.Agent.Admits, or nil.
+	Admits func(client netip.AddrPort) bool
 }
 
 // A Gate lets a master finish the writes that have begun before it hands over; see replica.Node.Enter.
@@ -40,6 +42,11 @@ type Gate interface {
 
 // enter reports whether the master is not changing. If so, the caller has to call leave.
 func (l *Local) enter() bool { return l.Controlled == nil || l.Controlled.Enter() }
+
+// enterToSend is enter for a client's messages.
+func (l *Local) enterToSend(client netip.AddrPort) bool {
+	return (l.Admits == nil || l.Admits(client)) && l.enter()
+}
 
 func (l *Local) leave() {
 	if l.Controlled != nil {
@@ -172,7 +179,7 @@ func (l *Local) send(ctx context.Context, m *message.Message, isBatch bool) (Sen
 			}
 		}()
 	}
-	if !l.enter() {
+	if !l.enterToSend(m.BornHost) {
 		return Sent{}, ops.ErrNotMaster
 	}
 	defer l.leave()

@@ -43,7 +43,7 @@ var sendRuns = sync.Pool{New: func() any {
 // serveSends is the ServeRun of SendMessage.
 func (s *Server) serveSends(run []*grpctransport.Call) {
 	local := s.opts.Cluster.LocalMaster()
-	if local == nil || gateOf(run[0]) != nil || !local.enter() {
+	if local == nil || gateOf(run[0]) != nil || !local.enterToSend(run[0].Conn().RemoteAddr()) {
 		for _, c := range run {
 			c.Go(s.serveSend)
 		}

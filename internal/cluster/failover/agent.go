@@ -16,6 +16,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/netip"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -104,6 +105,8 @@ type Agent struct {
 		addrs []string // those of opts, and the leaders and peers that they have named
 	}
 
+	contact contact
+
 	// Run owns the rest.
 	identity     identity
 	leader       string // the address of the leading controller; "" if unknown
@@ -117,6 +120,7 @@ type Agent struct {
 // New reads the broker's identity. It refuses the store of another group.
 func New(opts Options) (*Agent, error) {
 	a := &Agent{opts: opts, wake: make(chan struct{}, 1), tasks: make(chan func()), answered: make(chan struct{})}
+	a.contact = contact{examine: make(chan struct{}, 1), own: map[netip.Addr]time.Time{}, waiting: map[netip.Addr]time.Time{}}
 	cfg := opts.Settings()
 	a.group = remoting.ReplicaGroup{ClusterName: settings.ClusterName.Of(cfg), BrokerName: settings.BrokerName.Of(cfg)}
 	a.markAnswered = sync.OnceFunc(func() { close(a.answered) })
@@ -154,6 +158,7 @@ func (a *Agent) Run(ctx context.Context) {
 	for _, addr := range settings.ControllerAddrs.Of(a.opts.Settings()) {
 		a.addController(ctx, addr)
 	}
+	a.wg.Go(func() { a.examineHosts(ctx) })
 	var problems base.RefusalLog
 	for {
 		err := a.round(ctx)
@@ -206,6 +211,7 @@ func (a *Agent) round(ctx context.Context) error {
 	if err := a.applyRole(ctx, v); err != nil {
 		return err
 	}
+	a.noteContact()
 	if v.MasterBrokerID == 0 {
 		return a.askForElection(ctx)
 	}

@@ -53,6 +53,8 @@ type Env struct {
 	Node Node
 	// Refresh makes the broker ask the controller for its role soon.
 	Refresh func()
+	// Admits is failover.Agent.Admits.
+	Admits func(client netip.AddrPort) bool
 	// Client has the options of connections to other members. Its Sign is used for the
 	// member's own requests only.
 	Client remoting.ClientOptions
@@ -103,7 +105,12 @@ func (f *Forwarder) Wait() { f.running.Wait() }
 // Enter reports whether this broker serves the next requests of a connection itself, and at once.
 // If so, a planned switch waits until Leave is called.
 func (f *Forwarder) Enter(ctx context.Context, c *remoting.Conn, kind Kind) bool {
-	return (kind == Read || f.turns.Load() == 0 || f.mayGoFirst(ctx, c)) && f.env.Node.Enter()
+	return (kind == Read || f.turns.Load() == 0 || f.mayGoFirst(ctx, c)) && f.admits(c, kind) && f.env.Node.Enter()
+}
+
+// admits reports false for a message that has to wait, because this master may have been replaced.
+func (f *Forwarder) admits(c *remoting.Conn, kind Kind) bool {
+	return kind != Store || f.env.Admits(c.RemoteAddr())
 }
 
 // Leave ends the requests for which Enter returned true.

@@ -57,7 +57,7 @@ func (r *request) serve(ctx context.Context) (*remoting.Command, error) {
 	for ctx.Err() == nil && time.Now().Before(r.deadline) && (r.kind != Read || r.f.reads.Err() == nil) {
 		duty := node.Duty()
 		if duty.Own {
-			if r.turn.await(ctx, nil, r.deadline); node.Enter() {
+			if r.turn.await(ctx, nil, r.deadline); r.f.admits(conn, r.kind) && node.Enter() {
 				defer node.Leave()
 				if !r.inline {
 					r.endTurn()
@@ -82,7 +82,7 @@ func (r *request) serve(ctx context.Context) (*remoting.Command, error) {
 		return nil, ctx.Err()
 	}
 	// A paused master must not take a commit that its successor will not get.
-	if conn.Forwarded() || node.Duty().Switching && r.kind != Read {
+	if conn.Forwarded() || node.Duty().Switching && r.kind != Read || !r.f.admits(conn, r.kind) {
 		return notMaster(), nil
 	}
 	return r.own(ctx, conn, r.cmd)

@@ -151,7 +151,8 @@ func (g *group) start(name string) *member {
 		return req
 	}
 	m.Forwarder = New(Env{
-		Node: m, Refresh: func() { m.refreshes.Add(1) }, Open: true, Log: slog.New(slog.NewTextHandler(&m.warnings, nil)),
+		Admits: func(netip.AddrPort) bool { return true },
+		Node:   m, Refresh: func() { m.refreshes.Add(1) }, Open: true, Log: slog.New(slog.NewTextHandler(&m.warnings, nil)),
 		Client: remoting.ClientOptions{Options: remoting.Options{Network: m.host, Sign: sign}},
 	})
 	g.t.Cleanup(func() {
