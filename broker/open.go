@@ -99,7 +99,18 @@ func (b *Broker) holdSources() (sources []lifetime.Source) {
 	if own := b.opts.Store.KeepFrom; own != nil {
 		sources = append(sources, lifetime.SourceOf(lifetime.Program, own))
 	}
+	if cfg := b.values.Load(); settings.ControllerMode.Of(cfg) && settings.BrokerSite.Of(cfg) != "" {
+		sources = append(sources, b.promotionHolds)
+	}
 	return sources
+}
+
+// promotionHolds keeps the whole log of a site that may have been replaced. It may be away for longer than its log lasts.
+func (b *Broker) promotionHolds() []lifetime.Hold {
+	if role := b.replica.Role(); !role.Master && !role.Slave || b.agent.MayBeOfLostSite() { // there is an agent before there is a role
+		return []lifetime.Hold{{Kind: lifetime.Promotion, From: lifetime.Unknown}}
+	}
+	return nil
 }
 
 func (b *Broker) openStore(ctx context.Context) (err error) {

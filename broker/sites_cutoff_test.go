@@ -10,6 +10,7 @@ import (
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // confirms has, for each protocol, a send to T that reports whether it was confirmed.
@@ -53,4 +54,29 @@ func TestFormerHomeConfirmsOnlyItsOwnClients(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLostSiteKeepsItsLogUntilItHasSetItAside(t *testing.T) {
+	withSharingSites(t, "", func(t *testing.T, s *sharingSites) {
+		s.east.leaveToArchive(s.west)
+		healLink := s.cut("east", "west")
+		s.east.fill(3)
+		healThird := s.promoteWest()
+		first, end := s.east.b.store.Range()
+		wantWholeLog := func(when string) {
+			_, err := s.east.b.store.Clean(t.Context(), store.CleanOptions{AnyHour: true})
+			if now, _ := s.east.b.store.Range(); now != first || err != nil {
+				t.Fatalf("%s, its log begins at %d and not at %d: %v", when, now, first, err)
+			}
+		}
+		wantWholeLog("while the east is cut off")
+		s.east.stop()
+		s.east = s.startAt("east")
+		wantWholeLog("after a restart")
+		healLink()
+		healThird()
+		s.west.fill(6)
+		time.Sleep(30 * time.Second)
+		s.east.expireTo(int64(end))
+	})
 }

@@ -33,6 +33,8 @@ var holdTexts = map[lifetime.Kind]struct{ name, wayOut phrase.Phrase }{
 		phrase.Of("It is lifted when the master's hold is, and this slave has heard of that. See that the master runs, and look at its holds.")},
 	lifetime.Program: {phrase.Of("the program that embeds the broker"),
 		phrase.Of("It is lifted when the program's KeepFrom returns a later position.")},
+	lifetime.Promotion: {phrase.Of("messages that a promoted standby site may lack"),
+		phrase.Of("It is lifted when this broker reaches the controllers, and has followed the master after any promotion. Start the controllers, or repair the link.")},
 	lifetime.Replicas: {phrase.Of("timers whose copies another replica lacks"),
 		phrase.Of("It is lifted when all replicas that may become the master have the copies. Start the replica that is missing, or retire it.")},
 	lifetime.Standby: {phrase.Of("the standby site"),

@@ -121,3 +121,12 @@ func (a *Agent) findsLaterEpoch(ctx context.Context) bool {
 	asking.Wait()
 	return isFound.Load()
 }
+
+// MayBeOfLostSite reports whether the log may have messages that a promoted standby lacks, and that are not set aside yet.
+func (a *Agent) MayBeOfLostSite() bool {
+	if due := a.contact.due.Load(); due == nil || time.Since(*due) >= cutOffAfter {
+		return true
+	}
+	epoch, _, _ := a.opts.Replica.Position()
+	return epoch < a.opts.Replica.Layout().PromotedIn
+}

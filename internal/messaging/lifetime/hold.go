@@ -28,6 +28,7 @@ const (
 	InFlight     Kind = "in-flight"    // popped messages without an ack
 	Master       Kind = "master"       // on a slave, what the master keeps as InFlight or Unread
 	Program      Kind = "program"      // store.Options.KeepFrom of a program that embeds the broker
+	Promotion    Kind = "promotion"    // messages that a promoted standby site may lack
 	Replicas     Kind = "replicas"     // timers whose copies the other members lack
 	Standby      Kind = "standby"      // what a standby site may need of the archive; it keeps none of the log
 	Timers       Kind = "timers"       // pending timers
@@ -36,7 +37,7 @@ const (
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Archive, Backup, Delayed, Dispatch, InFlight, Master, Program, Replicas, Standby, Timers, Transactions, Unread}
+var Kinds = []Kind{Archive, Backup, Delayed, Dispatch, InFlight, Master, Program, Promotion, Replicas, Standby, Timers, Transactions, Unread}
 
 // A Hold keeps the commit log from a position on, beyond its age. Brokers send it to the doctor
 // and the console as JSON.
