@@ -60,7 +60,7 @@ type rig struct {
 	hasReplicas bool
 	isSlave     bool
 	layout      sitewire.Layout
-	isConfirmed bool
+	isConfirmed atomic.Bool
 	epoch       int32
 	slaveLags   atomic.Bool // so compaction leaves all of the log alone
 	// With slavesBehind they never have the newest change, and with slavesSilent they ack none.
@@ -137,7 +137,7 @@ func (r *rig) open() {
 		Address: r.address, Objects: r.bucket, IsShared: r.bucket != nil, Limits: archive.DefaultLimits, Memory: cmp.Or(r.memory, 16<<20), Settings: r.values.Load, Now: now, Log: log,
 		HasReplicas: func() bool { return r.hasReplicas }, Slaves: func(context.Context) int { return 1 },
 		Sites: func() replica.SiteState {
-			return replica.SiteState{IsConfirmed: r.isConfirmed, Layout: r.layout, Epoch: r.epoch}
+			return replica.SiteState{IsConfirmed: r.isConfirmed.Load(), Layout: r.layout, Epoch: r.epoch}
 		},
 		CheckShared: func() error {
 			if r.hasReplicas && r.bucket == nil {

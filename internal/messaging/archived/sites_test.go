@@ -1,6 +1,7 @@
 package archived
 
 import (
+	"errors"
 	"math"
 	"testing"
 	"time"
@@ -48,7 +49,13 @@ func TestLatePurgeOfAFormerHomeHidesNoNewMessage(t *testing.T) {
 		west := east.copyOfDirectory()
 		east.send(100, 105)
 		west.leadAt("west", 3)
-		east.check(east.purge(Purge{Topic: "T", Before: math.MaxInt64, Erase: true}))
+		all := Purge{Topic: "T", Before: math.MaxInt64, Erase: true}
+		if err := east.purge(all); !errors.Is(err, errMayBeReplaced) {
+			t.Errorf("a purge without the controllers: %v", err)
+		}
+		east.isConfirmed.Store(true) // as for a note that was on its way when the link broke
+		east.check(east.purge(all))
+		east.isConfirmed.Store(false)
 		west.pass(time.Second)
 		west.archiveNumbers(10, 20)
 		west.restart()
@@ -62,9 +69,7 @@ func TestLatePurgeOfAFormerHomeHidesNoNewMessage(t *testing.T) {
 
 func TestRehearsalWithACopyOfTheStandbyIsDisputed(t *testing.T) {
 	withRig(t, forADay, func(east *rig) {
-		east.stop()
-		east.isConfirmed = true
-		east.open()
+		east.isConfirmed.Store(true)
 		east.leadAt("east", 1)
 		east.archiveNumbers(0, 10)
 		copied := east.copyOfDirectory()

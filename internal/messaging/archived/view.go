@@ -90,6 +90,9 @@ func (q *queue) addNote(ctx context.Context, n archive.Note) error {
 	if lacksClaim || !q.s.env.MayWrite() {
 		return errNotMaster
 	}
+	if err := q.s.checkMayHide(n); err != nil {
+		return err
+	}
 	if err := q.archive.AddNote(ctx, n); err != nil {
 		return err
 	}
