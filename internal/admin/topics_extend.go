@@ -176,3 +176,59 @@ func updateTopicCommand(s Revision[topicConfig], have map[string]string) string 
 	}
 	return CommandLine("admin updateTopic", args...)
 }
+
+// PlanFirstOffsets is for a verb that writes topics to masters as mqadmin does, without a plan. It finds the topics
+// that are new to one of them and exist at other brokers. After the write, begin gives their groups first offsets there.
+func (a *Admin) PlanFirstOffsets(ctx context.Context, masters []Broker, topics []topicConfig) (begin func() error, _ error) {
+	registered, err := a.everywhere().Brokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	registered = Leaders(registered)
+	var steps []Revision[topicConfig]
+	for _, t := range topics {
+		if len(registered) < 2 || IsOfGroup(t.TopicName) {
+			continue
+		}
+		holders, err := a.everywhere().TopicBrokers(ctx, t.TopicName)
+		if IgnoreNotFound(err) != nil {
+			return nil, err
+		}
+		for _, b := range masters {
+			if len(holders) == 0 || slices.ContainsFunc(holders, func(h Broker) bool { return h.Addr == b.Addr }) {
+				continue
+			}
+			if b, err = a.Named(ctx, b); err != nil {
+				return nil, err
+			}
+			// A broker that is given by its address may belong to other name servers.
+			isSame := func(o Broker) bool { return o.Name == b.Name && o.Cluster == b.Cluster }
+			if slices.ContainsFunc(registered, isSame) && !slices.ContainsFunc(holders, isSame) {
+				steps = append(steps, Revision[topicConfig]{Copy: TopicCopy{Broker: b}, Request: t, After: t})
+			}
+		}
+	}
+	return func() error {
+		return Each(steps, func(s Revision[topicConfig]) error { return a.beginWritten(ctx, s) })
+	}, nil
+}
+
+// beginWritten is extendTopic for a topic that the broker has just got. Its queues still have all their messages.
+func (a *Admin) beginWritten(ctx context.Context, s Revision[topicConfig]) error {
+	if _, exists, err := a.TopicConfigAt(ctx, s.Broker.Addr, s.After.TopicName); !exists {
+		return err // the verb reports why the write has failed
+	}
+	p, err := a.planExtension(ctx, s)
+	if err != nil || len(p.topics) == 0 {
+		return err
+	}
+	holders, err := a.everywhere().TopicBrokers(ctx, s.After.TopicName)
+	if err != nil || slices.ContainsFunc(holders, func(h Broker) bool { return h.Cluster != s.Broker.Cluster }) {
+		return cmp.Or(err, fmt.Errorf("another cluster has topic %s too, and its groups are not copied unasked", s.After.TopicName))
+	}
+	p.topics[0].missing = false
+	if err := a.createForSpread(ctx, p); err != nil {
+		return err
+	}
+	return forTopics(p.topics, func(t topicSpread) error { return a.beginGroups(ctx, s.Broker.Addr, t) })
+}

@@ -84,6 +84,9 @@ func applier(f flags, where target, file, only *string, approve func(*session, *
 				return err
 			}
 			announce()
+			if where.single() { // its review has asked no name server
+				defer s.planFirstOffsets(ctx, where, r.newTopics()...)()
+			}
 			err = admin.Each(masters, func(b admin.Broker) error { return s.applyTo(ctx, b, r, m.Users) })
 			if err != nil || !*nameServers || len(m.Users) == 0 {
 				return err

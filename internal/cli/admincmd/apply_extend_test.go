@@ -69,6 +69,22 @@ func TestApplyGivesAFurtherBrokerTheGroupsOfTheFile(t *testing.T) {
 	})
 }
 
+func TestEveryVerbGivesAFurtherBrokerFirstOffsets(t *testing.T) {
+	for _, line := range []string{"updateTopic -b $B -t N", "updateTopic -c DefaultCluster -t N", "updateTopicList -b $B -f t.json", "apply -b $B -f m.yaml"} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			r.readOnA("N")
+			r.write("m.yaml", "topics: [{name: N}]")
+			r.write("t.json", `[{"topicName":"N","readQueueNums":8,"writeQueueNums":8,"perm":6}]`)
+			r.prints(line, "")
+			all, err := admin.Ask[remoting.ConsumerOffsets](t.Context(), r.Admin, r.B.Addr(), remoting.ReqGetAllConsumerOffset, nil)
+			if err != nil || len(all.OffsetTable["N@H"]) != 8 {
+				t.Errorf("%s: offsets %v, %v", line, all.OffsetTable, err)
+			}
+		})
+	}
+}
+
 func TestApplyWaitsOnceForAllTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const lead = 15 * time.Second // for a Java broker

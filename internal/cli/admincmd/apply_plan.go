@@ -107,6 +107,17 @@ func addPlan[T admin.Config](r *review, kind string, p planned[T]) {
 	}
 }
 
+func (r *review) newTopics() (topics []remoting.TopicConfig) {
+	for _, p := range r.topics {
+		for _, step := range p.Steps {
+			if !step.Exists {
+				topics = append(topics, step.Request)
+			}
+		}
+	}
+	return topics
+}
+
 // errFewerQueues refuses a change after which nobody would read the messages in the dropped queues.
 var errFewerQueues = errors.New(`fewer queues would hide the messages in the others: lower the number with "gantry topic update", first --write-queues and later --read-queues`)
 

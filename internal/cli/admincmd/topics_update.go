@@ -50,7 +50,26 @@ func updateTopic(f flags) action {
 			t.TopicSysFlag |= topicHasUnitSub
 		}
 		replacedTopics.warnOfFlags(ctx, s, f, where, t)
+		defer s.planFirstOffsets(ctx, where, t)()
 		return s.createTopic(ctx, where, t)
+	}
+}
+
+// planFirstOffsets is admin.PlanFirstOffsets. Scripts rely on these verbs needing neither name servers nor the
+// rights to groups, so a failure is only a warning.
+func (s *session) planFirstOffsets(ctx context.Context, where target, topics ...remoting.TopicConfig) (afterWrite func()) {
+	brokers, err := s.brokers(ctx, where)
+	if err != nil || len(topics) == 0 { // the write reports the error
+		return func() {}
+	}
+	begin, err := s.PlanFirstOffsets(ctx, admin.Leaders(brokers), topics)
+	return func() {
+		if err == nil {
+			err = begin()
+		}
+		if err != nil {
+			s.Note(`warning: if a topic is new to this broker and groups read it at another, give them first offsets with "gantry cluster spread": %v`, err)
+		}
 	}
 }
 
@@ -95,6 +114,7 @@ func updateTopicList(f flags) action {
 			return err
 		}
 		replacedTopics.warnOfList(ctx, s, where, topics, texts)
+		defer s.planFirstOffsets(ctx, where, topics...)()
 		return s.submitList(ctx, where, "topic", remoting.ReqUpdateAndCreateTopicList, &remoting.TopicConfigList{Topics: topics})
 	}
 }
