@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -44,7 +45,11 @@ const routeInterval = 4 * time.Second
 
 // newClient returns a client that signs as a user if the cluster has access control. mux may be nil.
 func (g *group) newClient(user access.Credentials, mux *remoting.Mux) *client {
-	opts := remoting.Options{Mux: mux, Network: g.world.Network()}
+	return g.newClientAt(g.world.Network(), user, mux)
+}
+
+func (g *group) newClientAt(network vnet.Network, user access.Credentials, mux *remoting.Mux) *client {
+	opts := remoting.Options{Mux: mux, Network: network}
 	if g.plan.has(Users) {
 		opts.Sign = user.Sign
 	}

@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 // A disaster is the loss of the home, the promotion of the standby, and the return of the old site.
@@ -23,12 +25,16 @@ type disaster struct {
 	isAlive        bool   // the old site is only cut off
 	site           string // that is promoted
 	servers        []*host
-	former         *host   // the master of the old site
+	former         *host // the master of the old site
+	lostAt         time.Time
 	confirmers     []*host // its in-sync set
 	reconnect      func()  // the old site to the other servers
 	readmitClients func()
 	lost           []*model.Message // acknowledged, and lacked by the elected member
 }
+
+// noticeTime is how long a master needs to notice that it does not reach the controllers.
+const noticeTime = 5500 * time.Millisecond
 
 func loseSite(isAlive bool) func(*nemesis, *host) {
 	return func(n *nemesis, _ *host) {
@@ -44,19 +50,24 @@ func loseSite(isAlive bool) func(*nemesis, *host) {
 		if n.move((*admin.Admin).PromoteSite, d.site) == nil {
 			n.must(standing, errors.New("a standby is promoted beside a healthy home"))
 		}
-		for _, h := range d.confirmers {
+		for _, h := range d.confirmers { // a run's log lasts for seconds, which is less than a site needs to notice its loss
 			h.keepsLog.Store(true)
-			defer h.keepsLog.Store(false)
 		}
-		if n.plan.has(Far) { // at copiedAt the standby had the log, and the tables take twelve round trips more
-			time.Sleep(1500 * time.Millisecond)
-		}
+		d.awaitCopiedOffsets()
 		d.leaveStandbyBehind()
 		d.begin()
 		d.promoteStandby()
 		d.goOnAlone()
 		d.bringBack()
 	}
+}
+
+// awaitCopiedOffsets makes copiedAt true of the consumer offsets too. A member copies them after the change that shows
+// its health, and before any later change.
+func (d *disaster) awaitCopiedOffsets() {
+	copiedAt := d.copiedAt
+	d.awaitHealth()
+	d.copiedAt = copiedAt
 }
 
 // leaveStandbyBehind mostly stops the copying some time before the disaster, at one member after the other.
@@ -77,7 +88,7 @@ func (d *disaster) leaveStandbyBehind() {
 
 // begin takes the home away. The workloads are the clients of a site that is alive for some seconds more.
 func (d *disaster) begin() {
-	d.former = d.master
+	d.former, d.lostAt = d.master, time.Now()
 	d.note("site", d.home, "is lost; alive:", d.isAlive)
 	d.reconnect = sever(d.servers, ipsOf(d.machinesAt(d.site, thirdPlace)), BothWays)
 	for _, h := range d.servers {
@@ -116,10 +127,19 @@ func (d *disaster) promoteStandby() {
 		d.endOutages()
 	}
 	d.eventually(tools, func() error { return cmp.Or(d.move((*admin.Admin).PromoteSite, d.site), d.hasMaster()) })
+	if d.isAlive {
+		time.Sleep(time.Until(d.lostAt.Add(noticeTime)))
+	}
+	for _, h := range d.confirmers {
+		h.keepsLog.Store(false)
+	}
 	if d.isAlive { // it has clients of its own
 		d.readmitClients()
 		c := d.newClient(root, nil)
 		_ = d.send(c, d.former.Addr, d.newFaultsMessage(0, c.name), "", 0) // the ledger gets the result
+		for range d.former.logFiles() {
+			_ = c.ask(d.former.Addr, remoting.ReqDeleteExpiredCommitLog, nil, "", nil) // checkSetAside notices a deletion
+		}
 		c.close()
 		d.shutOutClients()
 	}
@@ -163,6 +183,7 @@ func (d *disaster) acceptLacked(copied records) {
 // goOnAlone checks the promoted site before the old one could help it. Its log may then leave that of the old site behind.
 func (d *disaster) goOnAlone() {
 	d.eventually(healing, d.takesSends)
+	d.eventually(beginning, d.checkLostGroup)
 	d.pause(4 * time.Second)
 	if d.chance(2) {
 		now := time.Now()
@@ -172,7 +193,7 @@ func (d *disaster) goOnAlone() {
 		d.checkTopicsAt(d.electable(), d.workloadQueues())
 	}
 	switch lot := d.random.IntN(4); {
-	case lot == 0 && !d.plan.has(ByAge): // by age the old site's log would expire too
+	case lot == 0 && (!d.plan.has(ByAge) || d.passed < farDelay/2):
 		if err := d.expireAll(5*time.Second, d.electable()); err != nil { // a reader that is behind may keep a file
 			d.note(err)
 		}
@@ -182,11 +203,38 @@ func (d *disaster) goOnAlone() {
 	}
 }
 
-// bringBack returns the old site. Its master confirms sends until it reaches a controller, so clients come last.
+// checkLostGroup starts the consumer of a group whose first offset only the old site has. It chooses the end of a
+// queue, and must not skip what the new master has stored.
+func (d *disaster) checkLostGroup() error {
+	p, err := d.sendProbe(0)
+	if err != nil {
+		return err
+	}
+	var start remoting.OffsetResponse
+	err = d.operator.ask(d.master.Addr, remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: "Lost", Topic: faultsTopic, SetZeroIfNotFound: true}, "", &start)
+	if call.Code(err) == remoting.CodeQueryNotFound {
+		err = d.operator.ask(d.master.Addr, remoting.ReqGetMaxOffset, &remoting.QueueRequest{Topic: faultsTopic}, "", &start)
+	}
+	if err == nil && start.Offset > p.message.Offset {
+		return fmt.Errorf("a group whose first offset the promotion has lost begins at %d, and skips %v", start.Offset, p.message)
+	}
+	return err
+}
+
+// sendAcrossTheLink is a client of the new home that still has the old route. What is confirmed to it must stay.
+func (d *disaster) sendAcrossTheLink() {
+	c := d.newClientAt(d.master.virtual().Network(), root, nil)
+	defer c.close()
+	_ = d.send(c, d.former.Addr, d.newFaultsMessage(0, c.name), "", 0) // the ledger gets the result
+}
+
+// bringBack returns the old site. The workloads were its own clients, whose sends its master confirms until it
+// reaches a controller. So they come last.
 func (d *disaster) bringBack() {
 	d.note("site", otherSite(d.site), "returns")
 	d.reconnect()
 	if d.isAlive {
+		d.sendAcrossTheLink()
 		d.must(standing, d.poll(2*failOverTime, func() error {
 			if d.former.isMaster {
 				return fmt.Errorf("%s reaches the controllers again, and stays a master", d.former.name)

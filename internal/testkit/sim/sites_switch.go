@@ -105,7 +105,7 @@ func (n *nemesis) strike(hosts ...*host) func() {
 
 // switchSite is a switch without a fault. It succeeds at once, fails no send, and repeats no message.
 func (n *nemesis) switchSite(*host) {
-	n.eventually(tools, n.maySwitch)
+	n.eventually(tools, n.hasClosedForks)
 	n.awaitCalm()
 	target, began, g := otherSite(n.home), time.Now(), n.group
 	n.count(nil, "to", target)
@@ -126,13 +126,13 @@ func (n *nemesis) switchSite(*host) {
 	n.must(model.Repeats, n.ledger.CheckNotRepeated(began, n.isSentBack))
 }
 
-// maySwitch is "gantry site switch --dry-run". It refuses for a minute after a lost site has returned.
-func (g *group) maySwitch() error {
+// hasClosedForks fails for a minute after a lost site has returned, in which a switch is refused.
+func (g *group) hasClosedForks() error {
 	status, err := g.siteStatus()
-	if err != nil {
-		return err
+	if r := status.Master().Report; err == nil && (r == nil || r.HasOpenFork) {
+		return errors.New("the master still expects the consumers of a lost site")
 	}
-	return status.CheckSwitch(otherSite(g.home))
+	return err
 }
 
 // settleAt ends the time in which the master may be in either site.
@@ -143,7 +143,7 @@ func (g *group) settleAt(site string) {
 
 // interruptSwitch lets servers, the link or the command fail during a switch. Half of the time the operator then repeats it.
 func (n *nemesis) interruptSwitch(*host) {
-	n.eventually(tools, n.maySwitch)
+	n.eventually(tools, n.hasClosedForks)
 	target := otherSite(n.home)
 	n.count(nil, "to", target)
 	n.home = ""

@@ -69,6 +69,8 @@ type VirtualWorld interface {
 // A VirtualMachine is a machine of a VirtualWorld.
 type VirtualMachine interface {
 	Machine
+	// Network is that of a client on this machine.
+	Network() vnet.Network
 	// SetClock puts the machine's wall clock ahead of the true one.
 	SetClock(ahead time.Duration)
 	// ResetConnections breaks those with the machine at an address, or with the clients for "".

@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/testkit/sim/seeded"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
 
@@ -158,6 +159,8 @@ func (m *machine) hostAt(ip string) *memnet.Host {
 	}
 	return m.world.machines[ip].host
 }
+
+func (m *machine) Network() vnet.Network { return m.host }
 
 func (m *machine) ResetConnections(ip string) { m.world.net.Reset(m.host, m.hostAt(ip)) }
 
