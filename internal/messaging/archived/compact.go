@@ -79,7 +79,7 @@ func (q *queue) compact(ctx context.Context) error {
 // mayCompact reports whether a compaction is due and allowed. It deletes segments, so it needs mayErase. It waits for
 // holes to close: a segment that is put back could have a value whose deletion was dropped meanwhile.
 func (q *queue) mayCompact(v *view, now int64) bool {
-	return v != nil && q.checked && now >= q.compactAt && len(q.knownHoles()) == 0 && q.s.mayErase() && q.isCurrent()
+	return v != nil && q.checked && now >= q.compactAt && len(q.knownHoles()) == 0 && !q.awaitsReturns(v) && q.s.mayErase() && q.isCurrent()
 }
 
 // compactOld drops the values in old generations that the messages before an offset replace. It

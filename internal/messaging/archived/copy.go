@@ -124,10 +124,10 @@ func (q *queue) reachLog(ctx context.Context) error {
 	_, err = q.s.Store.PhysicalOffsetOf(q.name, q.id, firstInLog-1)
 	wasPurged, wasUndone := errors.Is(err, store.ErrPurged), v.isRestored(from)
 	if wasPurged && !wasUndone {
-		return q.noteLost(ctx, from, firstInLog, nil)
+		return q.noteLost(ctx, archive.Note{From: from, To: firstInLog}, nil)
 	}
 	if to := q.removedTo(firstInLog); from < to && !wasUndone {
-		if err := q.noteLost(ctx, from, to, nil); err != nil || to == firstInLog {
+		if err := q.noteLost(ctx, archive.Note{From: from, To: to}, nil); err != nil || to == firstInLog {
 			return err
 		}
 		from = to

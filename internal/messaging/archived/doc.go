@@ -32,6 +32,7 @@
 //
 // An offset between First and End that neither a segment nor a note covers is a hole, and its
 // readers get an error. A hole is never skipped until it is known to be lost (holes.go).
+// Segments that turn up after an operator has given them up are served again (returned.go).
 //
 // # The states of a queue
 //

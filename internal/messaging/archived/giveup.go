@@ -41,7 +41,7 @@ func (l *rangeList) sorted() []archivewire.Part {
 // scanTimeout is how long GiveUp searches for holes. It is below the timeout of a request.
 const scanTimeout = 2 * time.Second
 
-// GiveUp returns what the archive of a topic lacks. With confirm, readers skip that from now on, and it counts as
+// GiveUp returns what the archive of a topic lacks. With confirm, readers skip that unless it turns up, and it counts as
 // lost. It deletes nothing. In a large archive the scan for holes may not finish; it then goes on in the background,
 // and in the next call if continues is set. Only a master may call it.
 func (s *Store) GiveUp(ctx context.Context, name string, confirm, continues bool) (archivewire.Lacking, error) {
@@ -69,6 +69,7 @@ func (s *Store) GiveUp(ctx context.Context, name string, confirm, continues bool
 		}
 		if !continues || q.scan.beganAt.Before(listedAt) {
 			q.scan.restart()
+			q.returns.dueAt = time.Time{}
 		}
 		if err := q.findAllHoles(ctx, deadline, &list); err != nil {
 			return err
@@ -265,6 +266,12 @@ func (q *queue) findAllHoles(ctx context.Context, deadline time.Time, list *rang
 	if err := q.check(ctx); err != nil {
 		return err
 	}
+	if err := q.findReturned(ctx); err != nil {
+		return err
+	}
+	for _, why := range q.returns.withheld {
+		list.addRemark(q, why)
+	}
 	// The other queues may be waiting for this very request. A hole that is not noted yet is not given up.
 	if err := q.reachLog(ctx); err == errNotCompared {
 		list.addRemark(q, "it may lack more, which shows when the other queues have been compared with the log; run this again then")
@@ -286,7 +293,11 @@ func (q *queue) giveUp(ctx context.Context, h archive.Gap) (err error) {
 	if errors.Is(h.Err, archive.ErrOvertaken) { // the keys that are there can be read
 		err = q.addNote(ctx, archive.Note{Kind: archive.Accepted, To: h.To})
 	} else {
-		err = q.noteLost(ctx, h.From, h.To, func(from, to message.QueueOffset) { q.s.losses.Add(int64(to - from)) })
+		q.returns = returnSearch{}
+		var n archive.Note
+		if n, err = q.archive.NewGivenUp(ctx, h); err == nil {
+			err = q.noteLost(ctx, n, func(from, to message.QueueOffset) { q.s.losses.Add(int64(to - from)) })
+		}
 	}
 	if err == nil {
 		q.setHoles(slices.DeleteFunc(slices.Clone(q.knownHoles()), func(other archive.Gap) bool { return other.From == h.From }))

@@ -245,7 +245,7 @@ func (q *queue) closeEvictedHoles(ctx context.Context, holes []archive.Gap, evic
 		}
 		for _, h := range holes {
 			for _, p := range q.closable(q.view.Load(), h).Within(d.From, to) {
-				if err := q.noteLost(ctx, p.From, p.To, report); err != nil {
+				if err := q.noteLost(ctx, archive.Note{From: p.From, To: p.To}, report); err != nil {
 					return err
 				}
 			}
@@ -254,16 +254,17 @@ func (q *queue) closeEvictedHoles(ctx context.Context, holes []archive.Gap, evic
 	return nil
 }
 
-// noteLost makes readers skip a range of offsets. Unless report is nil, it counts their messages as lost.
-func (q *queue) noteLost(ctx context.Context, from, to message.QueueOffset, report func(from, to message.QueueOffset)) error {
+// noteLost makes readers skip the offsets of n. Unless report is nil, it counts their messages as lost.
+func (q *queue) noteLost(ctx context.Context, n archive.Note, report func(from, to message.QueueOffset)) error {
 	// The report comes first. If the note is written and its response is lost, it would hide messages that nobody has
 	// counted.
-	if from := max(from, q.reportedTo); report != nil && from < to {
+	if from, to := max(n.From, q.reportedTo), n.To; report != nil && from < to {
 		q.reportedTo = to
 		report(from, to)
 		q.s.env.Expired([]store.Expiry{{Topic: q.name, QueueID: q.id, From: from, To: to}})
 	}
-	if err := q.addNote(ctx, archive.Note{Kind: archive.Lost, From: from, To: to, Seal: lostSeal(to - 1)}); err != nil {
+	n.Kind, n.Seal = archive.Lost, lostSeal(n.To-1)
+	if err := q.addNote(ctx, n); err != nil {
 		return err
 	}
 	q.reportedTo, q.compactAt = 0, 0

@@ -332,7 +332,10 @@ func (q *queue) advance(ctx context.Context) (more bool, err error) {
 	if err := q.repair(ctx); err != nil {
 		return false, err
 	}
-	return false, q.expire(ctx)
+	if err := q.expire(ctx); err != nil {
+		return false, err
+	}
+	return false, q.findReturned(ctx)
 }
 
 // follow is advance for a broker that may not write the archive. It keeps the view up to date.

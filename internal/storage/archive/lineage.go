@@ -16,6 +16,8 @@ type Inheritance struct {
 	// History has no end. A new generation takes from it the offsets before its own, and those that
 	// the old generations lack are errors for its readers.
 	History History
+	// WithGivenUp is History with the offsets that an operator has given up.
+	WithGivenUp History
 	// Known says that First and End are the range of the newest generation that has begun the queue.
 	Known      bool
 	First, End message.QueueOffset
@@ -43,12 +45,14 @@ func (l Lineage) Inherit(ctx context.Context, queueID int32) (in Inheritance, er
 		switch {
 		case IsDamage(err):
 			in.History, in.EndedAtOriginal, in.Known = History{q.Absent(0, highestOffset, err)}, nil, false
+			in.WithGivenUp = in.History
 		case err != nil:
 			return Inheritance{}, err
 		case state.Begun:
 			in.Known, in.First, in.End, in.States[g.ID] = true, state.First, state.End, state
 			in.OfOriginal, state.End = ofOriginal, highestOffset
 			in.History, in.EndedAtOriginal = in.History.Extend(q, state), in.EndedAtOriginal.InheritedBy(state)
+			in.WithGivenUp = in.WithGivenUp.Extend(q, state.Without(state.Notes.GivenUp()))
 			if ofOriginal {
 				in.AnyOfOriginal, in.EndedAtOriginal = true, History{{q, 0, highestOffset}}
 				for _, p := range in.History {

@@ -22,7 +22,7 @@ type Note struct {
 	Claim string
 	// Ran is the group's running time in ms at which the messages ended, or Erased.
 	Ran int64
-	// Before is the store time before which messages had expired.
+	// Before is the store time before which messages had expired. For a lost note, see Queue.NewGivenUp.
 	Before int64
 	// Seal is that of the record before To, if the writer's log had it.
 	Seal Seal
