@@ -2,6 +2,7 @@ package broker
 
 import (
 	"net"
+	"sync"
 	"testing"
 	"time"
 
@@ -78,5 +79,21 @@ func TestLostSiteKeepsItsLogUntilItHasSetItAside(t *testing.T) {
 		s.west.fill(6)
 		time.Sleep(30 * time.Second)
 		s.east.expireTo(int64(end))
+	})
+}
+
+func TestSilentNameServerOfTheStandbyDelaysNoOtherChange(t *testing.T) {
+	withSites(t, func(t *testing.T, s *twoSites) {
+		east, _ := s.startPairs("")
+		s.cut("east", "west")
+		var creation sync.WaitGroup
+		defer creation.Wait()
+		creation.Go(func() { east[0].CreateTopic("New", 1) })
+		time.Sleep(siteRoundTrip)
+		began := time.Now()
+		east[0].UpdateGroup("G", func(*remoting.GroupConfig) {})
+		if took := time.Since(began); took > siteRoundTrip {
+			t.Errorf("the change of a group takes %v", took)
+		}
 	})
 }

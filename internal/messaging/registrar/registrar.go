@@ -199,6 +199,18 @@ func (r *Registrar) Update(ctx context.Context) {
 	r.registerAndWait(ctx, func(s *nameServer) bool { return s.known.Load() <= want })
 }
 
+// BeginUpdate is Update without the wait.
+func (r *Registrar) BeginUpdate() {
+	if !r.started.Load() {
+		return
+	}
+	for _, s := range r.servers() {
+		if !s.failing.Load() {
+			r.begin(s)
+		}
+	}
+}
+
 // AwaitTopic is Update for the topics up to one change. It returns at once if the
 // name servers know that change.
 func (r *Registrar) AwaitTopic(ctx context.Context, change uint64) {

@@ -91,7 +91,7 @@ func (m *exactMirror) copyTopics(ctx context.Context, c Changes) (err error) {
 	}
 	m.theirs.Topics, m.theirs.Static, m.ownTopics = c.Topics, c.Static, m.Topics.Changes()
 	if m.ofMaster && m.ownTopics != before {
-		m.Registrar.Update(ctx)
+		m.Registrar.BeginUpdate() // routes have the master's topics, and every change waits for this copy
 	}
 	return nil
 }
