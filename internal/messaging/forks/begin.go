@@ -2,6 +2,8 @@ package forks
 
 import (
 	"net/netip"
+	"strings"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
@@ -19,26 +21,36 @@ func (g *Guard) EndForNewGroup(q base.Queue, end message.QueueOffset) message.Qu
 	return end
 }
 
+// choiceTime is how long after learning that its group has no offset a consumer may ask for the end of the queue.
+const choiceTime = 5 * time.Second
+
+// A chooser is the host of such a consumer. Apache's proxy sends its requests on different connections.
+type chooser struct {
+	host netip.Addr
+	base.Queue
+}
+
 // FoundNoOffset notes that a client was told that its group has no offset in a queue. The broker cannot respond with
 // one, because the consumer may want to begin at the first message or at a time.
 func (g *Guard) FoundNoOffset(client netip.AddrPort, q base.Queue) {
 	if g.env.Forks().OffsetsTo() > 0 {
 		g.lock()
 		defer g.mu.Unlock()
-		g.lookups.add(lookup{client, q, noOffset})
+		q.Topic = strings.Clone(q.Topic) // it may be a part of a request
+		g.choosers[chooser{client.Addr(), q}] = time.Now()
 	}
 }
 
-// EndFor returns what to tell a client that asks for the end of a queue. That request names no group, so the
-// first one after FoundNoOffset counts as that of a new group.
+// EndFor returns what to tell a client that asks for the end of a queue. That request names no group, so it counts as
+// that of a new group if it comes soon after FoundNoOffset.
 func (g *Guard) EndFor(client netip.AddrPort, q base.Queue, end message.QueueOffset) message.QueueOffset {
 	if g.env.Forks().OffsetsTo() == 0 {
 		return end
 	}
 	g.lock()
-	isNew := g.lookups.take(lookup{client, q, noOffset})
+	told := g.choosers[chooser{client.Addr(), q}]
 	g.mu.Unlock()
-	if isNew {
+	if time.Since(told) < choiceTime {
 		return g.EndForNewGroup(q, end)
 	}
 	return end

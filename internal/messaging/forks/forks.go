@@ -74,7 +74,9 @@ type Guard struct {
 	ends    map[queueAt]message.QueueOffset
 	served  map[metadata.GroupQueue]message.QueueOffset
 	lookups lookups
-	absent  absentees
+
+	absent   absentees
+	choosers map[chooser]time.Time
 }
 
 // A queueAt is a queue at a fork.
@@ -85,7 +87,7 @@ type queueAt struct {
 
 // New returns a Guard.
 func New(env Env) *Guard {
-	g := &Guard{env: env}
+	g := &Guard{env: env, choosers: map[chooser]time.Time{}}
 	g.loadAbsent()
 	return g
 }

@@ -22,9 +22,6 @@ const anyOffset message.QueueOffset = -1
 // someOffset stands in a lookup for whatever the client has asked for. Unlike anyOffset, no pull adds it.
 const someOffset message.QueueOffset = -2
 
-// noOffset stands in a lookup for the response that a group has no offset.
-const noOffset message.QueueOffset = -3
-
 // hostOf stands in a lookup for all connections from the client's host.
 func hostOf(client netip.AddrPort) netip.AddrPort { return netip.AddrPortFrom(client.Addr(), 0) }
 
@@ -40,14 +37,6 @@ const maxLookups = 16 << 10
 type lookups struct{ newer, older map[lookup]bool }
 
 func (l *lookups) has(key lookup) bool { return l.newer[key] || l.older[key] }
-
-// take is has, and removes the key.
-func (l *lookups) take(key lookup) bool {
-	had := l.has(key)
-	delete(l.newer, key)
-	delete(l.older, key)
-	return had
-}
 
 // showSeek reports whether a pull consumer seems to have chosen its offset, which is enough after a restart.
 // Java's seek asks for the end of the queue, and the program may commit before it pulls. Apache's proxy

@@ -210,10 +210,12 @@ func (d *disaster) checkLostGroup() error {
 	if err != nil {
 		return err
 	}
+	c := d.newClientAt(d.master.virtual().Network(), root, nil) // the checks of health need the true end
+	defer c.close()
 	var start remoting.OffsetResponse
-	err = d.operator.ask(d.master.Addr, remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: "Lost", Topic: faultsTopic, SetZeroIfNotFound: true}, "", &start)
+	err = c.ask(d.master.Addr, remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: "Lost", Topic: faultsTopic, SetZeroIfNotFound: true}, "", &start)
 	if call.Code(err) == remoting.CodeQueryNotFound {
-		err = d.operator.ask(d.master.Addr, remoting.ReqGetMaxOffset, &remoting.QueueRequest{Topic: faultsTopic}, "", &start)
+		err = c.ask(d.master.Addr, remoting.ReqGetMaxOffset, &remoting.QueueRequest{Topic: faultsTopic}, "", &start)
 	}
 	if err == nil && start.Offset > p.message.Offset {
 		return fmt.Errorf("a group whose first offset the promotion has lost begins at %d, and skips %v", start.Offset, p.message)
