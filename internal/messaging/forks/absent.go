@@ -6,8 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -29,14 +27,16 @@ const queueSize = 26
 
 // absentees has the absent groups. Guard.mu guards the maps and changes.
 type absentees struct {
-	any atomic.Bool // one of the maps has an entry
+	// readers has at least the groups and topics of both maps, so that the pulls of others take no lock.
+	readers base.Atomic[*map[reader]bool]
 	// ends has the offset after which a running consumer of the group may be ahead.
 	ends map[metadata.GroupQueue]message.QueueOffset
 	// returned has those that have pulled within the overlap. A commit from before their set-back may still come.
 	returned map[metadata.GroupQueue]returnee
 	changes  uint64 // of ends
+	listed   int    // the entries of both maps when readers was made
 
-	saving   sync.Mutex // guards the rest; before Guard.mu
+	saving   base.Mutex // guards the rest; before Guard.mu
 	saved    uint64
 	failures base.RefusalLog
 }
@@ -46,16 +46,29 @@ type returnee struct {
 	at  time.Time
 }
 
-func (a *absentees) changed() {
-	a.changes++
-	a.updateAny()
+type reader struct{ group, topic string }
+
+func (a *absentees) listReadersLocked() {
+	readers := make(map[reader]bool)
+	for q := range a.ends {
+		readers[reader{q.Group, q.Topic}] = true
+	}
+	for q := range a.returned {
+		readers[reader{q.Group, q.Topic}] = true
+	}
+	a.readers.Store(&readers)
+	a.listed = len(a.ends) + len(a.returned)
 }
 
-func (a *absentees) updateAny() { a.any.Store(len(a.ends)+len(a.returned) > 0) }
+func (a *absentees) mayHave(q metadata.GroupQueue) bool {
+	return (*a.readers.Load())[reader{q.Group, q.Topic}]
+}
+
+func (a *absentees) mayHaveAny() bool { return len(*a.readers.Load()) > 0 }
 
 // absentEnd returns where a queue ended at the fork since which a group is absent, or has only just returned.
 func (g *Guard) absentEnd(q metadata.GroupQueue, stored message.QueueOffset) (end message.QueueOffset, ok bool) {
-	if !g.absent.any.Load() {
+	if !g.absent.mayHave(q) {
 		return 0, false
 	}
 	g.lock()
@@ -109,8 +122,9 @@ func (g *Guard) setAbsent(ends map[metadata.GroupQueue]message.QueueOffset) {
 	defer g.mu.Unlock()
 	if !maps.Equal(ends, g.absent.ends) {
 		g.absent.ends = ends
-		g.absent.changed()
+		g.absent.changes++
 	}
+	g.absent.listReadersLocked()
 }
 
 // Returned notes that the master has accepted a pull of a group. Like Served, it does not ask the store.
@@ -121,7 +135,7 @@ func (g *Guard) Returned(q metadata.GroupQueue) {
 		q.Group, q.Topic = strings.Clone(q.Group), strings.Clone(q.Topic)
 		g.absent.returned[q] = returnee{end, time.Now()}
 		delete(g.absent.ends, q)
-		g.absent.changed()
+		g.absent.changes++
 	}
 }
 
@@ -129,12 +143,14 @@ func (g *Guard) Returned(q metadata.GroupQueue) {
 // count is known.
 func (g *Guard) Absent(known uint64) (table metadata.OffsetTable, changes uint64) {
 	g.lock()
-	defer g.mu.Unlock()
 	if changes = 1 + g.absent.changes; changes == known {
+		g.mu.Unlock()
 		return nil, changes
 	}
+	ends := maps.Clone(g.absent.ends)
+	g.mu.Unlock()
 	table = make(metadata.OffsetTable)
-	for q, end := range g.absent.ends {
+	for q, end := range ends {
 		key := q.Topic + "@" + q.Group
 		if table[key] == nil {
 			table[key] = make(map[int32]int64)
@@ -164,8 +180,8 @@ func (g *Guard) loadAbsent() {
 	}
 }
 
-// Save writes the absent groups if they have changed. A full disk must not prevent a start or a stop, so a failure
-// is only logged, and the next call tries again.
+// Save forgets what has had its time, and writes the absent groups if they have changed. A full disk must not
+// prevent a start or a stop, so a failure is only logged, and the next call tries again.
 func (g *Guard) Save() {
 	a := &g.absent
 	a.saving.Lock()
@@ -173,8 +189,13 @@ func (g *Guard) Save() {
 	g.lock()
 	maps.DeleteFunc(g.choosers, func(_ chooser, told time.Time) bool { return time.Since(told) >= choiceTime })
 	maps.DeleteFunc(a.returned, func(_ metadata.GroupQueue, r returnee) bool { return time.Since(r.at) >= overlap })
-	a.updateAny()
+	if len(a.ends)+len(a.returned) != a.listed {
+		a.listReadersLocked()
+	}
 	g.mu.Unlock()
+	if g.env.IsReadOnly {
+		return
+	}
 	table, changes := g.Absent(a.saved)
 	var err error
 	if len(table) > 0 {

@@ -46,8 +46,9 @@ type Env struct {
 	// the queue may lack records before that position.
 	EndAt func(topic string, queueID int32, at message.PhysicalOffset) (end message.QueueOffset, isFinal bool)
 	// File is that of statefile.AbsentGroups.
-	File *statefile.File
-	Log  *slog.Logger
+	File       *statefile.File
+	IsReadOnly bool
+	Log        *slog.Logger
 }
 
 // A Request is a pull or a commit of a clustering group.
@@ -94,11 +95,7 @@ func New(env Env) *Guard {
 
 // Concerns reports whether a group's requests for a queue may have to be checked. It is cheap.
 func (g *Guard) Concerns(q metadata.GroupQueue) bool {
-	if !g.env.Forks().IsEmpty() {
-		return true
-	}
-	_, isAbsent := g.absentEnd(q, 0)
-	return isAbsent
+	return !g.env.Forks().IsEmpty() || g.absent.mayHave(q)
 }
 
 // lock takes g.mu, and forgets what was given out before the forks have changed.
@@ -231,13 +228,13 @@ func (g *Guard) serveLocked(q metadata.GroupQueue, next message.QueueOffset) {
 // LookedUp notes that a client was told an offset, such as the end of a queue or that for a time. A new
 // group begins there, and mqadmin commits that offset to seek a group that is offline.
 func (g *Guard) LookedUp(client netip.AddrPort, topic string, queueID int32, offset message.QueueOffset) {
-	if !g.env.Forks().IsEmpty() || g.absent.any.Load() {
+	if !g.env.Forks().IsEmpty() || g.absent.mayHaveAny() {
 		g.lock()
 		defer g.mu.Unlock()
 		q := base.Queue{Topic: topic, ID: queueID}
 		g.lookups.add(lookup{client, q, offset})
 		g.lookups.add(lookup{client, q, anyOffset})
-		if g.forks.Restart != nil || g.absent.any.Load() {
+		if g.forks.Restart != nil || g.absent.mayHaveAny() {
 			g.lookups.add(lookup{client, q, someOffset})
 			g.lookups.add(lookup{hostOf(client), q, offset})
 		}
@@ -255,6 +252,6 @@ func (g *Guard) DropTopics(topics []string) {
 	maps.DeleteFunc(g.absent.returned, func(q metadata.GroupQueue, _ returnee) bool { return dropped[q.Topic] })
 	before := len(g.absent.ends)
 	if maps.DeleteFunc(g.absent.ends, isDropped); len(g.absent.ends) < before {
-		g.absent.changed()
+		g.absent.changes++
 	}
 }

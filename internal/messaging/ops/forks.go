@@ -15,8 +15,9 @@ import (
 )
 
 func newForkGuard(b *Broker) *forks.Guard {
+	o := b.env.Store.Options()
 	env := forks.Env{
-		Forks: b.env.Forks, File: statefile.AbsentGroups.In(b.env.Store.Options().FS, b.env.Store.Dir()), Log: b.env.Log,
+		Forks: b.env.Forks, File: statefile.AbsentGroups.In(o.FS, b.env.Store.Dir()), IsReadOnly: o.ReadOnly, Log: b.env.Log,
 		Stored: func(q metadata.GroupQueue) (message.QueueOffset, bool) {
 			offset, ok := b.env.Offsets.Query(q.Group, q.Topic, q.ID)
 			return message.QueueOffset(offset), ok
