@@ -208,6 +208,10 @@ func TestAbsentConsumerSkipsNothing(t *testing.T) {
 		"two restarts": func(g *replicaGroup, m *groupMember) *groupMember {
 			return g.start(g.start(m.stop(), asAsyncMaster).stop(), asAsyncMaster)
 		},
+		"a script's pull and a restart": func(g *replicaGroup, m *groupMember) *groupMember {
+			m.Bodies("T", 0, 0)
+			return g.start(m.stop(), asAsyncMaster)
+		},
 		"a crash": func(g *replicaGroup, m *groupMember) *groupMember {
 			m.must(m.b.store.Sync(g.t.Context()))
 			disk := m.snapshot()
@@ -239,7 +243,9 @@ func TestConsumerThatHasPulledWithoutACommitIsNotAbsent(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		m := g.start(g.stoppedAtFork((*groupMember).stop), atOnePort)
 		m.sendAll("c", "d")
-		wantTexts(t, m.Bodies("T", 0, 2), "c", "d")
+		h := PullHeader("T", 0, 2)
+		h.SysFlag, h.CommitOffset = h.SysFlag|remoting.PullCommitOffset, 1
+		m.OK(remoting.ReqPullMessage, h, nil)
 		m = g.start(m.stop(), atOnePort)
 		m.sendAll("e")
 		wantTexts(t, consumeFrom(m.Peer, 4), "e")

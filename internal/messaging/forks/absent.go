@@ -127,7 +127,7 @@ func (g *Guard) setAbsent(ends map[metadata.GroupQueue]message.QueueOffset) {
 	g.absent.listReadersLocked()
 }
 
-// Returned notes that the master has accepted a pull of a group. Like Served, it does not ask the store.
+// Returned notes that the master has accepted a pull of a running consumer. Like Served, it does not ask the store.
 func (g *Guard) Returned(q metadata.GroupQueue) {
 	g.lock()
 	defer g.mu.Unlock()

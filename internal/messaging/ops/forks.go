@@ -109,14 +109,18 @@ func (p *pull) isAhead() (to message.QueueOffset, isAhead bool) {
 	}
 	// A pull consumer sends its subscription with each pull, and commits by other requests.
 	maySeek := p.req.OwnSubscription && !p.req.Commit
-	// Gantry's push consumer never commits by a pull, and Java's not while its offset is 0. Both rely on the
-	// subscription of their heartbeat. Without a stored offset they may be choosing where to begin.
-	isRunning := p.req.Commit || p.req.IsLitePull || !p.req.OwnSubscription && p.b.HasOffset(p.req.Group, p.req.Topic, p.req.QueueID)
-	to, isAhead = p.b.isAhead(forks.Request{GroupQueue: p.queue(), Offset: p.next, Client: p.req.Consumer, MaySeek: maySeek, IsRunning: isRunning})
+	to, isAhead = p.b.isAhead(forks.Request{GroupQueue: p.queue(), Offset: p.next, Client: p.req.Consumer, MaySeek: maySeek, IsRunning: p.isRunning()})
 	if isAhead && p.req.Commit && p.req.CommitOffset >= 0 { // the group may have lost its stored offset too
 		to = min(to, message.QueueOffset(p.req.CommitOffset))
 	}
 	return to, isAhead
+}
+
+// isRunning is forks.Request.IsRunning.
+func (p *pull) isRunning() bool {
+	// Gantry's push consumer never commits by a pull, and Java's not while its offset is 0. Both rely on the
+	// subscription of their heartbeat. Without a stored offset they may be choosing where to begin.
+	return p.req.Commit || p.req.IsLitePull || !p.req.OwnSubscription && p.b.HasOffset(p.req.Group, p.req.Topic, p.req.QueueID)
 }
 
 // setBack completes the result of a pull that is ahead. A slave does not know what its master has
@@ -152,7 +156,7 @@ func (p *pull) noteServed(res *PullResult, needsMaster bool) {
 		next = min(next, res.End)
 	}
 	p.b.forks.Served(p.queue(), next)
-	if p.b.IsMaster() {
+	if p.b.IsMaster() && p.isRunning() {
 		p.b.forks.Returned(p.queue())
 	}
 }
