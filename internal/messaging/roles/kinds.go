@@ -294,7 +294,7 @@ var kinds = []kind{{
 		}
 	},
 	take: func(_ context.Context, x *taking) error {
-		if x.theirs.AbsentChanges = x.c.AbsentChanges; x.c.Absent != nil {
+		if x.theirs.AbsentChanges = x.c.AbsentChanges; x.c.Absent != nil || x.c.AbsentChanges == 0 { // 0: that member keeps none
 			x.Ops.Forks().TakeAbsent(x.c.Absent)
 		}
 		return nil
