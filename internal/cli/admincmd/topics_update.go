@@ -62,6 +62,13 @@ func (s *session) planFirstOffsets(ctx context.Context, where target, topics ...
 	if err != nil || len(topics) == 0 { // the write reports the error
 		return func() {}
 	}
+	if where.single() { // an update must not wait for a name server
+		present, _ := replacedTopics.read(ctx, s, brokers[0].Addr, topics) // after an error all may be new
+		topics = slices.DeleteFunc(slices.Clone(topics), func(t remoting.TopicConfig) bool { return present[t.TopicName].TopicName != "" })
+		if len(topics) == 0 {
+			return func() {}
+		}
+	}
 	begin, err := s.PlanFirstOffsets(ctx, admin.Leaders(brokers), topics)
 	return func() {
 		if err == nil {
