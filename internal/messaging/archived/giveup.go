@@ -235,23 +235,42 @@ func (q *queue) recreateMark(ctx context.Context, confirm bool, list *rangeList)
 	if missing == nil {
 		return true, nil
 	}
-	mark, err := q.archive.LostMark(ctx)
+	mark, first, err := q.archive.LostMark(ctx)
 	if err != nil {
 		return false, err
 	}
 	if confirm {
 		q.mustReread.Store(true)
-		q.s.env.Log.Warn("an operator has replaced the missing mark of a queue", "topic", q.name, "queueID", q.id, "queueOffset", mark.First)
-		list.addRemark(q, fmt.Sprintf("its mark is written again, at offset %d", mark.First))
-		return true, q.archive.Begin(ctx, q.s.signed(mark)) // it may be higher than the last one that this group has seen
+		q.s.env.Log.Warn("an operator has replaced the missing mark of a queue", "topic", q.name, "queueID", q.id, "queueOffset", first)
+		list.addRemark(q, fmt.Sprintf("its mark is written again, at offset %d", first))
+		return true, q.beginAgain(ctx, mark, first)
 	}
 	firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
-	holes, _, err := archive.History{{Queue: q.archive, From: max(mark.First, mark.Began), To: max(firstInLog, mark.First+1, mark.Began+1)}}.FindHoles(ctx, scanSegments)
+	holes, _, err := archive.History{{Queue: q.archive, From: max(first, mark.Began), To: max(firstInLog, first+1, mark.Began+1)}}.FindHoles(ctx, scanSegments)
 	for _, h := range holes {
 		list.add(q, h.From, min(h.To, firstInLog), missing.Error())
 	}
-	list.addRemark(q, fmt.Sprintf("its mark is missing, and will be written again at offset %d", mark.First))
+	list.addRemark(q, fmt.Sprintf("its mark is missing, and will be written again at offset %d", first))
 	return false, err
+}
+
+// beginAgain writes a mark for a missing one, and gives up the offsets from there to before first.
+func (q *queue) beginAgain(ctx context.Context, mark archive.Mark, first message.QueueOffset) error {
+	if erased, _ := q.accountedMark(q.generation); erased > mark.First {
+		mark.First = min(erased, first)
+	}
+	if mark.First < first {
+		n, err := q.archive.NewGivenUp(ctx, archive.Gap{From: mark.First, To: first})
+		n.Seal, n.Claim, n.Ran = lostSeal(first-1), q.s.ownership().claim, q.s.runningTime()
+		if err == nil {
+			err = q.archive.AddNote(ctx, n)
+		}
+		if err != nil {
+			return err
+		}
+		q.returns = returnSearch{}
+	}
+	return q.archive.Begin(ctx, q.s.signed(mark)) // it may be higher than the last one that this group has seen
 }
 
 // addRemark adds a range without offsets, for something that is missing and has no messages of its own.

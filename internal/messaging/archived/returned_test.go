@@ -150,3 +150,17 @@ func TestGivenUpMessagesDoNotExpireWithEarlierOnes(t *testing.T) {
 		r.want(numbers(10, 30))
 	})
 }
+
+func TestMarkThatIsWrittenAgainErasesNoUnlistedSegment(t *testing.T) {
+	withSuddenLag(t, forADay, []string{".seg"}, func(r *rig, beLate func()) {
+		r.archiveNumbers(0, 30)
+		putBack := r.takeAway(r.objects(".seg")[2:]) // the oldest
+		r.takeAway(r.objects("/0/first/"))
+		r.restart()
+		beLate()
+		putBack()
+		r.giveUpAll()
+		r.pass(3 * r.lag)
+		r.want(numbers(0, 30))
+	})
+}

@@ -45,27 +45,23 @@ func (q Queue) ErrAbsent() error {
 	return fmt.Errorf("%w: %s is not there", ErrMissing, q.describe(""))
 }
 
-// LostMark returns the mark that stands in for one that is missing: the queue's first mark, raised to
-// its oldest segment, because the missing mark may have let earlier ones be deleted. Without a begin
-// note the queue begins with that segment, or else at 0. Later offsets that no segment has remain holes.
-func (q Queue) LostMark(ctx context.Context) (Mark, error) {
-	m, err := q.readMark(ctx, q.beginNote(), -1)
-	isNoted := err == nil
-	if !isNoted && !IsDamage(err) {
-		return Mark{}, err
+// LostMark returns the mark that stands in for one that is missing: the queue's first mark, or 0 without a begin note.
+// The missing mark may have let segments be deleted, so only the offsets from firstKept on count as holes. The mark
+// itself is not raised, because it would erase an earlier segment that is not listed yet.
+func (q Queue) LostMark(ctx context.Context) (m Mark, firstKept message.QueueOffset, err error) {
+	if m, err = q.readMark(ctx, q.beginNote(), -1); IsDamage(err) {
+		m = Mark{}
+	} else if err != nil {
+		return Mark{}, 0, err
 	}
-	oldest := message.QueueOffset(-1)
 	for name, err := range q.namesFrom(ctx, highestOffset) {
 		if err != nil {
-			return Mark{}, err
+			return Mark{}, 0, err
 		}
-		oldest = name.start
+		firstKept = name.start
 	}
-	switch {
-	case !isNoted:
-		return Mark{First: max(oldest, 0), Began: max(oldest, 0)}, nil
-	case oldest > max(m.First, m.Began):
-		m.First = oldest
+	if firstKept <= max(m.First, m.Began) {
+		firstKept = m.First
 	}
-	return m, nil
+	return m, firstKept, nil
 }
