@@ -256,6 +256,10 @@ func (q *queue) closeEvictedHoles(ctx context.Context, holes []archive.Gap, evic
 
 // noteLost makes readers skip the offsets of n. Unless report is nil, it counts their messages as lost.
 func (q *queue) noteLost(ctx context.Context, n archive.Note, report func(from, to message.QueueOffset)) error {
+	n.Kind, n.Seal = archive.Lost, lostSeal(n.To-1)
+	if err := q.s.checkMayHide(n); err != nil {
+		return err
+	}
 	// The report comes first. If the note is written and its response is lost, it would hide messages that nobody has
 	// counted.
 	if from, to := max(n.From, q.reportedTo), n.To; report != nil && from < to {
@@ -263,7 +267,6 @@ func (q *queue) noteLost(ctx context.Context, n archive.Note, report func(from, 
 		report(from, to)
 		q.s.env.Expired([]store.Expiry{{Topic: q.name, QueueID: q.id, From: from, To: to}})
 	}
-	n.Kind, n.Seal = archive.Lost, lostSeal(n.To-1)
 	if err := q.addNote(ctx, n); err != nil {
 		return err
 	}
