@@ -67,6 +67,9 @@ func (c *Control) authenticate(cl claim) (Caller, error) {
 		if why == unknownUser && c.lacksUsers() {
 			return Caller{}, errNoUsersYet
 		}
+		if why == unknownUser && c.rules.Load() != r { // the users have arrived since the look-up
+			return c.authenticate(cl)
+		}
 		return Caller{}, c.refuse(why, strings.Replace(c.texts[why], "NAME", shorten(cl.name), 1), caller.from)
 	}
 	return caller, nil

@@ -47,6 +47,18 @@ func (c *Control) lacksUsers() bool {
 	return g != nil && c.cfg.hasUsers() && (*g).AwaitsUsers() && !c.HasGroupUsers()
 }
 
+// ExpectGroup is for a process whose other ports open before its broker calls SetGroup.
+func (c *Control) ExpectGroup() { c.SetGroup(expectedGroup{}) }
+
+// An expectedGroup stands for the replica group of a broker that is still starting.
+type expectedGroup struct{}
+
+func (expectedGroup) AwaitsUsers() bool { return true }
+
+func (expectedGroup) ChangeUsers(context.Context, netip.Addr, *remoting.Command, func(bool) error) error {
+	return remoting.Errorf(remoting.CodeServiceNotAvailable, "this replica is starting; try again")
+}
+
 // SetGroup routes all changes of users and policies through g.
 func (c *Control) SetGroup(g ReplicaGroup) {
 	if c != nil {

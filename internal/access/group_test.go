@@ -3,6 +3,7 @@ package access
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
@@ -60,6 +61,35 @@ func TestOnlyUsersOfAnotherOriginAreSetAside(t *testing.T) {
 	wantUsers(t, master, "inner", 0)
 	must(t, slave.TakeUsers(sealFor(t, master, "inner", true), "challenge", Newer))
 	wantUsers(t, slave, "inner", 1)
+}
+
+func TestUserIsToldToTryAgainBeforeTheBrokerHasStarted(t *testing.T) {
+	wiped := member(t)
+	wiped.ExpectGroup()
+	if _, err := wiped.Login("alice", "alice-secret", local); !errors.Is(err, errNoUsersYet) {
+		t.Errorf("got %v, want %v", err, errNoUsersYet)
+	}
+}
+
+// A copyingGroup copies the users at the moment at which it is asked about them.
+type copyingGroup struct {
+	ReplicaGroup
+	copyUsers func()
+}
+
+func (g copyingGroup) AwaitsUsers() bool {
+	g.copyUsers()
+	return false
+}
+
+func TestUserThatIsCopiedDuringItsRequestIsLetIn(t *testing.T) {
+	wiped, sealed := member(t), sealFor(t, member(t, "alice"), "inner", true)
+	wiped.SetGroup(copyingGroup{copyUsers: func() { must(t, wiped.TakeUsers(sealed, "challenge", Newer)) }})
+	_, err := wiped.Login("alice", "alice-secret", local)
+	must(t, err)
+	if _, err := wiped.Login("bob", "bob-secret", local); err == nil || errors.Is(err, errNoUsersYet) {
+		t.Errorf("an unknown user gets %v, want a refusal", err)
+	}
 }
 
 func TestMasterWithAnEmptyDiskWipesNoUsers(t *testing.T) {

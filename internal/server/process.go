@@ -89,6 +89,9 @@ func (p *Process) Start(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	if p.InCluster() {
+		o.Access.ExpectGroup()
+	}
 	if o.HTTP.Listen != "" {
 		if p.http, err = startHTTP(p); err != nil {
 			return fmt.Errorf("%w: %w", ErrHTTPPort, err)
