@@ -148,7 +148,7 @@ func (c *client) route() (addrs map[int64]string) {
 	g := c.group
 	var route remoting.TopicRouteData
 	turn := g.nameServerTurn.Load()
-	_ = c.ask(cmp.Or(c.nameServer, g.names[int(turn)%len(g.names)].Addr), remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: faultsTopic}, "", &route) // it then has no broker
+	_ = c.ask(cmp.Or(c.nameServer, g.names[int(turn)%len(g.names)].nameServerAddr()), remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: faultsTopic}, "", &route) // it then has no broker
 	for _, b := range route.BrokerDatas {
 		if b.BrokerName == g.name {
 			addrs = b.BrokerAddrs

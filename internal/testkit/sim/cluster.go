@@ -15,8 +15,11 @@ const (
 	queues      = 3 // of each topic
 	// LogFileSize is small, so that logs roll often.
 	LogFileSize = 64 << 10
-	// ControllerPort is that of every controller.
-	ControllerPort = 9878
+	// NameServerPort and ControllerPort are those of every such server.
+	NameServerPort, ControllerPort = 9876, 9878
+	brokerPort                     = 10911
+	// ControllerDir is where a machine of three has its controller's state, below its data directory.
+	ControllerDir = "controller"
 	// logHours is fileReservedTime under ByAge.
 	logHours = 2
 )
@@ -55,13 +58,18 @@ type cluster struct {
 func newCluster(w World, p *Plan, o Options) *cluster {
 	c := &cluster{Options: o, plan: p, world: w, outcome: Outcome{Faults: Tally{}, Planned: Tally{}, Messages: Tally{}, Changes: Tally{}, Excused: Tally{}, ExcusedChecks: Tally{}}}
 	size := sizes[p.Shape]
-	c.names, c.controllers = c.newHosts(2, NameServer, "namesrv-", 9876), c.newHosts(size.controllers, Controller, "controller-", ControllerPort)
+	if p.isOfMachines() {
+		c.names = c.newMachines()
+		c.controllers = c.names
+	} else {
+		c.names, c.controllers = c.newHosts(2, NameServer, "namesrv-", NameServerPort), c.newHosts(size.controllers, Controller, "controller-", ControllerPort)
+	}
 	if p.has(WithProxy) {
 		c.proxies = c.newHosts(1, Proxy, "proxy-", 8081)
 	}
 	peers := ""
 	for i, h := range c.controllers {
-		peers += fmt.Sprintf("n%d-%s;", i, h.Addr)
+		peers += fmt.Sprintf("n%d-%s;", i, h.controllerAddr())
 	}
 	for i, h := range c.controllers {
 		h.Peers, h.ID = peers, fmt.Sprint("n", i)
@@ -70,7 +78,7 @@ func newCluster(w World, p *Plan, o Options) *cluster {
 		}
 	}
 	for _, h := range c.proxies {
-		h.NameServers = addresses(c.names)
+		h.NameServers = c.nameServerAddrs()
 		if p.has(Users) {
 			h.set(usersOfBrokers)
 		}
@@ -104,6 +112,9 @@ func (c *cluster) newHosts(count int, kind Kind, prefix string, port int) (hosts
 
 // hosts returns those that run while there is no fault.
 func (c *cluster) hosts() []*host {
+	if c.plan.isOfMachines() {
+		return slices.Concat(c.controllers, c.proxies)
+	}
 	all := slices.Concat(c.names, c.controllers)
 	for _, g := range c.groups {
 		all = append(all, g.brokers...)
@@ -111,8 +122,12 @@ func (c *cluster) hosts() []*host {
 	return append(all, c.proxies...)
 }
 
-func addresses(hosts []*host) string {
-	return strings.Join(namesOf(hosts, func(h *host) string { return h.Addr }), ";")
+func (c *cluster) nameServerAddrs() string {
+	return strings.Join(namesOf(c.names, (*host).nameServerAddr), ";")
+}
+
+func addresses(controllers []*host) string {
+	return strings.Join(namesOf(controllers, (*host).controllerAddr), ";")
 }
 
 func ipsOf(hosts []*host) []string { return namesOf(hosts, func(h *host) string { return h.ip }) }

@@ -136,7 +136,7 @@ func (g *group) checkRoutedPerm(want int32) error {
 	}
 	for _, h := range g.names {
 		var route remoting.TopicRouteData
-		err := g.operator.ask(h.Addr, remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: faultsTopic}, "", &route)
+		err := g.operator.ask(h.nameServerAddr(), remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: faultsTopic}, "", &route)
 		if !slices.ContainsFunc(route.QueueDatas, func(q remoting.QueueData) bool { return q.BrokerName == g.name && q.Perm == want }) {
 			return errors.Join(fmt.Errorf("%s should have the permission %d, but %s has %s", g.name, want, h.name,
 				describeAll(route.QueueDatas, func(q remoting.QueueData) string { return fmt.Sprint(q.Perm, " for ", q.BrokerName) })), err)

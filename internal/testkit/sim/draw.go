@@ -93,6 +93,7 @@ func Draw(seed uint64, known []Known) *Plan {
 		if rand.New(rand.NewPCG(seed, 3)).IntN(20) == 0 {
 			p.Workloads = append(p.Workloads, overHTTP)
 		}
+		p.drawMachines(rand.New(rand.NewPCG(seed, 5)))
 	}
 	return p
 }
@@ -105,7 +106,7 @@ func (p *Plan) drawShortOrLong(r *rand.Rand) {
 	}
 }
 
-// regularSeeds are run before each push, beside scenarios for what drawBeside and drawStandbys add to the others.
+// regularSeeds are run before each push, beside scenarios for what drawBeside, drawStandbys and drawMachines add to the others.
 const regularSeeds = 80
 
 // drawBeside gives an outage to one in so many of the plans that allow it, during about half of their rounds.

@@ -56,7 +56,8 @@ type fault struct {
 
 func (p *Plan) allows(f fault) bool {
 	hasTarget := len(f.targets) == 0 || slices.ContainsFunc(f.targets, func(t Target) bool { return !p.lacks(t) })
-	return hasTarget && p.tries(f.known) && f.needs.isMet(p)
+	fitsShape := !p.isOfMachines() || !hasWord(ofBrokersAlone, f.name)
+	return hasTarget && fitsShape && p.tries(f.known) && f.needs.isMet(p)
 }
 
 func faultNamed(name string) fault {
@@ -166,6 +167,10 @@ var faults = []fault{
 	{name: "archive-late", class: episode, weight: 1, cause: lateDirectory(archiveOfBroker), virtual: true, needs: with(Archive)},
 	{name: "queue-directory-late", class: episode, weight: 2, cause: lateDirectory(directoriesOfQueues), virtual: true, needs: with(Archive)},
 	{name: "old-generation-late", class: episode, weight: 3, cause: lateDirectory(oldGenerations), virtual: true, needs: with(Archive)},
+
+	// drawMachines draws these.
+	{name: "wiped", class: episode, targets: anyStore, cause: (*nemesis).wipeOne, virtual: true, needs: shape(ThreeMachines)},
+	{name: "others-wiped", class: episode, targets: anyStore, cause: (*nemesis).wipeOthers, virtual: true, needs: shape(ThreeMachines)},
 
 	// aimAtStandbys draws these.
 	{name: "link-cut", class: outage, cause: (*nemesis).cutLink, virtual: true, needs: twoSites},

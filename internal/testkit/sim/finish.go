@@ -70,7 +70,9 @@ func (n *nemesis) finish() {
 		g.stopClients()
 	}
 	for _, h := range n.controllers {
-		h.kill() // no elections while the brokers stop
+		if h.Kind == Controller {
+			h.kill() // no elections while the brokers stop
+		}
 	}
 	for _, g := range n.groups {
 		g.compareStores()

@@ -15,7 +15,7 @@ import (
 type group struct {
 	*cluster
 	name                   string
-	machines               []*host // under controllers one is spare
+	machines               []*host // under separate controllers one is spare
 	ledger                 *model.Ledger
 	lastID                 atomic.Int64
 	contents               sync.Map // a content for each message id
@@ -66,6 +66,7 @@ type group struct {
 	mayConfirmAlone     bool    // see letConfirmAlone
 	confirmedAloneUntil time.Time
 	home                string // the site of every master; "" without sites, and while an operator moves it
+	foundingID          string // see checkFounding
 	firstMaster         *host  // since the nemesis has cleared this
 
 	isAwaitingDelivery atomic.Bool // in a check between two steps
@@ -86,11 +87,15 @@ func (c *cluster) newGroup(name string, size size) *group {
 	if c.plan.has(Learner) {
 		members++
 	}
-	g.machines = c.newHosts(members+min(size.controllers, 1), Broker, name, 10911)
+	if c.plan.isOfMachines() {
+		g.machines = c.controllers
+	} else {
+		g.machines = c.newHosts(members+min(size.controllers, 1), Broker, name, brokerPort)
+	}
 	g.brokers, g.operator = slices.Clone(g.machines[:members]), g.newClient(root, nil)
 	g.logKept.Store(keptBytes)
 	for _, h := range g.machines {
-		h.group, h.NameServers = g, addresses(c.names)
+		h.group, h.NameServers = g, c.nameServerAddrs()
 		h.set(c.brokerSettings() + " brokerName=" + name)
 	}
 	if last := g.brokers[members-1]; c.plan.has(Learner) {

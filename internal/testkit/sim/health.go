@@ -29,7 +29,7 @@ func (g *group) view(timeout time.Duration) (*host, remoting.ReplicasInfo, error
 		var data remoting.SyncStateData
 		req := remoting.NewRequest(remoting.ReqGetSyncStateData, nil)
 		req.Body = []byte(`["` + g.name + `"]`)
-		err := g.operator.exchangeWithin(timeout, h.Addr, req, &data)
+		err := g.operator.exchangeWithin(timeout, h.controllerAddr(), req, &data)
 		if err == nil {
 			info := data.Groups[g.name]
 			if i := slices.IndexFunc(g.brokers, func(b *host) bool { return b.Addr == info.MasterAddress }); i >= 0 {
@@ -58,8 +58,11 @@ func (g *group) inSync() (epoch int32, err error) {
 	}
 	for _, h := range g.controllers {
 		var m remoting.ControllerMetadataResponse
-		if err := g.operator.ask(h.Addr, remoting.ReqGetControllerMetadata, nil, "", &m); m.LeaderID == "" {
+		if err := g.operator.ask(h.controllerAddr(), remoting.ReqGetControllerMetadata, nil, "", &m); m.LeaderID == "" {
 			return 0, errors.Join(fmt.Errorf("%s knows no leader", h.name), err)
+		}
+		if h.Ready != nil && !h.isReady {
+			return 0, fmt.Errorf("%s has not said that it is ready", h.name)
 		}
 	}
 	if status, err := g.operator.masterStatus(g.master.Addr); err != nil || int(status.InSyncSlaveNums) < len(g.electable())-1 {
@@ -72,7 +75,7 @@ func (g *group) inSync() (epoch int32, err error) {
 func (g *group) checkRoutes() error {
 	for _, h := range g.names {
 		var info remoting.ClusterInfo
-		err := g.operator.ask(h.Addr, remoting.ReqGetBrokerClusterInfo, nil, "", &info)
+		err := g.operator.ask(h.nameServerAddr(), remoting.ReqGetBrokerClusterInfo, nil, "", &info)
 		if addrs := info.BrokerAddrTable[g.name].BrokerAddrs; len(addrs) != len(g.brokers) || addrs[0] != g.master.Addr {
 			return errors.Join(fmt.Errorf("the master is %s, but %s has %d members and the master %s", g.master.name, h.name, len(addrs), g.nameOf(addrs[0])), err)
 		}

@@ -22,6 +22,7 @@ type host struct {
 	isLearner bool        // by asyncLearner
 	isLost    bool        // with its site
 	isMaster  bool        // by the last role that it has logged
+	isReady   bool        // a machine of three has said so since its start
 	keepsLog  atomic.Bool // the test lets none of its log expire
 
 	ended <-chan error // nil while it is down
@@ -59,10 +60,13 @@ func (h *host) set(settings string) {
 
 func (h *host) virtual() VirtualMachine { return h.machine.(VirtualMachine) }
 
+func (h *host) nameServerAddr() string { return fmt.Sprint(h.ip, ":", NameServerPort) }
+func (h *host) controllerAddr() string { return fmt.Sprint(h.ip, ":", ControllerPort) }
+
 func (h *host) isUp() bool { return h.ended != nil }
 
 func (h *host) start() {
-	h.mayEnd = nil
+	h.mayEnd, h.isReady = nil, false
 	if h.isFull {
 		h.excuseEnd(model.FullAtStart, isDiskFull)
 	}

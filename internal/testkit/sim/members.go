@@ -75,7 +75,7 @@ func (g *group) forget(hosts ...*host) {
 		for _, h := range hosts {
 			for _, id := range idsOf(h, slices.Concat(info.NotInSync, info.InSync)) {
 				req := remoting.CleanBrokerDataRequest{ReplicaGroup: g.replicaGroup(), BrokerIDs: fmt.Sprint(id)}
-				err = errors.Join(err, g.operator.ask(leader.Addr, remoting.ReqCleanBrokerData, &req, "", nil))
+				err = errors.Join(err, g.operator.ask(leader.controllerAddr(), remoting.ReqCleanBrokerData, &req, "", nil))
 			}
 		}
 		return err

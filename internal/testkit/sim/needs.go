@@ -25,7 +25,7 @@ var (
 	controllers     = need{"a shape with controllers", (*Plan).isControlled}
 	redundancy      = need{"a shape with slaves, without async", (*Plan).isRedundant}
 	asyncPair       = need{`"shape pair" and "with async"`, func(p *Plan) bool { return p.Shape == Pair && p.has(Async) }}
-	twoSlaves       = need{`"shape three-brokers", without async`, func(p *Plan) bool { return p.Shape == ThreeBrokers && p.isRedundant() }}
+	twoSlaves       = need{`"shape three-brokers" or "shape three-machines", without async`, func(p *Plan) bool { return sizes[p.Shape].brokers == 3 && p.isRedundant() }}
 	usersInGroup    = need{`"with users" and a shape with slaves, without async`, func(p *Plan) bool { return p.has(Users) && p.isRedundant() }}
 	anArchive       = need{`"with archive" or "with local-archive"`, (*Plan).archives}
 	aShare          = need{`"with archive" or "with backup"`, usesShare}

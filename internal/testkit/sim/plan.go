@@ -53,12 +53,15 @@ const (
 	TwoGroups    Shape = "two-groups"    // of two brokers, under one controller
 	TwoSites     Shape = "two-sites"     // with two brokers and a controller each; the third controller is in a third place
 	TwoPlaces    Shape = "two-places"    // the same, but the third controller is in the site that begins as the standby
+
+	// ThreeMachines each run name server, controller and broker in one process, as with --cluster.
+	ThreeMachines Shape = "three-machines"
 )
 
 // A size counts the brokers of one group in one site.
 type size struct{ groups, brokers, controllers int }
 
-var sizes = map[Shape]size{OneBroker: {1, 1, 0}, Pair: {1, 2, 0}, TwoBrokers: {1, 2, 1}, ThreeBrokers: {1, 3, 3}, TwoGroups: {2, 2, 1}, TwoSites: {1, 2, 3}, TwoPlaces: {1, 2, 3}}
+var sizes = map[Shape]size{OneBroker: {1, 1, 0}, Pair: {1, 2, 0}, TwoBrokers: {1, 2, 1}, ThreeBrokers: {1, 3, 3}, TwoGroups: {2, 2, 1}, TwoSites: {1, 2, 3}, TwoPlaces: {1, 2, 3}, ThreeMachines: {1, 3, 3}}
 
 // A Trait is a choice of the operator that changes what is promised or checked.
 type Trait string
@@ -147,7 +150,7 @@ func (p *Plan) parseLine(name string, words []string) (err error) {
 		if p.Shape != "" {
 			return errors.New("the plan has a shape already")
 		}
-		p.Shape, err = oneOf(strings.Join(words, " "), []Shape{OneBroker, Pair, TwoBrokers, ThreeBrokers, TwoGroups, TwoSites, TwoPlaces})
+		p.Shape, err = oneOf(strings.Join(words, " "), []Shape{OneBroker, Pair, TwoBrokers, ThreeBrokers, TwoGroups, TwoSites, TwoPlaces, ThreeMachines})
 	case "with":
 		p.Traits, err = addWords(p.Traits, words, traits)
 	case "known":
@@ -196,6 +199,8 @@ func (p *Plan) Check() error {
 		return fmt.Errorf("under controllers, %s needs %s", Async, ByAge)
 	case p.has(Learner) && !p.isControlled():
 		return fmt.Errorf("%s needs %s", Learner, controllers.text)
+	case p.isOfMachines() && (p.has(Async) || p.has(Learner)):
+		return fmt.Errorf("neither %s nor %s fits the shape %s", Async, Learner, p.Shape)
 	case p.has(Far) && !p.hasSites():
 		return fmt.Errorf("%s needs %s", Far, twoSites.text)
 	case p.has(Async) && p.hasSites():
@@ -220,6 +225,8 @@ func (p *Plan) Check() error {
 			return fmt.Errorf("%s needs %s", f.name, f.needs.text)
 		case p.lacks(s.Target):
 			return fmt.Errorf("%s %s needs %s", f.name, s.Target, targetNeeds[s.Target].text)
+		case !p.allows(f):
+			return fmt.Errorf("%s does not fit the shape %s", f.name, p.Shape)
 		}
 	}
 	return nil

@@ -60,7 +60,8 @@ func TestSharesOfPlans(t *testing.T) {
 		least, most int // in percent
 		is          func(*Plan) bool
 	}{
-		{"have the recommended set-up", 33, 40, func(p *Plan) bool { return p.Shape == ThreeBrokers && p.isRedundant() }},
+		{"have the recommended set-up", 33, 40, twoSlaves.isMet},
+		{"have three machines", 2, 6, (*Plan).isOfMachines},
 		{"are short, with one workload", 90, 96, func(p *Plan) bool {
 			own := slices.DeleteFunc(slices.Clone(p.Workloads), func(w string) bool { return w == overHTTP })
 			return (len(own) == 1 || len(own) == 2 && p.works(forwardedSends)) && len(p.Steps) < stepsOfARun
@@ -122,6 +123,9 @@ func TestWrongPlans(t *testing.T) {
 		"shape one-broker\npromoted slave": `promoted needs "shape pair"`,
 		"shape pair\nwork compaction":      `compaction needs "with archive"`,
 		"shape pair\ncopy-purges master":   "copy-purges needs \"with archive\"",
+
+		"shape three-machines\nwith learner":   "neither async nor learner fits",
+		"shape three-machines\nmembers-change": "members-change does not fit",
 	} {
 		p, err := ParsePlan(text)
 		if err == nil {
@@ -162,7 +166,7 @@ func TestScenarios(t *testing.T) {
 }
 
 func TestFocusesNameWhatExists(t *testing.T) {
-	focuses := append(slices.Clone(focuses), focus{faults: commonFaults + siteEpisodes})
+	focuses := append(slices.Clone(focuses), focus{faults: commonFaults + siteEpisodes}, focus{faults: ofBrokersAlone})
 	for _, w := range workloads {
 		focuses = append(focuses, focus{faults: w.aims})
 	}

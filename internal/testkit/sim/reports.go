@@ -140,7 +140,7 @@ func (c *cluster) admin() (*admin.Admin, func()) { return c.watchedAdmin(nil) }
 
 // watchedAdmin is admin whose requests pass check, unless that is nil.
 func (c *cluster) watchedAdmin(check func(*remoting.Command) error) (*admin.Admin, func()) {
-	o := gantry.Options{NameServers: []string{addresses(c.names)}, Network: c.world.Network(), Check: check}
+	o := gantry.Options{NameServers: []string{c.nameServerAddrs()}, Network: c.world.Network(), Check: check}
 	if c.plan.has(Users) {
 		o.Credentials = root
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// rights promises that no member serves a request that its user may not make, whatever its role is.
+// rights promises that no member serves a request that its user may not make, whatever its role is,
+// and that a wiped machine refuses no valid user.
 const rights model.Promise = "rights"
 
 const guardedTopic = "Guarded"

@@ -27,7 +27,7 @@ const (
 var promises = []model.Promise{
 	model.Delivery, model.Keeping, model.Order, model.Holding, model.Offsets, model.Ending, model.Compaction, model.Confirmation, model.Reports, model.Restoring,
 	durability, contents, timing, hiding, finding, rights, spreading, limits, relaying, redelivery, promptness, asking,
-	running, stopping, healing, reading, settling, changes, replicas, space, findings, tools, draining, standing,
+	running, stopping, healing, reading, settling, changes, replicas, space, findings, tools, draining, standing, founding,
 }
 
 // Options say how a plan is run.
@@ -108,12 +108,16 @@ func Run(w World, p *Plan, o Options) (outcome Outcome) {
 	if virtual, ok := w.(VirtualWorld); ok && p.hasBucket() {
 		virtual.SetListingLag(usualListingLag)
 	}
-	c.startHosts()
+	n := &nemesis{group: c.groups[0]}
+	if p.isOfMachines() {
+		n.found()
+	} else {
+		c.startHosts()
+	}
 	for _, g := range c.groups {
 		g.prepare()
 		g.startClients()
 	}
-	n := &nemesis{group: c.groups[0]}
 	await := c.watchForAlarms()
 	n.play()
 	await()

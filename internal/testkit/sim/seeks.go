@@ -48,7 +48,7 @@ func (n *nemesis) createTopicBySend(master *host) {
 	n.checkTopics(map[string]int{name: queues})
 	for _, h := range n.names {
 		n.eventually(changes, func() error {
-			return n.operator.ask(h.Addr, remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: name}, "", nil)
+			return n.operator.ask(h.nameServerAddr(), remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: name}, "", nil)
 		})
 	}
 	n.deleteEverywhere(reader{Topic: name, Group: name})

@@ -86,7 +86,7 @@ func (n *nemesis) electBesideMaster(h *host) {
 
 func (g *group) electID(leader *host, id int64) error {
 	req := remoting.ElectMasterRequest{ReplicaGroup: g.replicaGroup(), BrokerID: id, DesignateElect: true}
-	return g.operator.ask(leader.Addr, remoting.ReqElectMaster, &req, "", nil)
+	return g.operator.ask(leader.controllerAddr(), remoting.ReqElectMaster, &req, "", nil)
 }
 
 // promote is a takeover by hand. The master of a pair dies, its slave restarts as the master, and

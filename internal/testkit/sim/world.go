@@ -110,6 +110,7 @@ const (
 	AnyWrite   WriteKind = "write"
 	LogWrite   WriteKind = "write to the commit log"
 	TableWrite WriteKind = "write in config/"
+	RaftWrite  WriteKind = "write in controller/"
 	ShareWrite WriteKind = "write to the share"
 	Sync       WriteKind = "sync"
 	Naming     WriteKind = "creation, renaming or removal"
@@ -158,6 +159,9 @@ type Server struct {
 	Relay, TrustedProxy string
 	// HTTP is the address at which it takes messages over HTTP, or "". Only a VirtualWorld has it.
 	HTTP string
+	// Ready, unless nil, makes a broker one of the machines of --cluster, with a name server and a controller
+	// in its process. It is called when the machine is ready. Only a VirtualWorld has it.
+	Ready func()
 	// Logged sees the server's log, if the world can show it.
 	Logged func(slog.Record)
 }

@@ -17,6 +17,9 @@ func (n *nemesis) drawWrite(h *host) Write {
 	if h.Kind == Broker && usesShare(n.plan) {
 		kinds = append(kinds, ShareWrite, ShareWrite)
 	}
+	if h.Ready != nil {
+		kinds = append(kinds, RaftWrite, RaftWrite, RaftWrite, RaftWrite)
+	}
 	kind, most := pick(n.random, kinds...), 12
 	switch {
 	case kind == Removal, h.Kind != Broker:

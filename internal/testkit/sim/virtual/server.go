@@ -40,7 +40,14 @@ func (m *machine) serve(ctx context.Context, s sim.Server, network vnet.Network)
 	if err = p.Start(ctx); err == nil {
 		m.process.isServing = ctx.Err() == nil
 		p.Watch(ctx, nil)
-		err = p.Wait(ctx)
+		if p.InCluster() {
+			err = p.WaitInCluster(ctx, func(*server.ClusterState) error {
+				s.Ready()
+				return nil
+			})
+		} else {
+			err = p.Wait(ctx)
+		}
 	}
 	drain, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
@@ -70,6 +77,14 @@ func (m *machine) options(s sim.Server, network vnet.Network) (o server.Options,
 		if b.Config.Access.UsersAtBrokers() {
 			o.Proxy.UsersFrom = b.Config.ClusterName
 		}
+	}
+	if s.Ready != nil {
+		at := func(port int) string { return fmt.Sprint(b.Config.BindAddress, ":", port) }
+		o.NameServer = &namesrv.Options{Listen: at(sim.NameServerPort), Dir: filepath.Join(dataDir, "namesrv"), Access: b.Config.Access, FS: fsys, Logger: log}
+		o.Controller = &controller.Options{
+			Listen: at(sim.ControllerPort), Dir: filepath.Join(dataDir, sim.ControllerDir), Peers: s.Peers, SelfID: s.ID, OwnBrokers: b.Config.BrokerName, FS: fsys, Logger: log,
+		}
+		o.KeepNameServers = true
 	}
 	o.HTTP = server.HTTPOptions{Listen: s.HTTP, Messages: s.HTTP != ""}
 	if s.Relay != "" {

@@ -31,6 +31,8 @@ func (m *machine) isTrapped(c faultfs.Call) bool {
 		return strings.HasPrefix(c.Name, dataDir+"/commitlog")
 	case sim.TableWrite:
 		return strings.HasPrefix(c.Name, dataDir+"/config")
+	case sim.RaftWrite:
+		return strings.HasPrefix(c.Name, dataDir+"/"+sim.ControllerDir)
 	case sim.ShareWrite:
 		return strings.HasPrefix(c.Name, shareDir)
 	case sim.Sync:
