@@ -169,7 +169,7 @@ external:
     enabled: false
     host: "" # where clients reach the Service NAME-relay-external
     nodePort: 30080
-    sessionAffinity: "" # ClientIP or None; by default None for a LoadBalancer with one group, and else ClientIP
+    sessionAffinity: "" # ClientIP or None; by default None for a LoadBalancer, and else ClientIP
   # An address for each broker.
   remoting:
     enabled: false

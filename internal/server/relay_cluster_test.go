@@ -141,6 +141,46 @@ func TestOutcomeOfACheckFindsItsBroker(t *testing.T) {
 	})
 }
 
+// This relay has passed on no check. The half messages are at the same position, and c would take any outcome, as Java's broker does.
+func TestOutcomeOfACheckThatAnotherRelayHasPassedOn(t *testing.T) {
+	withSite(t, func(s *site) {
+		mux := remoting.NewMux()
+		mux.Handle(func(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
+			if req.Code == remoting.ReqEndTransaction {
+				t.Error("a broker that does not compare ids has got the outcome")
+			}
+			return remoting.NewResponse(remoting.CodeSuccess, ""), nil
+		}, remoting.ReqEndTransaction, remoting.ReqGetBrokerConfig)
+		s.twoBrokers("10.0.0.3", "10.0.0.4")
+		s.startStandIn("10.0.0.5", "c", remoting.ServerOptions{Options: remoting.Options{Mux: mux}})
+		time.Sleep(5 * time.Second)
+		conn := s.connect(nil)
+		for _, broker := range []string{"a", "b"} {
+			half := requestTo(broker, remoting.ReqSendMessage, &remoting.SendMessageRequest{
+				ProducerGroup: "P", Topic: "T", DefaultTopic: "TBW102", BornTimestamp: time.Now().UnixMilli(),
+				Properties: "TRAN_MSG\x01true\x02PGROUP\x01P\x02UNIQ_KEY\x01id-" + broker + "\x02",
+			})
+			half.Body = []byte(broker)
+			s.succeeds(conn, half)
+		}
+		for _, h := range []remoting.EndTransactionRequest{
+			{MsgID: "id-a", CommitOrRollback: remoting.TransactionCommit}, // no broker would compare this id
+			{MsgID: "id-a", TransactionID: "id-a", CommitOrRollback: remoting.TransactionUnknown},
+			{MsgID: "id-a", TransactionID: "id-a", CommitOrRollback: remoting.TransactionRollback},
+			{MsgID: "id-b", TransactionID: "id-b", CommitOrRollback: remoting.TransactionCommit},
+		} {
+			h.ProducerGroup, h.FromTransactionCheck = "P", true
+			s.must(conn.InvokeOneway(requestTo("", remoting.ReqEndTransaction, &h)))
+			time.Sleep(200 * time.Millisecond)
+		}
+		for broker, want := range map[string]int{"a": 0, "b": 1} {
+			if end, err := s.client(outsideIP, ann).MaxOffset(s.t.Context(), queueAt(broker)); int(end) != want || err != nil {
+				t.Errorf("%s has %d messages, %v", broker, end, err)
+			}
+		}
+	})
+}
+
 func (s *site) succeeds(conn *remoting.Conn, req *remoting.Command) *remoting.Command {
 	s.t.Helper()
 	resp, err := conn.Invoke(s.t.Context(), req)

@@ -37,8 +37,8 @@ func TestRelayAffinity(t *testing.T) {
 	}{
 		{1, "LoadBalancer", "null", "None"},
 		{1, "LoadBalancer", "ClientIP", "ClientIP"},
-		{2, "LoadBalancer", "''", "ClientIP"},
-		{2, "LoadBalancer", "None", "None"},
+		{2, "LoadBalancer", "''", "None"},
+		{2, "NodePort", "None", "None"},
 		{1, "NodePort", "''", "ClientIP"},
 	} {
 		wantCounts(t, fmt.Sprintf(values, c.groups, c.kind, c.given), map[string]int{"sessionAffinity: " + c.want: 1})

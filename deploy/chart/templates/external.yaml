@@ -6,12 +6,9 @@
   {{- $services = append $services (dict "name" (printf "%s-grpc-external" $name) "target" "grpc" "port" 8081 "nodePort" $external.grpc.nodePort
     "selector" (dict "app.kubernetes.io/component" (include "gantry.brokerComponent" .)) "always" $single) }}
 {{- end }}
-{{- /*
-Among several groups, only the relay that has passed on the check of a transaction knows where a Go client's
-response belongs. One group needs no affinity, which some load balancers refuse.
-*/}}
+{{- /* The relay needs no affinity, and some load balancers refuse it. */}}
 {{- with include "gantry.relay" . | fromJson }}
-  {{- $sticky := or (gt (int $.Values.broker.groups) 1) (eq $external.type "NodePort") }}
+  {{- $sticky := eq $external.type "NodePort" }}
   {{- $services = append $services (dict "name" (printf "%s-relay-external" $name) "target" "relay" "port" 8080 "nodePort" .nodePort
     "selector" (dict "app.kubernetes.io/component" (include "gantry.brokerComponent" $)) "always" $single
     "affinity" ($external.relay.sessionAffinity | default (ternary "ClientIP" "None" $sticky))) }}

@@ -65,13 +65,14 @@ type errand struct {
 	cost     int64 // 0 for a long poll
 	pollCost int64 // 0 for any other request
 	repeated bool
+	isForAll bool                    // the other brokers get it too
 	done     func(*remoting.Command) // is called once, with nil if the request has no response
 }
 
 // add puts a request after the others. A oneway request asks for a response too, because nothing
 // else would slow a client that sends faster than the broker reads.
-func (l *lane) add(req *remoting.Command, done func(*remoting.Command)) {
-	e := &errand{req: req, done: done}
+func (l *lane) add(e *errand) {
+	req, done := e.req, e.done
 	if slices.Contains(longPolls, req.Code) {
 		if l.polling.Load() >= maxPending {
 			done(remoting.Response(unavailable("too many pulls and pops of this connection wait for broker %s", l.broker)))
@@ -238,6 +239,13 @@ func (l *lane) send(e *errand) {
 		return
 	}
 	up := l.up
+	// Java's broker does not compare the id, and would end another transaction at the same position of its log.
+	if e.isForAll && e.req.Code == remoting.ReqEndTransaction && !up.knowsRelays {
+		const why = "the outcome of a check names no broker and is not passed on; keep each client at one relay"
+		l.session.relay.failures.Note(l.session.relay.log, slog.LevelWarn, l.broker, why, "broker", l.broker)
+		l.finish(e, remoting.NewResponse(remoting.CodeSystemError, why))
+		return
+	}
 	if isUnknownOutcome(e.req) {
 		_ = up.conn.InvokeOneway(e.req) // it has no effect
 		l.finish(e, nil)

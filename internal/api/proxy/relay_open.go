@@ -24,10 +24,11 @@ const (
 
 // An upstream is a connection to a broker on behalf of one client.
 type upstream struct {
-	addr       string
-	client     *remoting.Client
-	conn       *remoting.Conn
-	unanswered atomic.Int64 // the cost of the errands that wait on it
+	addr        string
+	client      *remoting.Client
+	conn        *remoting.Conn
+	unanswered  atomic.Int64 // the cost of the errands that wait on it
+	knowsRelays bool         // the broker has served GANTRY_BEGIN_RELAYING
 }
 
 // close does nothing on nil.
@@ -144,6 +145,7 @@ func (s *session) begin(ctx context.Context, broker, addr string, named bool) (*
 		up.close()
 		return nil, nil, err
 	}
+	up.knowsRelays = resp.Code == remoting.CodeSuccess
 	return up, resp, nil
 }
 

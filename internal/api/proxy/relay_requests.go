@@ -10,6 +10,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/malformed"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -69,14 +70,25 @@ func (r *Relay) toOne(ctx context.Context, client *remoting.Conn, req *remoting.
 		l, err = client.Value().(*session).lane(ctx, name)
 	}
 	switch {
+	case malformed.Of(err) != nil && isUnknownOutcome(req): // it has no effect and no response
+		return nil, nil
+	case malformed.Of(err) != nil && identifiesItsTransaction(req): // another relay has passed on the check
+		return r.toAll(firstSuccess)(ctx, client, req)
 	case malformed.Of(err) != nil: // asking again would not help
 		return nil, err
 	case err != nil:
 		reply(remoting.Response(err))
 	default:
-		l.add(detach(req), reply)
+		l.add(&errand{req: detach(req), done: reply})
 	}
 	return remoting.Later, nil
+}
+
+// identifiesItsTransaction reports whether req is the outcome of a check with the message's own id in both fields, as
+// Apache's Go client sends it. Gantry's brokers compare that id, so all may get the request: only the one that has asked takes it.
+func identifiesItsTransaction(req *remoting.Command) bool {
+	var h remoting.EndTransactionRequest
+	return req.Code == remoting.ReqEndTransaction && remoting.DecodeHeader(req.Ext, &h) == nil && h.FromTransactionCheck && handler.UniqKeyOf(&h) != ""
 }
 
 // mistakesForNoOffset reports whether the client would take a passing failure for "the group has no
@@ -176,7 +188,7 @@ func (r *Relay) toAll(merge func([]*remoting.Command) *remoting.Command) remotin
 		}
 		arrived := make(chan *remoting.Command, len(names))
 		for _, name := range names {
-			s.laneTo(name).add(passed, func(resp *remoting.Command) { arrived <- resp })
+			s.laneTo(name).add(&errand{req: passed, isForAll: true, done: func(resp *remoting.Command) { arrived <- resp }})
 		}
 		r.running.Go(func() { _ = client.Reply(req, merge(collect(arrived))) }) // the client may be gone
 		return remoting.Later, nil

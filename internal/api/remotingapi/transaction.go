@@ -21,7 +21,7 @@ func (a *API) endTransaction(ctx context.Context, req *remoting.EndTransactionRe
 	case remoting.TransactionCommit, remoting.TransactionRollback:
 		wasOver, err := a.Ops.EndTransaction(ctx, transaction.EndRequest{
 			ProducerGroup: req.ProducerGroup, At: message.PhysicalOffset(req.CommitLogOffset), QueueOffset: message.QueueOffset(req.TranStateTableOffset),
-			Commit: req.CommitOrRollback == remoting.TransactionCommit, FromCheck: req.FromTransactionCheck, UniqKey: uniqKeyOf(req),
+			Commit: req.CommitOrRollback == remoting.TransactionCommit, FromCheck: req.FromTransactionCheck, UniqKey: handler.UniqKeyOf(req),
 		})
 		if errors.Is(err, ops.ErrNotMaster) {
 			return nil, remoting.Errorf(remoting.CodeSlaveNotAvailable, "%v", err)
@@ -35,18 +35,6 @@ func (a *API) endTransaction(ctx context.Context, req *remoting.EndTransactionRe
 	}
 	return nil, malformed.In("commitOrRollback", remoting.Errorf(remoting.CodeSystemError, "commitOrRollback=%d is neither %d, %d nor %d",
 		req.CommitOrRollback, remoting.TransactionUnknown, remoting.TransactionCommit, remoting.TransactionRollback))
-}
-
-// uniqKeyOf returns the id of the message that a producer means, or "" if the request does not tell.
-//
-// After a fail-over or a power cut, another half message may have the position and the offset that a
-// producer was told, and would get its outcome. Apache's clients send the message's own id in both
-// fields. Its broker reads neither, so whatever other clients put there has to pass.
-func uniqKeyOf(req *remoting.EndTransactionRequest) string {
-	if _, at, err := message.ParseOffsetID(req.MsgID); req.MsgID != req.TransactionID || err == nil && int64(at) == req.CommitLogOffset {
-		return ""
-	}
-	return req.MsgID
 }
 
 // resumeCheck answers 323 RESUME_CHECK_HALF_MESSAGE.
