@@ -30,7 +30,7 @@ func TestSitesFormOneCluster(t *testing.T) {
 		own         = `gantry-namesrv.default.svc.cluster.local:9876`
 		ofEast      = `gantry-namesrv-0.gantry-namesrv.e:9876;gantry-namesrv-1.gantry-namesrv.e:9876`
 		ofWest      = `gantry-namesrv-0.w:9876`
-		retire      = `--replicas=7\s+- "--only-at=gantry-broker-\?-\*:\*"`
+		retire      = `--replicas=7\s+- "--only-at=gantry-broker-\?-\*.gantry-broker.e:\*"\s+- "--only-at=gantry-broker-\?-\*.t:\*"\s+- "--only-at=gantry-broker-\?-\*.w:\*"\s+- --best`
 	)
 	wantCounts(t, threeSites, map[string]int{
 		peers: 1, controllers: 6, retire: 1, `SelfId=east_0\n`: 1, `siteName=east\n`: 7, "namesrvAddr=" + own + ";" + ofWest + `\n`: 6,

@@ -1,7 +1,11 @@
 {{- /* Other brokers may use these name servers too. Those of the release are known by their pods' names in their addresses. */}}
 {{- $host := printf "{pod}.%s-broker.%s" (include "gantry.name" .) (include "gantry.domain" .) }}
 {{- if .Values.external.remoting.enabled }}{{ $host = .Values.external.remoting.host }}{{ end }}
-{{- if .Values.sites }}{{ $host = "{pod}" }}{{ end }}
+{{- /* A replica group spans the sites, and is left alone unless all its addresses match. */}}
+{{- $hosts := list }}
+{{- range $site, $_ := .Values.sites }}
+  {{- $hosts = append $hosts (include "gantry.host" (list $ $site "{pod}" (printf "%s-broker" (include "gantry.name" $)))) }}
+{{- end }}
 {{- /* An install renders the Job without running it, because a rollback runs the hooks of the revision that it returns to. */}}
 {{- if and (eq .Values.mode "replicated") (contains "{pod}" $host) (include "gantry.hasBrokers" .) }}
 {{- $groups := list }}
@@ -34,7 +38,9 @@ spec:
             - --cluster={{ .Values.clusterName }}
             - --keep={{ join "," $groups }}
             - --replicas={{ include "gantry.groupSize" . }}
-            - {{ printf "--only-at=%s:*" (replace "{pod}" (printf "%s-broker-?-*" (include "gantry.name" .)) $host) | quote }}
+            {{- range $hosts | default (list $host) }}
+            - {{ printf "--only-at=%s:*" (replace "{pod}" (printf "%s-broker-?-*" (include "gantry.name" $)) .) | quote }}
+            {{- end }}
             - --best-effort
             {{- range include "gantry.tlsArgs" . | fromJsonArray }}
             - {{ . }}

@@ -18,10 +18,12 @@ those that have stopped, and those that stop within 15 minutes.`
 func clusterRetire(f flags) action {
 	keep := f.StringSlice("keep", nil, "for a scale-down: the `names` of the brokers that stay; needs -c")
 	replicas := f.number("replicas", "", 1, 64, "with --keep: how many replicas each of them has, its master included")
-	onlyAt := parsed(f, "only-at", "", "PATTERN", "with --keep: only brokers whose addresses all match, such as 10.0.1.*", func(s string) (string, error) {
+	var onlyAt []string
+	parsed(f, "only-at", "", "PATTERN", "with --keep: only brokers whose addresses all match, such as 10.0.1.*; repeatable", func(s string) (string, error) {
 		if _, err := path.Match(s, ""); err != nil || s == "" {
 			return "", errors.New("give an address, in which * stands for any text and ? for one character")
 		}
+		onlyAt = append(onlyAt, s)
 		return s, nil
 	})
 	f.Bool(bestEffortFlag, false, "try for a minute, and exit with 0 even if that fails; for deployments")
@@ -30,7 +32,7 @@ func clusterRetire(f flags) action {
 		switch {
 		case f.Changed("keep") == (len(s.Args) > 0):
 			return verbs.Usagef("give either the name of a broker or the address of a replica, or else --keep")
-		case len(s.Args) > 0 && *onlyAt != "":
+		case len(s.Args) > 0 && onlyAt != nil:
 			return verbs.Usagef("--only-at needs --keep")
 		case len(s.Args) > 0:
 			name, err := s.whole.Retire(ctx, s.Args[0])
@@ -39,8 +41,10 @@ func clusterRetire(f flags) action {
 			return verbs.Usagef("--keep needs the names of brokers, and their cluster in -c")
 		}
 		shrunk, err := s.whole.Shrink(ctx, *s.scope.cluster, *keep, int(*replicas), func(addr string) bool {
-			matches, _ := path.Match(*onlyAt, addr) // the flag has checked the pattern
-			return matches || *onlyAt == ""
+			return onlyAt == nil || slices.ContainsFunc(onlyAt, func(pattern string) bool {
+				matches, _ := path.Match(pattern, addr) // the flag has checked the pattern
+				return matches
+			})
 		})
 		return s.Report(err, object{"shrunk": append([]string{}, shrunk...)}, "brokers with replicas to retire: %s\n", joined(shrunk))
 	}

@@ -64,7 +64,7 @@ func TestAScaleDownLeavesTheBrokersOfOthersAlone(t *testing.T) {
 		r.refuses("cluster retire broker-b --only-at *", "needs --keep")
 		r.prints(line+"elsewhere:*", "to retire: none")
 		r.showsTrouble(`broker-b master \S+ down`)
-		r.prints(line+addr[:len(addr)-1]+"?", "to retire: broker-b")
+		r.prints(line+addr[:len(addr)-1]+"? --only-at elsewhere:*", "to retire: broker-b")
 		r.prints("cluster status", "broker-a")
 	})
 }
