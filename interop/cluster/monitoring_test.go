@@ -95,6 +95,14 @@ func TestMonitoring(t *testing.T) {
 	prom.await(t, `ALERTS{alertname="GantryReplicaStopped"}`)
 }
 
+// TestMonitoringOfAStandby evaluates the alerts that need a second site over given series.
+func TestMonitoringOfAStandby(t *testing.T) {
+	skipIfShort(t)
+	if out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", "testdata/standby_alerts.yml").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
+
 func deployFile(t *testing.T, name string) string {
 	b, err := os.ReadFile(filepath.Join("..", "..", "deploy", name))
 	if err != nil {
