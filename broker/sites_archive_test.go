@@ -82,9 +82,11 @@ func (s *sharingSites) archivedIn(topic, id string) (bodies []string) {
 	return bodies
 }
 
-func (s *sharingSites) hasSegments(topic string) bool {
+func (s *sharingSites) hasSegments(topic string) bool { return len(s.segmentsOf(topic)) > 0 }
+
+func (s *sharingSites) segmentsOf(topic string) []string {
 	names := objectstest.Walk(s.t, objects.Dir(s.disk, "/archive"), "broker-a/"+objects.Escape(topic)+"/")
-	return slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".seg") })
+	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, ".seg") })
 }
 
 // diagnosed returns the doctor's findings of one cause as text.
@@ -146,6 +148,22 @@ func (m *groupMember) wantQueue(topic string, want ...string) {
 	if !slices.Equal(got, want) {
 		m.t.Errorf("%s has %q, want %q", topic, got, want)
 	}
+}
+
+func TestArchiveErasesAlthoughTheStandbyAlwaysLacksTheLastPurge(t *testing.T) {
+	withSharingSites(t, "", func(t *testing.T, s *sharingSites) {
+		s.east.leaveToArchive(s.west)
+		first := s.segmentsOf("T")[0]
+		s.delay(2 * siteRoundTrip)
+		for range 100 {
+			s.east.Send("T", 0, "more")
+			time.Sleep(300 * time.Millisecond)
+			s.east.eraseAll("T")
+		}
+		if slices.Contains(s.segmentsOf("T"), first) {
+			t.Errorf("%s was not erased", first)
+		}
+	})
 }
 
 func TestArchiveDeletesNothingWhileTheStandbyIsAway(t *testing.T) {

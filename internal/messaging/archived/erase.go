@@ -113,8 +113,6 @@ func (q *queue) isErasable(n archive.Note) bool {
 // before mayErase allows it, and a later pass tries again. The caller holds q.work, and has checked the queue.
 func (q *queue) erase(ctx context.Context) error {
 	state := q.view.Load().state
-	var due, cause archive.Note // cause is the note as causeIn has it, which may be an old generation
-	causeIn := q.archive
 	for _, n := range state.Notes.Of(archive.Purged, archive.Expired) {
 		// A note from far in the future shows that the ledger was lost, and the running time with it. Its time for an undo
 		// begins again, or its segments would stay for too long.
@@ -126,16 +124,13 @@ func (q *queue) erase(ctx context.Context) error {
 			}
 			return q.deleteNotes(ctx, archive.Notes{n})
 		}
-		if n.To > due.To && q.isErasable(n) {
-			due, cause = n, n
-		}
 	}
-	for _, old := range q.oldEndingNotes(q.isErasable) {
-		for _, n := range old.notes {
-			if to := min(n.To, state.Began); to > max(due.To, state.Kept) {
-				due, cause, causeIn = archive.Note{To: to}, n, old.queue
-			}
-		}
+	// The note that waits for the standby goes first. If each later note took its place, a standby that always lags
+	// by more than their interval would never pass the barrier.
+	hasStandby := len(q.s.env.Sites().Standbys()) > 0
+	due, cause, causeIn := q.highestEnding(state, func(n archive.Note) bool { return hasStandby && q.eraseBarrier.cause == n && q.isErasable(n) })
+	if due.To == 0 {
+		due, cause, causeIn = q.highestEnding(state, q.isErasable)
 	}
 	if !q.s.mayErase() {
 		return nil
@@ -163,6 +158,24 @@ func (q *queue) erase(ctx context.Context) error {
 	q.accountForOwnMark(q.generation, mark.First)
 	q.setState(state.MarkedAt(due.To))
 	return nil
+}
+
+// highestEnding returns the highest of the wanted notes that end messages, or zero values. cause is that note as
+// causeIn has it, which may be an old generation.
+func (q *queue) highestEnding(state archive.State, isWanted func(archive.Note) bool) (due, cause archive.Note, causeIn archive.Queue) {
+	for _, n := range state.Notes.Of(archive.Purged, archive.Expired) {
+		if n.To > due.To && isWanted(n) {
+			due, cause, causeIn = n, n, q.archive
+		}
+	}
+	for _, old := range q.oldEndingNotes(isWanted) {
+		for _, n := range old.notes {
+			if to := min(n.To, state.Began); to > max(due.To, state.Kept) {
+				due, cause, causeIn = archive.Note{To: to}, n, old.queue
+			}
+		}
+	}
+	return due, cause, causeIn
 }
 
 // outlivesClaim reports whether a note may have to count for longer than the ledger knows its claim.
