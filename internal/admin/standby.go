@@ -92,3 +92,19 @@ func (r Runtime) Standing() (s sitewire.Standing) {
 	}
 	return s
 }
+
+// SilentStandbys returns those of the brokers that are outside their home and do not respond. The name
+// servers list a lost site for two minutes. A group with sites has no Java member, so each copies the users when it returns.
+func (a *Admin) SilentStandbys(ctx context.Context, brokers []Broker) []Broker {
+	silent, _ := Gather(brokers, func(b Broker) ([]Broker, error) { // the caller's own requests report other failures
+		i := slices.IndexFunc(brokers, func(m Broker) bool { return m.Name == b.Name && m.ID == 0 })
+		if i < 0 || b.ID == 0 || !a.statusOf(ctx, brokers[i], false).Runtime.Standing().Layout.IsStandby(b.ID) {
+			return nil, nil
+		}
+		if _, err := a.Runtime(ctx, b.Addr); err != nil && call.Code(err) == call.NoResponse {
+			return []Broker{b}, nil
+		}
+		return nil, nil
+	})
+	return silent
+}

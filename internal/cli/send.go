@@ -123,7 +123,7 @@ took too long, for instance.`,
 			}
 			err = one(ctx, data)
 		}
-		return conclude(unanswered(withSendAdvice(args[0], err)), doubtful)
+		return conclude(unanswered(withSendAdvice(ctx, admin.New(c), args[0], err)), doubtful)
 	})
 }
 
@@ -140,11 +140,17 @@ func bodyTooLarge(limit int) error {
 }
 
 // withSendAdvice adds what to do to the error of a topic that takes no messages.
-func withSendAdvice(topic string, err error) error {
+func withSendAdvice(ctx context.Context, cluster *admin.Admin, topic string, err error) error {
 	switch topic = admin.ShellWord(topic); {
 	case errors.Is(err, client.ErrNoQueue):
 		return fmt.Errorf("%w to write; \"gantry topic describe %s\" shows whether it is read-only", err, topic)
 	case admin.HasCode(err, remoting.CodeTopicNotExist):
+		brokers, _ := cluster.Brokers(ctx) // a relay does not list them
+		for _, b := range admin.Leaders(brokers) {
+			if b.ID != 0 { // a name server learns the topics from the master
+				return fmt.Errorf("topic %s has no route, and broker %s, which may have it, has no master; \"gantry cluster status\" shows its replicas", topic, b.Name)
+			}
+		}
 		return fmt.Errorf("%w; \"gantry topic create %s\" creates the topic", err, topic)
 	}
 	return err

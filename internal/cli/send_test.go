@@ -133,3 +133,11 @@ func TestOrderedSendsThroughARelay(t *testing.T) {
 		b.says(exitOK, "send P --key g --body 3 -n "+s.at.Relay, " offset 2 ")
 	})
 }
+
+func TestSendToAGroupWithoutAMaster(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		b := newBench(t)
+		s := b.serve("--set", "brokerId=1", "--set", "brokerRole=SLAVE")
+		b.says(exitFailed, "send T --body x -n "+s.at.NameServer, "has no master", "!TOPIC_NOT_EXIST", "!topic create")
+	})
+}

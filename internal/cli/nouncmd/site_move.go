@@ -115,7 +115,7 @@ func sitePromote(f flags) action {
 		for _, p := range promoted {
 			s.printMoved(p.group, site, p.master)
 		}
-		if len(promoted) > 0 {
+		if len(promoted) > 0 && len(standbys) > 0 {
 			s.printKeepersOfOffsets(ctx, admin.Map(promoted, func(p promotion) string { return p.master }))
 		}
 		if err != nil {

@@ -77,6 +77,7 @@ func TestSitePromoteWhileTheHomeIsSilent(t *testing.T) {
 		if each := time.Since(began) / 6; each > 7*time.Second {
 			r.t.Errorf("a command takes %v, which is more than one timeout", each)
 		}
+		r.prints("site promote west --force", `^a: site west is the home already.*\n$`)
 		r.failsWith("site status", "not connected", `a west \S+ east unknown not connected`)
 	})
 }
@@ -104,7 +105,10 @@ func TestCommandsWorkAfterAPromotion(t *testing.T) {
 		time.Sleep(40 * time.Second)
 		s.Silence("east")
 		r.prints("site promote west --force", "these broadcast: radio\n")
-		r.refuses("user create u", "repeat the command in two minutes")
+		r.prints("user create u", "created")
+		r.noted("it copies the users when it reaches its master")
+		r.refuses("user create u", "exists already")
+		r.prints("user delete u", "deleted")
 		for _, line := range []string{"topic create U", "topic update U --retention 1h", "group create H", "group seek G --topic T --to earliest", "topic list"} {
 			r.prints(line, "")
 		}

@@ -178,6 +178,19 @@ func (s *session) changeUsers(ctx context.Context, brokers []admin.Broker, chang
 	return done, err
 }
 
+// brokersForUsers returns the brokers that a change of users must reach.
+func (s *session) brokersForUsers(ctx context.Context) ([]admin.Broker, error) {
+	brokers, err := s.cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	silent := s.SilentStandbys(ctx, brokers)
+	for _, b := range silent {
+		s.Note("the standby of %s at %s does not respond; it copies the users when it reaches its master", b.Name, b.Addr)
+	}
+	return slices.DeleteFunc(brokers, func(b admin.Broker) bool { return slices.Contains(silent, b) }), nil
+}
+
 // holdersOf returns those of the brokers that have the user of the arguments, and the user as each
 // of them has it. A broker that does not tell stops the change before it begins.
 func (s *session) holdersOf(ctx context.Context, brokers []admin.Broker) (holders []admin.Broker, users map[admin.Broker]access.UserInfo, err error) {
@@ -204,7 +217,7 @@ func (s *session) holdersOf(ctx context.Context, brokers []admin.Broker) (holder
 
 // existingUser is holdersOf for the cluster of a change. It is an error if no broker has the user.
 func (s *session) existingUser(ctx context.Context) (holders []admin.Broker, users map[admin.Broker]access.UserInfo, err error) {
-	brokers, err := s.cluster(ctx)
+	brokers, err := s.brokersForUsers(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -248,7 +261,7 @@ func userCreate(f flags) action {
 		if err != nil {
 			return err
 		}
-		brokers, err := s.cluster(ctx)
+		brokers, err := s.brokersForUsers(ctx)
 		if err != nil {
 			return err
 		}
