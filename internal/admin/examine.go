@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"net"
 	"time"
 
@@ -66,6 +67,9 @@ func (a *Admin) CountSince(ctx context.Context, q Queue, t time.Time) (int64, er
 	return max(q.MaxOffset-q.MinOffset, 1), err
 }
 
+// ErrNoCertificate says that a server has ended a handshake without a certificate.
+var ErrNoCertificate = errors.New("the server presents no certificate")
+
 // Certificates returns the chain that the server at addr presents. The chain is not verified,
 // because it may have expired, and nothing is sent over the connection.
 func (a *Admin) Certificates(ctx context.Context, addr string) (chain []*x509.Certificate, err error) {
@@ -94,6 +98,9 @@ func (a *Admin) Certificates(ctx context.Context, addr string) (chain []*x509.Ce
 	err = tls.Client(conn, config).HandshakeContext(ctx)
 	if len(chain) > 0 { // the server may go on to demand a certificate of ours
 		return chain, nil
+	}
+	if ctx.Err() == nil { // otherwise the server hangs
+		err = errors.Join(ErrNoCertificate, err)
 	}
 	return nil, err
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"errors"
 	"strings"
 	"time"
 
@@ -41,8 +42,10 @@ func certificateExpires(e *exam) {
 
 func (e *exam) judgeHandshake(broker, addr string) {
 	chain, err := e.admin.Certificates(e.ctx, addr)
-	if err != nil {
+	if errors.Is(err, admin.ErrNoCertificate) {
 		e.cannotTell(broker, textf("The server at %s presents no certificate; it may have TLS turned off.", addr), CertificateExpires)
+	} else if err != nil {
+		e.cannotTell(broker, textf("A request has failed: %s", err.Error()), CertificateExpires)
 	}
 	for _, c := range chain {
 		e.judgeExpiry(broker, addr, c.Subject.String(), c.NotAfter)

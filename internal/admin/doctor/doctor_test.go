@@ -692,6 +692,12 @@ func TestCertificateOfAHandshake(t *testing.T) {
 		e := &exam{Options: Options{now: time.Now}, ctx: t.Context(), admin: r.Admin, cause: CertificateExpires}
 		e.judgeHandshake("broker-b", b.Addr())
 		r.expect(e.report, CertificateExpires, "has expired", "CN=test", `"critical"`)
+
+		r.check(b.Shutdown(t.Context()))
+		e.judgeHandshake("broker-b", b.Addr())
+		if got := fmt.Sprint(e.report.Unchecked); !strings.Contains(got, "refused") {
+			t.Errorf("of a server that is down, the doctor says %s", got)
+		}
 	})
 }
 
