@@ -187,8 +187,7 @@ func (g SiteGroup) At(site string) []SiteMember {
 // Standbys returns the sites other than the home that have members, sorted.
 func (g SiteGroup) Standbys() []string {
 	sites := Map(g.Members, func(m SiteMember) string { return m.Site })
-	slices.Sort(sites)
-	return slices.DeleteFunc(slices.Compact(sites), func(site string) bool { return g.Home == "" || site == "" || site == g.Home })
+	return slices.DeleteFunc(distinct(sites, cmp.Compare), func(site string) bool { return !sitewire.IsOutside(site, g.Home) })
 }
 
 // Master returns the master, or the zero value.

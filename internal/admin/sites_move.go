@@ -152,7 +152,7 @@ func (a *Admin) askLeader(ctx context.Context, s Sites, name string) (string, si
 // hasTakenOver returns the master's address if it has its role, and no longer waits for another site.
 func (a *Admin) hasTakenOver(ctx context.Context, g sitewire.Group) (master string, _ error) {
 	for _, m := range g.Members {
-		if m.IsInSync && m.Site != "" && m.Site != g.Home {
+		if m.IsInSync && sitewire.IsOutside(m.Site, g.Home) {
 			return "", fmt.Errorf("site %s is the home, but sends still wait for the broker at %s", g.Home, m.Addr)
 		}
 		if m.ID == g.Master {

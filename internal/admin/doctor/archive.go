@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 	"github.com/gantrymq/gantry/internal/settings"
 )
 
@@ -65,7 +66,7 @@ func archiveFails(e *exam, s *server) {
 func (e *exam) masterOfStandby(s *server) *server {
 	site := s.config[settings.SiteName]
 	for _, m := range e.described() {
-		if home := m.config[settings.SiteName]; m.Name == s.Name && m.ID == 0 && s.ID != 0 && site != "" && home != "" && home != site {
+		if m.Name == s.Name && m.ID == 0 && s.ID != 0 && sitewire.IsOutside(site, m.config[settings.SiteName]) {
 			return m
 		}
 	}

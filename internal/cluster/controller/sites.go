@@ -50,7 +50,7 @@ func (g *group) hasSites() bool {
 }
 
 func (g *group) isStandby(id int64) bool {
-	return g.Replicas[id].IsUnplaced || sitewire.Layout{Home: g.Home, Sites: map[int64]string{id: g.Replicas[id].Site}}.IsStandby(id)
+	return g.Replicas[id].IsUnplaced || sitewire.IsOutside(g.Replicas[id].Site, g.Home)
 }
 
 // atHome returns the candidates that are not outside the home.
@@ -221,7 +221,7 @@ func (s *Server) siteView(ctx context.Context, c *remoting.Conn, q sitewire.Quer
 		if !g.exists() {
 			continue
 		}
-		described := sitewire.Group{Name: name, Home: g.Home, Target: g.Target, Master: g.Master}
+		described := sitewire.Group{Name: name, Home: g.Home, Target: g.Target, Master: g.Master, Epoch: g.Epoch}
 		for _, id := range base.SortedKeys(g.layout().Sites) {
 			described.Members = append(described.Members, sitewire.Member{
 				ID: id, Addr: g.Replicas[id].Addr, Site: g.Replicas[id].Site, IsInSync: slices.Contains(g.Set, id), IsHeard: s.beats.alive(g.brokerKey(id)),

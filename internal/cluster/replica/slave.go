@@ -266,7 +266,7 @@ func (n *Node) copyProgress(ctx context.Context, master Peer, m Mirror) error {
 		return err
 	}
 	n.upstream.masterEnd.Store(int64(theirs.end))
-	if !n.Layout().IsStandby(n.Role().ID) {
+	if !n.IsStandby(n.Role().ID) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, requestTimeout)
 		defer cancel()

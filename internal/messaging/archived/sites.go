@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
+	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/message"
@@ -128,7 +129,7 @@ func (s *Store) rankClaims(ctx context.Context, register archive.Register, activ
 		switch c, err := register.Read(ctx, id); {
 		case ignoreDamage(err) != nil:
 			return "", err
-		case err != nil || c.Site == "" || c.Site == sites.Home:
+		case err != nil || !sitewire.IsOutside(c.Site, sites.Home):
 		case c.Epoch > sites.Epoch && !sites.IsConfirmed:
 			return id, nil
 		case c.Epoch < sites.Epoch:
@@ -163,10 +164,7 @@ func (p *pass) probeAsStandby(ctx context.Context) {
 	p.probeHasFailed = err != nil
 }
 
-func (s *Store) isStandbySite(site string) bool {
-	home := s.env.Sites().Home
-	return site != "" && home != "" && site != home
-}
+func (s *Store) isStandbySite(site string) bool { return sitewire.IsOutside(site, s.env.Sites().Home) }
 
 // findMastersClaim fails unless the archive has the last claim that this member knows, or one that it has missed.
 func (s *Store) findMastersClaim(ctx context.Context) error {

@@ -20,10 +20,11 @@ type Layout struct {
 	Sites map[int64]string `json:"sites,omitempty"`
 }
 
-// IsStandby reports whether a member is outside the home. One without a siteName is at home everywhere.
-func (l Layout) IsStandby(id int64) bool {
-	return l.Home != "" && l.Sites[id] != "" && l.Sites[id] != l.Home
-}
+// IsOutside reports whether a site is outside the home. A member without a siteName is at home everywhere.
+func IsOutside(site, home string) bool { return home != "" && site != "" && site != home }
+
+// IsStandby reports whether a member is outside the home.
+func (l Layout) IsStandby(id int64) bool { return IsOutside(l.Sites[id], l.Home) }
 
 // Standbys returns the members outside the home, ascending.
 func (l Layout) Standbys() (ids []int64) {
@@ -69,6 +70,7 @@ type Group struct {
 	Home    string   `json:"home,omitempty"`
 	Target  string   `json:"target,omitempty"`
 	Master  int64    `json:"master"` // 0: none
+	Epoch   int32    `json:"epoch"`
 	Members []Member `json:"members"`
 }
 
