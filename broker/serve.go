@@ -112,6 +112,7 @@ func (b *Broker) startLoops() {
 	}
 	if b.agent != nil {
 		b.loops.Go(func() { b.agent.Run(ctx) })
+		b.loops.Go(func() { b.agent.WatchMaster(ctx, b.registrar.NameMaster) })
 	}
 	if b.opts.Control == nil {
 		b.loops.Go(func() { b.access.Watch(ctx.Done()) })

@@ -12,9 +12,12 @@ import (
 	"github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
+	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/nameservers"
 	"github.com/gantrymq/gantry/internal/testkit/servertest"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
+	"github.com/gantrymq/gantry/namesrv"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -24,6 +27,7 @@ type twoSites struct {
 	*replicaGroup
 	hosts       map[string]*memnet.Host
 	controllers map[string]*controller.Server
+	nameServers map[string]*namesrv.Server
 	admin       *admin.Admin
 }
 
@@ -35,7 +39,7 @@ const (
 
 func withSites(t *testing.T, test func(*testing.T, *twoSites)) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
-		s := &twoSites{replicaGroup: g, hosts: map[string]*memnet.Host{}, controllers: map[string]*controller.Server{}}
+		s := &twoSites{replicaGroup: g, hosts: map[string]*memnet.Host{}, controllers: map[string]*controller.Server{}, nameServers: map[string]*namesrv.Server{}}
 		for i, site := range []string{"east", "west", "third"} {
 			s.hosts[site] = g.net.Host(fmt.Sprintf("10.%d.0.1", i+1))
 		}
@@ -49,7 +53,7 @@ func withSites(t *testing.T, test func(*testing.T, *twoSites)) {
 			}
 			t.Cleanup(func() { c.Close() })
 			if s.controllers[site] = c; site != "third" {
-				servertest.NameServer(t, host, host.Addr().String()+":9876")
+				s.nameServers[site] = servertest.NameServer(t, host, host.Addr().String()+":9876")
 			}
 		}
 		c, err := client.New(client.Options{NameServers: []string{siteNameServers}, Network: s.hosts["third"]})
@@ -201,6 +205,42 @@ func TestHomeWorksAndFailsOverWhileTheLinkIsCut(t *testing.T) {
 		heal()
 		time.Sleep(20 * time.Second)
 		west[0].awaitLogOf(east[1])
+	})
+}
+
+// wantRouted checks the master in the route of T at the west's name server.
+func (s *twoSites) wantRouted(when, want string) {
+	s.t.Helper()
+	var route remoting.TopicRouteData
+	if _, err := call.Invoker(s.admin.Invoke).Call(s.t.Context(), "10.2.0.1:9876", nameservers.RouteRequest("T"), &route); err != nil {
+		s.t.Fatalf("%s: %v", when, err)
+	}
+	if route.BrokerDatas[0].BrokerAddrs[0] != want || route.QueueDatas[0].Perm&remoting.PermWrite == 0 {
+		s.t.Fatalf("%s, the route is %+v; want the master %q", when, route, want)
+	}
+}
+
+func TestStandbysNameServerListsTheMasterWhileTheLinkIsCut(t *testing.T) {
+	withSites(t, func(t *testing.T, s *twoSites) {
+		east, _ := s.startPairs("")
+		s.cut("east", "west")
+		time.Sleep(30 * time.Second)
+		east[0].stop()
+		east[1].awaitMastership()
+		master := east[1].b.Addr()
+		time.Sleep(5 * time.Second)
+		for range 15 { // the entry of the former master expires meanwhile
+			time.Sleep(10 * time.Second)
+			s.wantRouted("after a fail-over", master)
+		}
+		servertest.Stop(t, s.nameServers["west"])
+		servertest.NameServer(t, s.hosts["west"], "10.2.0.1:9876")
+		time.Sleep(10 * time.Second)
+		s.wantRouted("after a restart of the name server", master)
+
+		s.cut("east", "third")
+		time.Sleep(time.Minute)
+		s.wantRouted("after the loss of the home", "")
 	})
 }
 

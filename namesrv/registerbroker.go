@@ -7,10 +7,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/remoting"
@@ -92,6 +94,14 @@ func newRegistration(h *remoting.RegisterBrokerRequest, req *remoting.Command, b
 			return nil, nil, err
 		}
 		r.zone = zone
+	}
+	if r.follows = req.Ext.Value(ownfield.Master); r.follows != "" {
+		if err := checkAddr(ownfield.Master, r.follows); err != nil {
+			return nil, nil, err
+		}
+		if r.followsEpoch, err = strconv.ParseInt(req.Ext.Value(ownfield.MasterEpoch), 10, 32); err != nil {
+			return nil, nil, malformed.In(ownfield.MasterEpoch, fmt.Errorf("%s must be a number", ownfield.MasterEpoch))
+		}
 	}
 	_, r.knowsActing = req.Ext.Get("enableActingMaster")
 	r.acting = h.EnableActingMaster

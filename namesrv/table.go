@@ -94,6 +94,8 @@ type member struct {
 	id            int64
 	addr          string
 	haAddr        string
+	follows       string // the master that a standby names; see routedMaster
+	followsEpoch  int64
 	from          netip.Addr           // the source of the last registration
 	version       remoting.DataVersion // of the topics it registered last
 	filterServers []string

@@ -19,6 +19,8 @@ import (
 type registration struct {
 	remoting.BrokerIdentity
 	haAddr        string
+	follows       string
+	followsEpoch  int64
 	from          netip.Addr
 	zone          string
 	timeout       time.Duration
@@ -91,7 +93,9 @@ func (t *routeTable) register(r *registration) (remoting.RegisterBrokerResponse,
 		b.wiped, changed = false, true
 	}
 	m := t.setMemberLocked(b, r)
-	if m.id == masterID || r.knowsActing && m == b.members[0] {
+	// A standby's topics may be outdated, so they count only if this name server has started while the link is cut.
+	isOnlySource := r.follows != "" && len(b.topics) == 0
+	if m.id == masterID || isOnlySource || r.knowsActing && m == b.members[0] {
 		t.registerTopicsLocked(b, m, r, changed)
 	}
 	var resp remoting.RegisterBrokerResponse
@@ -158,6 +162,7 @@ func (t *routeTable) moveClusterLocked(b *broker, cluster string) {
 
 // setMemberLocked enters the member that registers.
 func (t *routeTable) setMemberLocked(b *broker, r *registration) *member {
+	master := b.routedMaster()
 	i, ok := b.find(r.BrokerID)
 	if !ok {
 		m := &member{broker: b, id: r.BrokerID}
@@ -177,6 +182,10 @@ func (t *routeTable) setMemberLocked(b *broker, r *registration) *member {
 	m.from = r.from
 	t.setOwnerLocked(m, r.owner)
 	m.version, m.timeout, m.seen, m.conn = r.version, r.timeout, t.now(), r.conn
+	m.follows, m.followsEpoch = strings.Clone(r.follows), r.followsEpoch
+	if b.routedMaster() != master {
+		t.brokerChangedLocked(b)
+	}
 	return m
 }
 

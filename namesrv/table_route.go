@@ -2,6 +2,7 @@ package namesrv
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 
@@ -54,7 +55,7 @@ func (t *routeTable) stateOf(name string) (exists, writable bool) {
 	defer t.mu.RUnlock()
 	tp := t.mu.topics[name]
 	return tp != nil, tp != nil && slices.ContainsFunc(tp.queues, func(q queue) bool {
-		return q.Perm&remoting.PermWrite != 0 && q.WriteQueueNums > 0 && t.mu.brokers[q.BrokerName].master() != nil
+		return q.Perm&remoting.PermWrite != 0 && q.WriteQueueNums > 0 && t.mu.brokers[q.BrokerName].routedMaster() != ""
 	})
 }
 
@@ -107,11 +108,31 @@ func (t *routeTable) routeDataRLocked(name string, acting bool, orderConf string
 	return data
 }
 
+// routedMaster returns the address that clients get as the master's, or "".
+//
+// While the link between two sites is cut, the master cannot register with the standby's name server, although
+// clients may reach both. So a standby names the master. The newest epoch decides, which covers a fail-over during the cut.
+func (b *broker) routedMaster() (addr string) {
+	var epoch int64
+	for _, m := range b.members { // the master comes first
+		if m.id == masterID {
+			addr, epoch = m.addr, m.version.StateVersion
+		} else if m.followsEpoch > epoch {
+			addr, epoch = m.follows, m.followsEpoch
+		}
+	}
+	return addr
+}
+
 // data returns b as clients see it.
 func (b *broker) data() remoting.BrokerData {
 	addrs := make(map[int64]string, len(b.members))
 	for _, m := range b.members {
 		addrs[m.id] = m.addr
+	}
+	if master := b.routedMaster(); master != addrs[masterID] {
+		maps.DeleteFunc(addrs, func(_ int64, addr string) bool { return addr == master })
+		addrs[masterID] = master
 	}
 	return remoting.BrokerData{Cluster: b.cluster, BrokerName: b.name, BrokerAddrs: addrs, ZoneName: b.zone, EnableActingMaster: b.acting}
 }

@@ -1,11 +1,16 @@
 package failover
 
 import (
+	"context"
 	"encoding/json"
 	"log/slog"
 	"slices"
+	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
@@ -34,4 +39,31 @@ func (a *Agent) applyLayout(l sitewire.Layout) {
 func (a *Agent) isListed(v view) bool {
 	site, isInLayout := v.layout.Sites[a.identity.id]
 	return site == settings.BrokerSite.Of(a.opts.Settings()) && (isInLayout || slices.Contains(v.set.Members, a.identity.id))
+}
+
+// watchInterval is how often a standby asks for the master, and how long it waits for a controller.
+const watchInterval = 3 * time.Second
+
+// WatchMaster reports the newest master that any controller hears, while this broker is a standby, and otherwise "".
+// It asks all controllers, because the leader is beyond the link when that is cut. It returns when ctx ends.
+func (a *Agent) WatchMaster(ctx context.Context, report func(ctx context.Context, addr string, epoch int32)) {
+	client := remoting.NewClient(a.opts.Client)
+	defer client.Close()
+	ask := func(ctx context.Context, addr string) (sitewire.View, error) {
+		return ownreq.GetSites.Call(ctx, call.Via(client), addr, sitewire.Query{WithGroups: true})
+	}
+	for site := settings.BrokerSite.Of(a.opts.Settings()); site != "" && base.Sleep(ctx, watchInterval); {
+		addr, epoch := "", int32(0)
+		if sitewire.IsOutside(site, a.opts.Replica.Layout().Home) {
+			for v := range call.All(ctx, watchInterval, a.knownControllers(), ask) {
+				for _, g := range v.Groups {
+					i := slices.IndexFunc(g.Members, func(m sitewire.Member) bool { return m.ID == g.Master && m.IsHeard })
+					if g.Name == a.group.BrokerName && i >= 0 && g.Epoch > epoch {
+						addr, epoch = g.Members[i].Addr, g.Epoch
+					}
+				}
+			}
+		}
+		report(ctx, addr, epoch)
+	}
 }

@@ -3,9 +3,11 @@ package registrar
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -55,6 +57,9 @@ func (r *Registrar) registerWith(s *nameServer) error {
 	if r.env.Zone != "" {
 		req.Ext.Set(remoting.FieldZoneName, r.env.Zone)
 	}
+	if master := r.master.Load(); master != nil {
+		req.Ext = append(req.Ext, *master...)
+	}
 	resp, err := r.invoke(ctx, s.addr, req)
 	if err == nil {
 		err = resp.Err()
@@ -82,6 +87,15 @@ func (r *Registrar) registerWith(s *nameServer) error {
 		r.env.Topics.SetOrder(kv.Table)
 	}
 	return nil
+}
+
+// NameMaster adds the master to a standby's registrations, for the name servers that the master does not reach. "" is none.
+func (r *Registrar) NameMaster(ctx context.Context, addr string, epoch int32) {
+	fields := remoting.Fields{{Name: ownfield.Master, Value: addr}, {Name: ownfield.MasterEpoch, Value: fmt.Sprint(epoch)}}
+	if old := r.master.Load(); old == nil && addr != "" || old != nil && !slices.Equal(*old, fields) {
+		r.master.Store(&fields)
+		r.BrokerChanged(ctx)
+	}
 }
 
 // identity names this broker in requests to name servers.

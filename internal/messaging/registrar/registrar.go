@@ -88,6 +88,7 @@ type Registrar struct {
 	brokerChanges atomic.Uint64
 	// established says that the broker has been registered at a time when no name server had another master of its name.
 	established atomic.Bool
+	master      base.Atomic[*remoting.Fields] // see NameMaster
 
 	listing base.Mutex // held while the list is replaced, which may wait for DNS; before mu
 	mu      sync.Mutex // guards the rounds of all servers; not held while one runs

@@ -11,6 +11,9 @@ const SaveOffsets = "gantrySaveOffsets"
 // sitewire.Layout, if it has sites.
 const Sites = "gantrySites"
 
+// Master and MasterEpoch are Gantry's additions to the REGISTER_BROKER of a standby: the master that a controller hears.
+const Master, MasterEpoch = "gantryMaster", "gantryMasterEpoch"
+
 // Direct is Gantry's addition to the requests of a caller that finds the master by itself.
 // With the value "true" another member refuses the request instead of forwarding it.
 const Direct = "gantryDirect"
