@@ -47,7 +47,7 @@ func (b *Broker) serve(listeners ...net.Listener) (err error) {
 		Clients: b.clients, Access: b.access, Addr: b.Addr, StoreHost: b.storeHost, HAAddr: b.haAddr,
 		Replica: b.replica, Roles: b.roles, Agent: b.agent, Forwarder: b.forwarder, WaitsForSlaves: func() bool { return b.config().waitsForSlaves() },
 		Invoke: call.Via(b.peers), Resolver: b.resolver,
-		Counters: b.counters, Requests: requests, RuntimeInfo: b.reporter.RuntimeInfo, AddOwnInfo: b.reporter.AddOwnInfo, Memory: b.opts.Memory,
+		Counters: b.counters, Requests: requests, RuntimeInfo: b.reporter.RuntimeInfo, AddOwnInfo: b.reporter.AddOwnInfo, AddStanding: b.reporter.AddStanding, Memory: b.opts.Memory,
 		Settings: b.values.Load, ShowSettings: b.Settings, UpdateSettings: b.UpdateSettings, Now: b.now, Log: b.log,
 		Malformed: &b.malformed, GRPCClients: b.grpcClients,
 	})

@@ -323,3 +323,16 @@ func TestSlowConsumersAreNotSentToTheStandby(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyToolsMakeTheMasterMeasureTheLag(t *testing.T) {
+	withSites(t, func(t *testing.T, s *twoSites) {
+		east, _ := s.startPairs("")
+		polled, err := s.admin.Runtime(t.Context(), east[0].b.Addr())
+		east[0].must(err)
+		shown, err := s.admin.Status(t.Context(), []admin.Broker{{Addr: east[0].b.Addr()}})
+		east[0].must(err)
+		if len(polled.Standing().Lags) != 0 || len(shown[0].Runtime.Standing().Lags) != 2 {
+			t.Errorf("a slave gets %+v, and a tool %+v", polled.Standing(), shown[0].Runtime.Standing())
+		}
+	})
+}

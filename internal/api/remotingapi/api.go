@@ -71,6 +71,7 @@ type Env struct {
 	Malformed   *malformed.Record
 	RuntimeInfo func() map[string]string
 	AddOwnInfo  func(map[string]string)
+	AddStanding func(map[string]string)
 	GRPCClients func() int // counts those that have this broker as their endpoint; it may be nil
 
 	// Settings returns the current settings.

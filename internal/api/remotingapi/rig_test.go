@@ -159,7 +159,7 @@ func openEdge(t testing.TB, opts broker.Options) *edge {
 		Ops: b.Ops, Store: b.Store, Topics: b.Topics, Groups: b.Groups, Offsets: b.Offsets, Clients: b.Clients,
 		FS: fs, Dir: opts.Dir, Settings: b.Settings, Started: time.Now(), Now: b.Now,
 	}}
-	b.RuntimeInfo = reporter.RuntimeInfo
+	b.RuntimeInfo, b.AddStanding = reporter.RuntimeInfo, reporter.AddStanding
 	b.api = remotingapi.New(b.Env)
 	limits := opts.Limits
 	limits.IdleTimeout = cfg.IdleTimeout

@@ -20,6 +20,9 @@ func (a *API) statsData(_ context.Context, h *remoting.StatsDataRequest) (*remot
 // runtimeInfo answers 28 GET_BROKER_RUNTIME_INFO.
 func (a *API) runtimeInfo(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	table := a.RuntimeInfo()
+	if wantsOwn(cmd) || release.IsAsked(cmd) { // a tool asks, and not a slave that polls
+		a.AddStanding(table)
+	}
 	if wantsOwn(cmd) {
 		a.AddOwnInfo(table)
 		a.addRelayed(table)

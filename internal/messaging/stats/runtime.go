@@ -117,7 +117,6 @@ func (r *Reporter) RuntimeInfo() map[string]string {
 		"startAcceptSendRequestTimeStamp": "0",
 	}
 	r.addTimerInfo(table)
-	r.addStanding(table)
 	if d := r.Topics.Drain(); d != nil {
 		table[ownfield.DrainingSince] = decimal(d.Since)
 	}

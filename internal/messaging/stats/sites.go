@@ -45,7 +45,8 @@ func (c collector) standbys() {
 	}
 }
 
-func (r *Reporter) addStanding(table map[string]string) {
+// AddStanding adds ownfield.Standing to the result of RuntimeInfo. A master reads a record for each standby that lags.
+func (r *Reporter) AddStanding(table map[string]string) {
 	if r.Replica.Layout().Sites != nil {
 		text, _ := json.Marshal(r.standing()) // strings and integers cannot fail
 		table[ownfield.Standing] = string(text)

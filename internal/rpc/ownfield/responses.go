@@ -23,6 +23,7 @@ const HasGroup = "gantryHasGroup"
 const DrainingSince = "gantryDrainingSince"
 
 // Standing is another such entry, a sitewire.Standing as JSON, of a broker whose group has sites.
+// The request must have WantsOwn or Release.
 const Standing = "gantryStanding"
 
 // Entries that only Gantry has in the table of 28 GET_BROKER_RUNTIME_INFO.
