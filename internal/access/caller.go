@@ -61,15 +61,14 @@ func (c *Control) authenticate(cl claim) (Caller, error) {
 	default:
 		caller.proven = true
 	}
-	if white && !c.cfg.StrictWhiteList && !cl.login {
+	switch {
+	case white && !c.cfg.StrictWhiteList && !cl.login:
 		caller.exempt = true
-	} else if !caller.proven && !cl.optional {
-		if why == unknownUser && c.lacksUsers() {
-			return Caller{}, errNoUsersYet
-		}
-		if why == unknownUser && c.rules.Load() != r { // the users have arrived since the look-up
-			return c.authenticate(cl)
-		}
+	case why == unknownUser && c.lacksUsers():
+		return Caller{}, errNoUsersYet
+	case why == unknownUser && c.rules.Load() != r: // the users have arrived since the look-up
+		return c.authenticate(cl)
+	case !caller.proven && !cl.optional:
 		return Caller{}, c.refuse(why, strings.Replace(c.texts[why], "NAME", shorten(cl.name), 1), caller.from)
 	}
 	return caller, nil

@@ -39,7 +39,7 @@ type ReplicaGroup interface {
 }
 
 // errNoUsersYet is no refusal, because clients do not repeat a request whose user is unknown.
-var errNoUsersYet = remoting.Errorf(remoting.CodeServiceNotAvailable, "this replica does not know the user, and has not copied the users of its group yet; try again")
+var errNoUsersYet = remoting.Errorf(remoting.CodeServiceNotAvailable, "this replica has not copied the users of its group yet; try again")
 
 // lacksUsers reports whether this is a new or wiped replica, which has only the users of its settings.
 func (c *Control) lacksUsers() bool {

@@ -69,6 +69,12 @@ func TestUserIsToldToTryAgainBeforeTheBrokerHasStarted(t *testing.T) {
 	if _, err := wiped.Login("alice", "alice-secret", local); !errors.Is(err, errNoUsersYet) {
 		t.Errorf("got %v, want %v", err, errNoUsersYet)
 	}
+	if _, err := wiped.authenticate(claim{name: "alice", optional: true}); !errors.Is(err, errNoUsersYet) {
+		t.Errorf("without authentication: %v", err)
+	}
+	if _, err := wiped.listUsers(request{}); !errors.Is(err, errNoUsersYet) {
+		t.Errorf("the list of users: %v", err)
+	}
 }
 
 // A copyingGroup copies the users at the moment at which it is asked about them.

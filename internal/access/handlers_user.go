@@ -178,6 +178,9 @@ func (c *Control) getUser(r request) (*remoting.Command, error) {
 }
 
 func (c *Control) listUsers(r request) (*remoting.Command, error) {
+	if c.lacksUsers() { // a proxy would replace its copy by this list
+		return nil, errNoUsersYet
+	}
 	var list []UserInfo
 	for _, u := range c.rules.Load().users.sorted() {
 		if strings.Contains(u.Name, r.cmd.Ext.Value("filter")) {
