@@ -139,8 +139,14 @@ func (g *Guard) Returned(q metadata.GroupQueue) {
 	}
 }
 
-// Absent returns the count of the changes of the absent groups, from 1. It also returns their table, unless that
-// count is known.
+// AbsentChanges counts the changes of the absent groups, from 1.
+func (g *Guard) AbsentChanges() uint64 {
+	g.lock()
+	defer g.mu.Unlock()
+	return 1 + g.absent.changes
+}
+
+// Absent returns AbsentChanges and, unless that count is known, the table of the absent groups.
 func (g *Guard) Absent(known uint64) (table metadata.OffsetTable, changes uint64) {
 	g.lock()
 	if changes = 1 + g.absent.changes; changes == known {

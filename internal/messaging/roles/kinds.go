@@ -287,7 +287,11 @@ var kinds = []kind{{
 	take:  func(ctx context.Context, x *taking) error { return x.copyModes(ctx, x.source) },
 }, {
 	files: []*statefile.Row{statefile.AbsentGroups},
-	ask:   func(x *taking) { x.req.Absent = new(x.theirs.AbsentChanges) },
+	ask: func(x *taking) {
+		if x.req.Absent = new(uint64); x.Ops.Forks().AbsentChanges() == x.ownAbsent { // the removal of a topic changes them here too
+			*x.req.Absent = x.theirs.AbsentChanges
+		}
+	},
 	give: func(_ context.Context, x *giving) {
 		if x.req.Absent != nil {
 			x.c.Absent, x.c.AbsentChanges = x.Ops.Forks().Absent(*x.req.Absent)
@@ -296,6 +300,7 @@ var kinds = []kind{{
 	take: func(_ context.Context, x *taking) error {
 		if x.theirs.AbsentChanges = x.c.AbsentChanges; x.c.Absent != nil || x.c.AbsentChanges == 0 { // 0: that member keeps none
 			x.Ops.Forks().TakeAbsent(x.c.Absent)
+			x.ownAbsent = x.Ops.Forks().AbsentChanges()
 		}
 		return nil
 	},
