@@ -160,7 +160,7 @@ func (m *machine) hostAt(ip string) *memnet.Host {
 	return m.world.machines[ip].host
 }
 
-func (m *machine) Network() vnet.Network { return m.host }
+func (m *machine) Network() vnet.Network { return m.host.Start() }
 
 func (m *machine) ResetConnections(ip string) { m.world.net.Reset(m.host, m.hostAt(ip)) }
 
