@@ -16,6 +16,8 @@ import (
 
 // A returnSearch looks at the offsets that were given up, at growing intervals. The zero value is due at once.
 type returnSearch struct {
+	viewEpoch      uint64 // another master may have given offsets up since
+	hasServed      bool   // at the last look, which takes only some segments
 	beganAt, dueAt time.Time
 	age            time.Duration // at the last look
 	withheld       []string      // describes the segments that exist and cannot be served
@@ -29,18 +31,21 @@ func (q *queue) givenUp(v *view) (notes archive.Notes) {
 	return notes
 }
 
-// awaitsReturns reports whether compaction has to wait for segments that a bucket may not list yet. A run would
-// shut them out, so the master first looks for one interval of compaction.
+// awaitsReturns reports whether compaction has to wait for segments that are returning, or that a bucket may not list
+// yet. A run would shut them out, so the master first looks for one interval of compaction.
 func (q *queue) awaitsReturns(v *view) bool {
-	isEarly := q.returns.age < settings.CompactionInterval.Of(q.s.env.Settings())
+	isEarly := q.returns.viewEpoch != v.viewEpoch || q.returns.age < settings.CompactionInterval.Of(q.s.env.Settings())
 	mayReturn := func(n archive.Note) bool { return !v.state.HasCompactedWithout(n) }
-	return objects.MayListLate(q.s.env.Objects) && isEarly && slices.ContainsFunc(v.state.Notes.GivenUp(), mayReturn)
+	return (q.returns.hasServed || objects.MayListLate(q.s.env.Objects) && isEarly) && slices.ContainsFunc(v.state.Notes.GivenUp(), mayReturn)
 }
 
 // findReturned looks for segments at the offsets that were given up, if that is due. It makes no request if there are
 // no such offsets. The caller holds q.work, and has checked the queue.
 func (q *queue) findReturned(ctx context.Context) error {
 	search := &q.returns
+	if epoch := q.view.Load().viewEpoch; epoch != search.viewEpoch {
+		*search = returnSearch{viewEpoch: epoch}
+	}
 	if time.Now().Before(search.dueAt) {
 		return nil
 	}
@@ -52,7 +57,7 @@ func (q *queue) findReturned(ctx context.Context) error {
 			return err
 		}
 	}
-	search.withheld = nil
+	search.withheld, search.hasServed = nil, false
 	v := q.view.Load()
 	history, states := v.old.WithGivenUp.Extend(q.archive, v.state.Without(v.state.Notes.GivenUp())), q.states(v)
 	for _, g := range slices.Backward(q.lineage()) {
@@ -101,13 +106,14 @@ func (q *queue) serveAgain(ctx context.Context, g archive.Generation, n archive.
 	for _, p := range rest {
 		narrowed := n
 		narrowed.From, narrowed.To, narrowed.Seal = p.From, p.To, lostSeal(p.To-1)
+		narrowed.Before = max(n.Before, int64(n.To)+1) // no more compactions count as missed than for n
 		if err := place.AddNote(ctx, narrowed); err != nil {
 			return err
 		}
 	}
 	log.Warn("messages that were given up are back; a group that has passed them reads them after a seek", "queueOffset", first, "lastOffset", last)
-	q.checked, q.oldest = false, 0  // the view and the oldest message change
-	q.returns.beganAt = time.Time{} // more may follow
+	q.checked, q.oldest = false, 0                             // the view and the oldest message change
+	q.returns.beganAt, q.returns.hasServed = time.Time{}, true // more may follow
 	defer q.s.mustNotifySlaves.Store(true)
 	return place.DeleteNotes(ctx, archive.Notes{n})
 }
