@@ -68,9 +68,6 @@ func (q *queue) endExpired(ctx context.Context, state archive.State) error {
 	if kept := q.s.env.KeptFrom(q.name, q.id); kept < to {
 		to, nextTime = kept, 0
 	}
-	if q.givenUp(q.view.Load()).Cover(to-1, to) { // those messages may be young, and may turn up
-		_, to = h.Within(0, to).Range()
-	}
 	if first, _ := h.Range(); to > first {
 		if err := q.endMessages(ctx, archive.Note{Kind: archive.Expired, To: to, Before: before, Ran: q.s.runningTime()}); err != nil {
 			return err
@@ -98,6 +95,9 @@ func (q *queue) endOfOlder(ctx context.Context, h archive.History, before int64,
 		to, nextTime = r.Offset, timeOf(header.PhysicalOffset, header.StoreTimestamp)
 	}
 	if !overlaps(holes, first, to) {
+		if q.givenUp(q.view.Load()).Cover(to-1, to) { // those messages may be young, and may turn up
+			_, to = h.Within(0, to).Range()
+		}
 		return to, nextTime, nil
 	}
 	last, found, err := h.Within(0, to).Last(ctx)

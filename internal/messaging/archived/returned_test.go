@@ -164,3 +164,17 @@ func TestMarkThatIsWrittenAgainErasesNoUnlistedSegment(t *testing.T) {
 		r.want(numbers(0, 30))
 	})
 }
+
+func TestPurgeByTimeEndsNoYoungMessageThatWasGivenUp(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		r.archiveNumbers(0, 10)
+		cut := r.env.Now()
+		r.archiveNumbers(10, 30)
+		putBack := r.takeAway(r.objects(".seg")[1:2])
+		r.giveUpAll()
+		r.check(r.purge(Purge{Before: cut}))
+		putBack()
+		r.pass(time.Minute)
+		r.want(numbers(10, 30))
+	})
+}
