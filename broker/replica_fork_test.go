@@ -511,10 +511,11 @@ func TestGroupWhoseFirstOffsetIsLostSkipsNothingWhenItStartsAgain(t *testing.T) 
 		}
 		other := NewPeer(t, "", func() (net.Conn, error) { return m.b.opts.Network.Dial(t.Context(), "tcp", m.b.Addr()) }, nil)
 		defer other.Close()
+		time.Sleep(20 * time.Second)
 		if got := []int64{end(other), end(m.Peer), end(m.Peer)}; !slices.Equal(got, []int64{5, 2, 2}) {
 			t.Errorf("another host, the consumer, and a second one beside it are told the ends %v", got)
 		}
-		if time.Sleep(5 * time.Second); end(m.Peer) != 5 {
+		if m.b.offsets.Commit("lost", "T", 0, 2); end(m.Peer) != 5 {
 			t.Error("a later seek does not get the true end")
 		}
 		res, err := m.b.ops.Pop(t.Context(), ops.PopRequest{Group: "popper", Topic: "T", QueueID: -1, MaxMessages: 8, Invisible: time.Minute, FromEnd: true})

@@ -23,7 +23,7 @@ import (
 func (a *API) queryConsumerOffset(_ context.Context, c *remoting.Conn, _ *remoting.Command, h *remoting.QueryOffsetRequest) (*remoting.Command, error) {
 	off, err := a.Ops.ConsumerOffset(h.ConsumerGroup, h.Topic, h.QueueID, h.SetZeroIfNotFound)
 	if errors.Is(err, ops.ErrNoOffset) && h.SetZeroIfNotFound && c != nil { // tools ask without that flag
-		a.Ops.Forks().FoundNoOffset(c.RemoteAddr(), base.Queue{Topic: h.Topic, ID: h.QueueID})
+		a.Ops.Forks().FoundNoOffset(c.RemoteAddr(), metadata.GroupQueueOf(h.ConsumerGroup, h.Topic, h.QueueID))
 	}
 	return offsetResponse(off), err
 }

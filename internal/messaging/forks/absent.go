@@ -193,7 +193,7 @@ func (g *Guard) Save() {
 	a.saving.Lock()
 	defer a.saving.Unlock()
 	g.lock()
-	maps.DeleteFunc(g.choosers, func(_ chooser, told time.Time) bool { return time.Since(told) >= choiceTime })
+	g.expireChoosersLocked()
 	maps.DeleteFunc(a.returned, func(_ metadata.GroupQueue, r returnee) bool { return time.Since(r.at) >= overlap })
 	if len(a.ends)+len(a.returned) != a.listed {
 		a.listReadersLocked()

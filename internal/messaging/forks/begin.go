@@ -1,11 +1,13 @@
 package forks
 
 import (
+	"maps"
 	"net/netip"
 	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -22,7 +24,7 @@ func (g *Guard) EndForNewGroup(q base.Queue, end message.QueueOffset) message.Qu
 }
 
 // choiceTime is how long after learning that its group has no offset a consumer may ask for the end of the queue.
-const choiceTime = 5 * time.Second
+const choiceTime = time.Minute
 
 // A chooser is the host of such a consumer. Apache's proxy sends its requests on different connections.
 type chooser struct {
@@ -32,26 +34,39 @@ type chooser struct {
 
 // FoundNoOffset notes that a client was told that its group has no offset in a queue. The broker cannot respond with
 // one, because the consumer may want to begin at the first message or at a time.
-func (g *Guard) FoundNoOffset(client netip.AddrPort, q base.Queue) {
+func (g *Guard) FoundNoOffset(client netip.AddrPort, q metadata.GroupQueue) {
 	if g.env.Forks().OffsetsTo() > 0 {
 		g.lock()
 		defer g.mu.Unlock()
-		q.Topic = strings.Clone(q.Topic) // it may be a part of a request
-		g.choosers[chooser{client.Addr(), q}] = time.Now()
+		q.Group, q.Topic = strings.Clone(q.Group), strings.Clone(q.Topic) // they may be parts of a request
+		c := chooser{client.Addr(), q.Queue}
+		if g.choosers[c] == nil {
+			g.choosers[c] = make(map[string]time.Time)
+		}
+		g.choosers[c][q.Group] = time.Now()
 	}
 }
 
 // EndFor returns what to tell a client that asks for the end of a queue. That request names no group, so it counts as
-// that of a new group if it comes soon after FoundNoOffset.
+// that of a new group if it comes soon after FoundNoOffset, and before that group has begun.
 func (g *Guard) EndFor(client netip.AddrPort, q base.Queue, end message.QueueOffset) message.QueueOffset {
 	if g.env.Forks().OffsetsTo() == 0 {
 		return end
 	}
 	g.lock()
-	told := g.choosers[chooser{client.Addr(), q}]
+	groups := maps.Clone(g.choosers[chooser{client.Addr(), q}])
 	g.mu.Unlock()
-	if time.Since(told) < choiceTime {
-		return g.EndForNewGroup(q, end)
+	for group, told := range groups {
+		if _, hasBegun := g.env.Stored(metadata.GroupQueueOf(group, q.Topic, q.ID)); !hasBegun && time.Since(told) < choiceTime {
+			return g.EndForNewGroup(q, end)
+		}
 	}
 	return end
+}
+
+func (g *Guard) expireChoosersLocked() {
+	maps.DeleteFunc(g.choosers, func(_ chooser, groups map[string]time.Time) bool {
+		maps.DeleteFunc(groups, func(_ string, told time.Time) bool { return time.Since(told) >= choiceTime })
+		return len(groups) == 0
+	})
 }

@@ -77,7 +77,7 @@ type Guard struct {
 	lookups lookups
 
 	absent   absentees
-	choosers map[chooser]time.Time
+	choosers map[chooser]map[string]time.Time // when each group was told that it has no offset
 }
 
 // A queueAt is a queue at a fork.
@@ -88,7 +88,7 @@ type queueAt struct {
 
 // New returns a Guard.
 func New(env Env) *Guard {
-	g := &Guard{env: env, choosers: map[chooser]time.Time{}}
+	g := &Guard{env: env, choosers: map[chooser]map[string]time.Time{}}
 	g.loadAbsent()
 	return g
 }
