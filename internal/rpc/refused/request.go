@@ -94,11 +94,17 @@ func (r *Record) NoteRequest(c *remoting.Conn, req *remoting.Command, err error)
 	n := Sender(req, c.RemoteAddr())
 	if n.Deny(err) {
 		r.noteDenied(n, req)
-	} else if e, ok := errors.AsType[*remoting.Error](err); ok {
+	} else if e, ok := errors.AsType[*remoting.Error](err); ok && !mayBeForAnotherBroker(req, e) {
 		if n.Kind, n.Reason = kindOf(req.Code, e.Code), e.Remark; n.Kind != "" {
 			r.Note(n)
 		}
 	}
+}
+
+// mayBeForAnotherBroker reports whether e is the failure of a check's outcome, which a relay may pass to all brokers.
+// One that was meant for this broker leaves an open transaction, which the doctor reports.
+func mayBeForAnotherBroker(req *remoting.Command, e *remoting.Error) bool {
+	return req.Code == remoting.ReqEndTransaction && req.Ext.Value("fromTransactionCheck") == "true" && e.Code == remoting.CodeSystemError
 }
 
 // NoteConnection records a client whose connection was closed before its first request.
