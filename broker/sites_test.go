@@ -238,6 +238,11 @@ func TestStandbysNameServerListsTheMasterWhileTheLinkIsCut(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		s.wantRouted("after a restart of the name server", master)
 
+		heal := s.cut("west", "third")
+		time.Sleep(9 * time.Second)
+		heal()
+		s.wantRouted("after a poll without a response", master)
+
 		s.cut("east", "third")
 		time.Sleep(time.Minute)
 		s.wantRouted("after the loss of the home", "")

@@ -44,6 +44,10 @@ func (a *Agent) isListed(v view) bool {
 // watchInterval is how often a standby asks for the master, and how long it waits for a controller.
 const watchInterval = 3 * time.Second
 
+// watchPatience is how long the last master stays named without a response. A Java client that gets a route
+// without a master cannot send for 30 s.
+const watchPatience = 5 * watchInterval
+
 // WatchMaster reports the newest master that any controller hears, while this broker is a standby, and otherwise "".
 // It asks all controllers, because the leader is beyond the link when that is cut. It returns when ctx ends.
 func (a *Agent) WatchMaster(ctx context.Context, report func(ctx context.Context, addr string, epoch int32)) {
@@ -52,6 +56,7 @@ func (a *Agent) WatchMaster(ctx context.Context, report func(ctx context.Context
 	ask := func(ctx context.Context, addr string) (sitewire.View, error) {
 		return ownreq.GetSites.Call(ctx, call.Via(client), addr, sitewire.Query{WithGroups: true})
 	}
+	var heard time.Time
 	for site := settings.BrokerSite.Of(a.opts.Settings()); site != "" && base.Sleep(ctx, watchInterval); {
 		addr, epoch := "", int32(0)
 		if sitewire.IsOutside(site, a.opts.Replica.Layout().Home) {
@@ -62,6 +67,11 @@ func (a *Agent) WatchMaster(ctx context.Context, report func(ctx context.Context
 						addr, epoch = g.Members[i].Addr, g.Epoch
 					}
 				}
+			}
+			if addr != "" {
+				heard = time.Now()
+			} else if time.Since(heard) < watchPatience {
+				continue
 			}
 		}
 		report(ctx, addr, epoch)
