@@ -86,6 +86,8 @@ type broker struct {
 	wiped   bool      // by 205: no topic is writable until 327, or until the master restarts
 	members []*member // by id
 	topics  map[string]*topic
+
+	isFromStandby bool // its topics
 }
 
 // A member is one process of a broker.

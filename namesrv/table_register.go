@@ -93,8 +93,13 @@ func (t *routeTable) register(r *registration) (remoting.RegisterBrokerResponse,
 		b.wiped, changed = false, true
 	}
 	m := t.setMemberLocked(b, r)
-	// A standby's topics may be outdated, so they count only if this name server has started while the link is cut.
-	isOnlySource := r.follows != "" && len(b.topics) == 0
+	// A standby's topics may be outdated, so they count only at a name server that has none, until the master registers.
+	isOnlySource := b.master() == nil && r.follows != "" && len(b.topics) == 0
+	if isOnlySource {
+		b.isFromStandby = true
+	} else if b.isFromStandby && m.id == masterID {
+		b.isFromStandby, r.complete = false, true
+	}
 	if m.id == masterID || isOnlySource || r.knowsActing && m == b.members[0] {
 		t.registerTopicsLocked(b, m, r, changed)
 	}

@@ -180,6 +180,8 @@ func TestTable(t *testing.T) {
 		{"same version brings back what was deleted", []step{reg(master), del("T1", ""), reg(master)},
 			lines("C broker-a 0="+a[0], "T1: broker-a/4/4/6", "T2: broker-a/4/4/6")},
 
+		{"the master replaces a standby's topics", []step{reg(slave, func(r *registration) { r.follows = a[0] }), reg(master.having(2, twoTopics("T2", "T4")...))},
+			lines("C broker-a 0="+a[0]+" 1="+a[1], "T2: broker-a/4/4/6", "T4: broker-a/4/4/6")},
 		{"a topic left out stays", []step{reg(master), reg(master.having(2, twoTopics("T2", "T4")...))},
 			lines("C broker-a 0="+a[0], "T1: broker-a/4/4/6", "T2: broker-a/4/4/6", "T4: broker-a/4/4/6")},
 		{"a topic left out goes if registrations are complete", []step{reg(other), reg(master), reg(master.having(2, twoTopics("T1", "T4")...), complete)},
