@@ -19,14 +19,15 @@ func TestALookCreatesNoGroup(t *testing.T) {
 	})
 }
 
+// Without a name server, updateTopic gives the group no first offsets, as mqadmin does not.
 func TestReceiveSkipsNothingInAddedQueues(t *testing.T) {
-	for _, change := range []string{"topic update O --queues 4 --force", "admin updateTopic -c DefaultCluster -t O -r 2 -w 2"} {
+	for _, change := range []string{"topic update O --queues 4 --force", "admin updateTopic -b BROKER -n 127.0.0.1:1 -t O -r 2 -w 2"} {
 		inBubble(t, func(t *testing.T) {
 			b, s := startOpen(t)
 			s.addBroker()
 			b.says(exitOK, "topic create O --queues 2 -b broker-b")
 			b.says(exitFound, "receive O -g billing --idle 2s")
-			b.says(exitOK, change)
+			b.says(exitOK, strings.Replace(change, "BROKER", s.at.Broker, 1))
 			s.mustIn(exitOK, strings.Repeat("x\n", 8), "send", "O", "--lines")
 			time.Sleep(time.Second)
 			peeked := b.says(exitOK, "receive O -g billing --idle 2s --body-only --peek", "no offset in 2 of 4 queues")
