@@ -35,6 +35,9 @@ type process struct {
 	err   error         // how it ended; read after done
 }
 
+// childAttributes are those of each program, or nil.
+var childAttributes *syscall.SysProcAttr
+
 // start runs a program. onLine is called with each line of standard output,
 // nil for none; if it returns true, the line is what ready gets.
 func start(name, log string, argv, env []string, onLine func(line string) bool) (*process, io.WriteCloser, error) {
@@ -44,7 +47,7 @@ func start(name, log string, argv, env []string, onLine func(line string) bool) 
 	}
 	p := &process{name: name, cmd: exec.Command(argv[0], argv[1:]...), log: log, ready: make(chan string, 1), done: make(chan struct{})}
 	p.cmd.Env = append(os.Environ(), env...)
-	p.cmd.Stderr = out
+	p.cmd.Stderr, p.cmd.SysProcAttr = out, childAttributes
 	stdin, err := p.cmd.StdinPipe()
 	if err != nil {
 		return nil, nil, errors.Join(err, out.Close())
