@@ -64,7 +64,7 @@ func TestPullRefused(t *testing.T) {
 			if c.change != nil {
 				c.change(&h)
 			}
-			wantRefusal(t, errOf(r.Pull(t.Context(), h, nil)), c.kind, c.text)
+			wantRefusal(t, errOf(r.beginPull(h)()), c.kind, c.text)
 		})
 	}
 }

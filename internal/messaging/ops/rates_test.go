@@ -142,7 +142,7 @@ func TestPausedGroupFindsNothingAndKeepsItsPlace(t *testing.T) {
 		held := pullAt("T", 0, 1)
 		held.Wait = 15 * time.Second
 		ctx, cancel := context.WithCancel(r.t.Context())
-		must(r.Pull(ctx, held, nil))
+		must(r.Pull(ctx, held, func(PullResult, error) {}))
 		cancel()
 		r.DropPulls(ctx)
 		await := r.beginPull(held)
