@@ -54,7 +54,8 @@ func (m *mapping) readCold(p []byte, off int64) bool {
 	if !m.disk.exact.Load() {
 		m.fillShared(f, off, int64(len(p)))
 		m.disk.earn(int64(len(p)) / missedPerTrial)
-		m.readAhead(f, uint64((off+int64(len(p))-1)>>chunkShift))
+		// A chunk that is more than half read could not earn what it costs, so the next one is the first.
+		m.readAhead(f, uint64((off+int64(len(p))-1+1<<chunkShift/2)>>chunkShift))
 	}
 	turnover.Add(max(int64(len(p)), 1<<pageShift))
 	n, _ := pread(f.conn, p, off, true)

@@ -86,15 +86,41 @@ func TestColdReadsNeitherFaultNorWaste(t *testing.T) {
 	}
 }
 
+// earnsCredit reads every byte of the chunks before end, in eighths of a chunk from the eighth
+// first on. It reports whether the credit has reached two chunks. Its caller must not be parallel:
+// the reads of other tests would make the mapping forget what it has read ahead.
+func earnsCredit(t *testing.T, m *mapping, first, end int64) bool {
+	t.Helper()
+	m.expiring.Store(true) // so would the timer
+	p := make([]byte, 1<<chunkShift/8)
+	for off := first * int64(len(p)); off < end<<chunkShift; off += int64(len(p)) {
+		_, err := m.ReadAt(p, off)
+		must(t, err)
+		if m.disk.credit.Load() >= 2<<chunkShift {
+			return true
+		}
+	}
+	return false
+}
+
 func TestReadingAheadIsEarned(t *testing.T) {
 	tier.Full(t, "it waits for the disk")
-	t.Parallel()
 	for _, advice := range []Advice{Random, NoReadAhead} {
 		m, content := coldMapping(t, 32, false)
 		must(t, m.Advise(0, int64(len(content)), advice))
-		readEvery(t, m, content[:24<<chunkShift], 8<<pageShift, 8<<pageShift)
-		if earned := m.disk.credit.Load() >= 2<<chunkShift; earned != (advice == Random) {
+		if earnsCredit(t, m, 0, 32) != (advice == Random) {
 			t.Errorf("advice %d: a reader of every byte has a credit of %d", advice, m.disk.credit.Load())
+		}
+	}
+}
+
+func TestTrialPaysWhereverItBegins(t *testing.T) {
+	tier.Full(t, "it waits for the disk")
+	for eighth := range int64(8) {
+		m, _ := coldMapping(t, 8, false)
+		m.disk.credit.Store(1 << chunkShift)
+		if !earnsCredit(t, m, eighth, 5) {
+			t.Errorf("a trial from %d/8 of a chunk leaves a credit of %d", eighth, m.disk.credit.Load())
 		}
 	}
 }
