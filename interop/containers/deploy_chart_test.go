@@ -135,7 +135,7 @@ func (c *cluster) testFailover(t *testing.T) {
 }
 
 // lastRelease is the commit of the last release.
-const lastRelease = "a6646012"
+const lastRelease = "6ee19cd3"
 
 // earlierChart returns the directory of the last release's chart.
 func earlierChart(t *testing.T) string {
@@ -148,7 +148,7 @@ func earlierChart(t *testing.T) string {
 func (c *cluster) testUpgrade(t *testing.T) {
 	r := c.newRelease(t, "upgrade")
 	l := ledger{gantry: r.startClient()}
-	r.chart, r.hasEarlierPods, r.warmUp = earlierChart(t), true, true
+	r.chart, r.warmUp = earlierChart(t), true
 	r.mustInstall(replicatedValues)
 	r.awaitInSync(3)
 	l.send(t)

@@ -21,8 +21,6 @@ type release struct {
 	chart   string
 	// warmUp keeps the time for which a new broker is not ready. Tests whose sends may fail meanwhile save it.
 	warmUp bool
-	// hasEarlierPods says that the pods were made by the last release's chart.
-	hasEarlierPods bool
 }
 
 // newRelease lets its test run beside the others, since they mostly wait. It installs nothing yet.
@@ -118,20 +116,12 @@ func (r *release) startClient() command {
 }
 
 // sendDuring sends messages until change returns. None of them may fail.
-//
-// Each send is a new process, which has no route yet. A name server of the last release's chart stops while
-// it is still in its Service, so one connection may lead there. A running client keeps its routes then.
 func (r *release) sendDuring(l *ledger, change func() error) {
 	r.t.Helper()
 	done := make(chan error)
 	go func() { done <- change() }()
 	for {
-		err := l.sendOnce()
-		if r.hasEarlierPods && err != nil && strings.Contains(err.Error(), "route of topic Orders: connect to ") {
-			r.t.Log("the lookup of the route is repeated:", err)
-			err = l.sendOnce()
-		}
-		if err != nil {
+		if err := l.sendOnce(); err != nil {
 			r.t.Errorf("%s: %v", time.Now().Format(time.TimeOnly), err)
 		}
 		select {
