@@ -168,7 +168,8 @@ func (c *cluster) testUpgrade(t *testing.T) {
 	closed := []string{"tls.secretName=tls", "auth.secretName=passwords"}
 	_, err := r.installWith("--no-hooks", replicatedValues, closed...)
 	r.check(err)
-	r.kubectl("delete", "pods", "-l", "app.kubernetes.io/name=gantry")
+	// To wait, kubectl lists the pods again. It would wait for ever for one that the upgrade has created meanwhile.
+	r.kubectl("delete", "pods", "-l", "app.kubernetes.io/instance=gantry", "--wait=false")
 	r.mustInstall(replicatedValues, closed...)
 	if err := l.sendOnce(); err == nil {
 		t.Error("a message was taken without TLS and a user")
