@@ -25,6 +25,9 @@ const (
 	maxUnconfirmed = 512
 	// batchSize is the most messages of a receive.
 	batchSize = 32
+	// heartbeatInterval is that of the official clients. Apache's proxy forgets a consumer after two
+	// minutes without a heartbeat, and its receives fail from then on.
+	heartbeatInterval = 10 * time.Second
 )
 
 // A Client is a connection to a server, for one topic. It becomes one producer or one consumer.
@@ -201,6 +204,8 @@ func (*grpcProducer) Buffered() int { return 0 }
 type grpcConsumer struct {
 	*grpcConn
 	receive     []byte          // the request
+	heartbeat   []byte          // the request
+	heartbeatAt time.Time       // when the last one left
 	names       []byte          // the fields that all acks have
 	received    []byte          // for each message that has no ack yet, a length and its entry
 	encoded     []byte          // is used again
@@ -226,6 +231,7 @@ func (client Client) Consumer(name string, poll time.Duration) (wire.Consumer, e
 		BatchSize: batchSize, InvisibleDuration: durationpb.New(time.Minute), LongPollingTimeout: durationpb.New(poll),
 	})}
 	c.names = encode(&pb.AckMessageRequest{Group: group, Topic: topic})
+	c.heartbeat, c.heartbeatAt = encode(&pb.HeartbeatRequest{Group: group, ClientType: pb.ClientType_SIMPLE_CONSUMER}), time.Now()
 	return c, c.Receive(func([]byte) {})
 }
 
@@ -236,6 +242,10 @@ func (c *grpcConsumer) Receive(got func([]byte)) error {
 	var receive uint32
 	c.Out, receive = c.appendCall(c.Out, service+"ReceiveMessage", true, c.receive)
 	c.acknowledge()
+	if time.Since(c.heartbeatAt) >= heartbeatInterval {
+		c.Out, _ = c.appendCall(c.Out, service+"Heartbeat", true, c.heartbeat)
+		c.heartbeatAt = time.Now()
+	}
 	for first := true; ; {
 		stream, response, err := c.confirm()
 		switch {

@@ -25,10 +25,11 @@ const bodySize = 1024
 // A passingServer delivers each message once, in full receives, and counts the acks.
 type passingServer struct {
 	pb.UnimplementedMessagingServiceServer
-	messages chan *pb.Message
-	refusal  func() (*pb.SendMessageResponse, error)
-	mu       sync.Mutex
-	acked    map[string]int
+	messages   chan *pb.Message
+	refusal    func() (*pb.SendMessageResponse, error)
+	mu         sync.Mutex
+	acked      map[string]int
+	heartbeats chan *pb.HeartbeatRequest
 }
 
 var statusOK = &pb.Status{Code: pb.Code_OK}
@@ -73,6 +74,11 @@ func (s *passingServer) AckMessage(_ context.Context, req *pb.AckMessageRequest)
 	return &pb.AckMessageResponse{Status: statusOK}, nil
 }
 
+func (s *passingServer) Heartbeat(_ context.Context, req *pb.HeartbeatRequest) (*pb.HeartbeatResponse, error) {
+	s.heartbeats <- req
+	return &pb.HeartbeatResponse{Status: statusOK}, nil
+}
+
 // serve returns a func that connects to s.
 func (s *passingServer) serve(t *testing.T, window int32) func() Client {
 	l, server := bufconn.Listen(1<<20), grpc.NewServer(grpc.StaticConnWindowSize(window))
@@ -115,6 +121,24 @@ func TestGRPCClientsSendReceiveAndAcknowledge(t *testing.T) {
 			if !whole {
 				t.Errorf("the body with the stamp %d has another size", stamp)
 			}
+		}
+	})
+}
+
+func TestConsumerSendsHeartbeats(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &passingServer{heartbeats: make(chan *pb.HeartbeatRequest, 10)}
+		c, err := s.serve(t, leastWindow)().Consumer("G", time.Second)
+		for i := 0; i < 6 && err == nil; i++ {
+			time.Sleep(heartbeatInterval / 2)
+			err = c.Receive(func([]byte) {})
+		}
+		synctest.Wait()
+		if err != nil || len(s.heartbeats) != 3 {
+			t.Fatalf("%d heartbeats in three intervals: %v", len(s.heartbeats), err)
+		}
+		if got := <-s.heartbeats; got.Group.GetName() != "G" || got.ClientType != pb.ClientType_SIMPLE_CONSUMER {
+			t.Errorf("got %v", got)
 		}
 	})
 }
