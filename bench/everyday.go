@@ -189,7 +189,12 @@ func (l steadyLoad) setup(b broker, d time.Duration) setup {
 		queues: l.queues, retention: true, space: perSecond*int64(d.Seconds()+1)*int64(len(b.servers)) + spareRoom,
 		logFileSize: max(perSecond*int64(fileTime.Seconds())>>20, 8) << 20,
 	}
-	if b.name != floorBroker.name { // the others delete
+	// RocketMQ keeps a file for hours or not at all. It would delete messages that still wait for their
+	// pop, and acks before it has read them.
+	if l.acks && b.name == rocketMQBroker.name {
+		s.retention = false
+	}
+	if s.retention && b.name != floorBroker.name { // the floor deletes nothing
 		s.space = min(s.space, 3<<30)
 	}
 	return s
