@@ -120,7 +120,7 @@ func (p *report) leftOut(modes string) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return "\n\nLeft out where a JVM is not known to have been warm: " + strings.Join(names, "; ") + "."
+	return "\n\nRows are missing where a JVM is not known to have been warm: " + strings.Join(names, "; ") + "."
 }
 
 // tableHead returns the head of a table that has two columns of text before its figures.
