@@ -57,14 +57,20 @@ func majorFaults(t *testing.T, f func()) int64 {
 	return int64(after.Majflt - before.Majflt)
 }
 
+// readChecked fills p from off, and compares it with the content.
+func readChecked(t *testing.T, m *mapping, content, p []byte, off int) {
+	t.Helper()
+	if _, err := m.ReadAt(p, int64(off)); err != nil || !bytes.Equal(p, content[off:off+len(p)]) {
+		t.Fatalf("wrong bytes at %d: %v", off, err)
+	}
+}
+
 // readEvery reads n bytes at each multiple of step, and returns how many it has read.
 func readEvery(t *testing.T, m *mapping, content []byte, step, n int) (read int) {
 	t.Helper()
 	p := make([]byte, n)
 	for off := 0; off+n <= len(content); off += step {
-		if _, err := m.ReadAt(p, int64(off)); err != nil || !bytes.Equal(p, content[off:off+n]) {
-			t.Fatalf("wrong bytes at %d: %v", off, err)
-		}
+		readChecked(t, m, content, p, off)
 		read += n
 	}
 	return read
@@ -86,16 +92,15 @@ func TestColdReadsNeitherFaultNorWaste(t *testing.T) {
 	}
 }
 
-// earnsCredit reads every byte of the chunks before end, in eighths of a chunk from the eighth
+// earnsCredit reads every byte of the content, in eighths of a chunk from the eighth
 // first on. It reports whether the credit has reached two chunks. Its caller must not be parallel:
 // the reads of other tests would make the mapping forget what it has read ahead.
-func earnsCredit(t *testing.T, m *mapping, first, end int64) bool {
+func earnsCredit(t *testing.T, m *mapping, content []byte, first int) bool {
 	t.Helper()
 	m.expiring.Store(true) // so would the timer
 	p := make([]byte, 1<<chunkShift/8)
-	for off := first * int64(len(p)); off < end<<chunkShift; off += int64(len(p)) {
-		_, err := m.ReadAt(p, off)
-		must(t, err)
+	for off := first * len(p); off < len(content); off += len(p) {
+		readChecked(t, m, content, p, off)
 		if m.disk.credit.Load() >= 2<<chunkShift {
 			return true
 		}
@@ -108,7 +113,7 @@ func TestReadingAheadIsEarned(t *testing.T) {
 	for _, advice := range []Advice{Random, NoReadAhead} {
 		m, content := coldMapping(t, 32, false)
 		must(t, m.Advise(0, int64(len(content)), advice))
-		if earnsCredit(t, m, 0, 32) != (advice == Random) {
+		if earnsCredit(t, m, content, 0) != (advice == Random) {
 			t.Errorf("advice %d: a reader of every byte has a credit of %d", advice, m.disk.credit.Load())
 		}
 	}
@@ -116,10 +121,10 @@ func TestReadingAheadIsEarned(t *testing.T) {
 
 func TestTrialPaysWhereverItBegins(t *testing.T) {
 	tier.Full(t, "it waits for the disk")
-	for eighth := range int64(8) {
-		m, _ := coldMapping(t, 8, false)
+	for eighth := range 8 {
+		m, content := coldMapping(t, 8, false)
 		m.disk.credit.Store(1 << chunkShift)
-		if !earnsCredit(t, m, eighth, 5) {
+		if !earnsCredit(t, m, content[:5<<chunkShift], eighth) {
 			t.Errorf("a trial from %d/8 of a chunk leaves a credit of %d", eighth, m.disk.credit.Load())
 		}
 	}
