@@ -205,7 +205,7 @@ var percent = convert(number[int](1, 100).in("%"),
 // duration counts units. It holds 0 as one unit, because a zero field means the
 // default.
 func duration(unit time.Duration, least, most int64) kind[time.Duration] {
-	symbol := strings.TrimPrefix(unit.String(), "1")
+	symbol := strings.TrimSuffix(strings.TrimPrefix(unit.String(), "1"), "0m0s") // an hour is printed as 1h0m0s
 	return convert(number(least, most).in(symbol), func(n int64) time.Duration { return time.Duration(max(n, 1)) * unit }, showDuration(unit))
 }
 
