@@ -121,6 +121,21 @@ func TestRosterTellsWhenItBegan(t *testing.T) {
 	})
 }
 
+func TestStopBeforeAnyBrokerNeedsNoDirectory(t *testing.T) {
+	var log strings.Builder
+	fsys := memfs.New()
+	s, err := newServer(Options{FS: fsys, Dir: "/names", Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := fsys.Remove("/names"); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Shutdown(t.Context()); err != nil || strings.Contains(log.String(), "ERROR") {
+		t.Errorf("got %v and the log\n%s", err, &log)
+	}
+}
+
 func TestRosterDoesNotBeginInTheFuture(t *testing.T) {
 	fsys := memfs.New()
 	// Each bubble's clock begins at the same time, so a new bubble sets the clock back.

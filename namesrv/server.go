@@ -209,7 +209,10 @@ func (s *Server) Addr() netip.AddrPort { return s.addr }
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.shutdown.once.Do(func() {
 		s.routes.freezeRoster()
-		_ = s.saveRoster() // it logs a failure; the routes are still there to tell the topics
+		// A process whose broker cannot start removes the empty directory before it stops the name server.
+		if len(s.routes.rosterEntries(false)) > 0 {
+			_ = s.saveRoster() // it logs a failure; the routes are still there to tell the topics
+		}
 		close(s.stop)
 		err := s.server.Shutdown(ctx)
 		s.shutdown.err = errors.Join(err, s.server.Close())
