@@ -146,3 +146,15 @@ func TestMasterJudgesAForwardedRequestAsTheClients(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyTheMasterTellsAProxyAboutTopicsAndGroups(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master, slave := g.pair()
+		master.UpdateGroup("G", func(c *remoting.GroupConfig) { c.ConsumeMessageOrderly = true })
+		for _, code := range []int32{remoting.ReqGetTopicConfig, remoting.ReqGetSubscriptionGroupConfig} {
+			master.Answered(remoting.CodeSuccess, code, "", "topic", "T", "group", "G", ownfield.Direct, "true")
+			slave.Answered(remoting.CodeServiceNotAvailable, code, "", "topic", "T", "group", "G", ownfield.Direct, "true")
+			slave.Answered(remoting.CodeSuccess, code, "", "topic", "T", "group", "G")
+		}
+	})
+}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/api/grpcapi"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -35,6 +36,8 @@ func TestHasDefaults(t *testing.T) {
 // A mockBroker has the topic T and the group G until a test changes it.
 type mockBroker struct {
 	down, unlisted, masterless, lacksTopic, ordered bool
+	// The name server lists it as the master, but it is none, and refuses those who ask for one.
+	deposed bool
 	// The first master responds to nothing, or responds to sends with sendCode.
 	frozen   bool
 	sendCode int32
@@ -131,6 +134,8 @@ func (m *mock) answer(addr string, req *remoting.Command) (*remoting.Command, er
 		body = &route
 	case b != nil && b.down:
 		return nil, errors.New("down")
+	case b != nil && b.deposed && req.Ext.Value(ownfield.Direct) == "true":
+		return remoting.NewResponse(remoting.CodeServiceNotAvailable, ""), nil
 	case code == remoting.ReqSendMessage:
 		return remoting.NewResponse(b.sendCode, ""), nil
 	case code == remoting.ReqGetSubscriptionGroupConfig:
@@ -169,6 +174,7 @@ func TestGroupStaysOrderedWhileItsBrokerIsAway(t *testing.T) {
 		}{
 			{"configured at one broker", mockBroker{ordered: true}, true},
 			{"that broker does not answer", mockBroker{down: true}, true},
+			{"it has lost its disk, and is listed as the master", mockBroker{deposed: true}, true},
 			{"it has left the name server", mockBroker{down: true, unlisted: true}, true},
 			{"it has the defaults again", mockBroker{}, false},
 		} {
@@ -181,7 +187,7 @@ func TestGroupStaysOrderedWhileItsBrokerIsAway(t *testing.T) {
 }
 
 func TestDefaultsOfOthersDoNotCountForABrokerThatWasAway(t *testing.T) {
-	for _, away := range []mockBroker{{down: true}, {masterless: true}, {down: true, unlisted: true}} {
+	for _, away := range []mockBroker{{down: true}, {masterless: true}, {deposed: true}, {down: true, unlisted: true}} {
 		withMock(t, func(t *testing.T, m *mock) {
 			m.become(away, mockBroker{}, 0)
 			if _, err := m.Group(m.ctx, "G", "b"); err != nil {

@@ -82,9 +82,14 @@ func (b remote) call(ctx context.Context, req *remoting.Command) (*remoting.Comm
 	return resp, withKind(resp.Err())
 }
 
-// ask sends a request of the proxy's own and decodes the body of its answer.
+// ask sends a look-up of the proxy's own and decodes the body of its response. Only the master's
+// response counts, so it returns a grpcapi.ErrNoMaster if the broker is none.
 func (b remote) ask(ctx context.Context, req *remoting.Command, body remoting.Body) error {
+	req.Ext.Set(ownfield.Direct, "true")
 	resp, err := b.request(ctx, req, lookUpTimeout)
+	if resp != nil && resp.Code == remoting.CodeServiceNotAvailable {
+		return b.lost(err)
+	}
 	if err != nil {
 		return err
 	}

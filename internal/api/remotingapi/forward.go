@@ -57,6 +57,8 @@ func (a *API) atMaster(code int32, own remoting.Handler) remoting.Handler {
 	switch {
 	case code == remoting.ReqPullMessage || code == remoting.ReqLitePullMessage:
 		return a.forwardPull(own)
+	case code == remoting.ReqGetTopicConfig || code == remoting.ReqGetSubscriptionGroupConfig:
+		return a.ofMasterForProxies(own)
 	case a.Agent == nil:
 		return own
 	case code == remoting.ReqUnregisterClient:
@@ -69,6 +71,20 @@ func (a *API) atMaster(code int32, own remoting.Handler) remoting.Handler {
 		return unless(isUnknownOutcome, own, a.Forwarder.Wrap(kind, own, a.Inline))
 	}
 	return a.Forwarder.Wrap(kind, own, a.Inline)
+}
+
+// ofMasterForProxies refuses a look-up if its sender takes this broker for the master, and it is none. A replica
+// that has lost its disk may have the master's address in the routes. It lacks all topics, and creates groups
+// with the defaults. A proxy that believed it would pop an ordered group without order at the next master.
+func (a *API) ofMasterForProxies(own remoting.Handler) remoting.Handler {
+	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+		if forward.AsksDirectly(cmd) {
+			if err := a.Replica.Role().CheckMaster(); err != nil {
+				return codedResponse(err), nil
+			}
+		}
+		return own(ctx, c, cmd)
+	}
 }
 
 // afterForwarded lets a client leave only when the master has its oneway requests, such as the

@@ -175,7 +175,7 @@ func (g *group) newTopicEntry(name string) *tableEntry {
 		},
 		served: func(b *host) (string, error) {
 			var config remoting.TopicConfig
-			err := g.operator.askDirectly(b.Addr, remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: name}, &config)
+			err := g.operator.ask(b.Addr, remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: name}, "", &config)
 			return encode(&config), err
 		},
 		saved: func(fsys vfs.FS, dir string) (string, error) {
@@ -223,7 +223,7 @@ func (g *group) newGroupEntry(name string) *tableEntry {
 		},
 		served: func(b *host) (string, error) {
 			var config remoting.GroupConfig
-			err := g.operator.askDirectly(b.Addr, remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: name}, &config)
+			err := g.operator.ask(b.Addr, remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: name}, "", &config)
 			return encode(&config), err
 		},
 		saved: func(fsys vfs.FS, dir string) (string, error) {

@@ -170,7 +170,7 @@ func (g *group) checkProbe(p *probe) error {
 		var config remoting.GroupConfig
 		err := errors.Join(
 			g.operator.askDirectly(b.Addr, remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: faultsTopic, Committed: true}, &end),
-			g.operator.askDirectly(b.Addr, remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: probeGroup}, &config),
+			g.operator.ask(b.Addr, remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: probeGroup}, "", &config),
 		)
 		if err != nil || end.Offset <= p.message.Offset || config.RetryMaxTimes != p.retries {
 			return errors.Join(fmt.Errorf("%s lacks %v, or the change after it", b.name, p.message), err)
