@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -67,7 +68,7 @@ func TestSettingsInForceAreShown(t *testing.T) {
 		if strings.Contains(shown, "hunter2") {
 			t.Error("a password of the file is shown")
 		}
-		loading(t, brokerConf(t, shown))(new(Options))
+		loading(t, brokerConf(t, platform.Slashed(shown)))(new(Options)) // as in RocketMQ, the response escapes no backslash
 	})
 }
 

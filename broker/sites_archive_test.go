@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -346,7 +347,7 @@ func TestDoctorNamesAStandbyWithoutTheArchive(t *testing.T) {
 			t.Fatalf("the doctor says %q", findings)
 		}
 		for i, c := range cases {
-			if !strings.Contains(findings[i], "The standby broker at") || !strings.Contains(findings[i], c.want) {
+			if !strings.Contains(findings[i], "The standby broker at") || !platform.Contains(findings[i], c.want) {
 				t.Errorf("with %s the doctor says: %s", c.settings, findings[i])
 			}
 		}

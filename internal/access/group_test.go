@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -45,7 +46,7 @@ func wantUsers(t *testing.T, c *Control, want string, setAside int) {
 		t.Fatalf("users %q and the files %q, want %q and %d", got, files, want, setAside)
 	}
 	for _, name := range files {
-		if info, err := os.Stat(name); err != nil || info.Mode().Perm() != 0o600 {
+		if info, err := os.Stat(name); err != nil || info.Mode().Perm() != 0o600 && runtime.GOOS != "windows" { // it has no such modes
 			t.Errorf("%s: %v, %v", name, info, err)
 		}
 	}

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"encoding/json"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/admintest"
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/testkit/servertest"
 )
 
@@ -23,7 +25,7 @@ func expectAtSites(t *testing.T, s *admintest.Sites, want string, parts ...strin
 	all := slices.Concat(report.Findings, report.Notes)
 	got := strings.Join(slices.Compact(admin.Map(all, func(f Finding) string { return string(f.Severity) + " " + string(f.Cause) })), ", ")
 	text, _ := json.Marshal(all)
-	if err != nil || got != want || slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(string(text), part) }) {
+	if err != nil || got != want || slices.ContainsFunc(parts, func(part string) bool { return !platform.Contains(string(text), part) }) {
 		t.Errorf("got %q, %v; want %q with %q\n%s", got, err, want, parts, text)
 	}
 }
@@ -115,7 +117,8 @@ func TestLostSiteAndItsReturn(t *testing.T) {
 		heal()
 		servertest.Stop(t, old)
 		s.StartWith(east)
-		expectAtSites(t, s, "warning diverged-messages", "gantry store export /a/diverged/2000", "--from-physical 200 ")
+		dir := strings.TrimSuffix(admin.ShellWord(filepath.FromSlash("/a/diverged/2000")), "'") // the rest is a time
+		expectAtSites(t, s, "warning diverged-messages", "gantry store export "+dir, "--from-physical 200 ")
 		if err := east.FS.Rename("/a/diverged", "/kept"); err != nil {
 			t.Fatal(err)
 		}

@@ -119,7 +119,7 @@ var bodyDifferences = []struct {
 }{
 	{"members of 5.x", "4.9.4 has fewer", 0, true, regexp.MustCompile(` is new$`)},
 	{"levels", "the broker that was recorded had delivered messages of these levels before", 28, false, regexp.MustCompile(`^\.table\.scheduleMessageOffset_\d+ is missing$`)},
-	{"name of a directory", "it is part of a member's name", 28, false, regexp.MustCompile(`^\.table\.commitLogDiskRatio_/.* is (new|missing)$`)},
+	{"name of a directory", "it is part of a member's name", 28, false, regexp.MustCompile(`^\.table\.commitLogDiskRatio_[/\\].* is (new|missing)$`)},
 	{"names of 4.x", "tools of both versions get what they look for", 28, false, regexp.MustCompile(`^\.table\.(getTransferedTps|brokerVersion) is new$`)},
 	{"static topics, all", "a broker that never had one leaves the members out", 21, false, regexp.MustCompile(`^\.(topicQueueMapping\w+|mappingDataVersion) is missing$`)},
 	{"times as text", "upstream's beans have them by accident; tools make their own", 303, false, regexp.MustCompile(`TimeStampStr is missing$`)},

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -104,7 +105,7 @@ func TestDamagedOrderFileIsReportedAndSetAside(t *testing.T) {
 		var logged strings.Builder
 		r.env.Log = slog.New(slog.NewTextHandler(&logged, nil))
 		r.want(r.Start(r.t.Context(), false), nil)
-		if !strings.Contains(logged.String(), name) {
+		if !platform.Contains(logged.String(), name) {
 			r.t.Errorf("the log does not name the file: %q", &logged)
 		}
 		r.send("a")

@@ -222,11 +222,11 @@ func TestRecords(t *testing.T) {
 
 func TestConfig(t *testing.T) {
 	m := MustLoad(t, "5.4.0-multipath")
-	if got, want := m.Config.CommitLogDirs("/s"), []string{"/s/disk1/commitlog", "/s/disk2/commitlog", "/s/disk3/commitlog"}; !slices.Equal(got, want) {
+	if got, want := m.Config.CommitLogDirs("/s"), "/s/disk1/commitlog /s/disk2/commitlog /s/disk3/commitlog"; filepath.ToSlash(strings.Join(got, " ")) != want {
 		t.Errorf("directories of multipath: %q, want %q", got, want)
 	}
 	m = MustLoad(t, "5.4.0-expired")
-	if got := m.Config.CommitLogDirs("s"); !slices.Equal(got, []string{"s/commitlog"}) {
+	if got := m.Config.CommitLogDirs("s"); !slices.Equal(got, []string{filepath.FromSlash("s/commitlog")}) {
 		t.Errorf("directories of expired: %q", got)
 	}
 	if m.Config.FlushSync() {

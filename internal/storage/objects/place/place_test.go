@@ -15,7 +15,7 @@ import (
 
 func TestOpen(t *testing.T) {
 	for location, want := range map[string]string{
-		"a/b": "a/b", "/a b/c:d": "/a b/c:d", "./s3:x": "s3:x", "12:00": "12:00", "file:///a%20b": "/a b", "file://localhost/a": "/a", "file:/a": "/a",
+		"a/b": "a/b", "/a b/c:d": "/a b/c:d", "./s3:x": filepath.Clean("./s3:x"), "12:00": "12:00", "file:///a%20b": "/a b", "file://localhost/a": "/a", "file:/a": "/a",
 	} {
 		if s, err := Open(memfs.New(), nil, location); err != nil || s.String() != filepath.FromSlash(want) {
 			t.Errorf("%s: %v, %v; want %s", location, s, err, want)
