@@ -7,9 +7,12 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 )
@@ -19,11 +22,41 @@ type sendTimes struct{ PerSecond, P50Ms, P99Ms, MaxMs float64 }
 
 // bench sends messages of 1 KiB at a fixed rate. It fails if one send does.
 func (s *twoSites) bench(rate, seconds int) (r sendTimes, _ error) {
-	out, err := s.try(s.desk, fmt.Sprintf("gantry bench broker --json --topic Load --mode sync --callers 256 --size 1024 --rate %d --count %d", rate, rate*seconds))
+	out, err := s.try(s.desk, fmt.Sprintf("%s gantry bench broker --json --topic Load --mode sync --callers 256 --size 1024 --rate %d --count %d",
+		s.inEast, rate, rate*seconds))
 	if err != nil {
 		return r, err
 	}
 	return r, json.Unmarshal([]byte(out), &r)
+}
+
+// separateProcessors gives east's servers and the sender one processor, and all other servers and the link another.
+// A real standby has machines of its own. On the home's processors, its work would count as a cost of the home.
+func (s *twoSites) separateProcessors() (undo func()) {
+	var allowed unix.CPUSet
+	s.check(unix.SchedGetaffinity(0, &allowed))
+	var all []string
+	for i := 0; len(all) < allowed.Count(); i++ {
+		if allowed.IsSet(i) {
+			all = append(all, strconv.Itoa(i))
+		}
+	}
+	s.confine(all[0], all[len(all)-1])
+	return func() { s.confine(strings.Join(all, ","), strings.Join(all, ",")) }
+}
+
+// confine takes two lists of processors. The link is a part of this process.
+func (s *twoSites) confine(east, others string) {
+	pin := func(processors string, pid int) { s.run("taskset -apc %s %d >/dev/null", processors, pid) }
+	pin(others, os.Getpid())
+	for _, v := range s.servers {
+		if v.site == "east" {
+			pin(east, v.process.cmd.Process.Pid)
+		} else if v.process != nil {
+			pin(others, v.process.cmd.Process.Pid)
+		}
+	}
+	s.inEast = "taskset -c " + east
 }
 
 // TestStandbyCost gives a running group a standby, and prints what that costs its sends. It wants a quiet machine.
@@ -50,6 +83,7 @@ func TestStandbyCost(t *testing.T) {
 	table := "| 1000 sends a second | p50 | p99 | max |\n|---|---|---|---|\n"
 	defer func() { fmt.Print(table) }()
 	measure := func(name string) {
+		defer s.separateProcessors()()
 		r, err := s.bench(1000, 20)
 		s.check(err)
 		if alone == (sendTimes{}) {

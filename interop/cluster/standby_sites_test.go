@@ -42,6 +42,7 @@ type twoSites struct {
 	env     []string
 	servers []*siteServer
 	root    *admin.Admin
+	inEast  string // before a command, it makes that run on east's processors
 }
 
 type siteServer struct {
