@@ -111,7 +111,7 @@ func (l steadyLoad) inRounds(ctx context.Context, r *runner) (failures error) {
 	for range r.rounds {
 		var limits []bench.Result
 		for _, b := range l.brokers {
-			if b.isPeer() && r.withoutPeers {
+			if b.isPeer() && r.withoutPeers || b.jvm && r.withoutJVMs {
 				continue
 			}
 			res, warm, err := l.measure(ctx, r, b, r.steadyTime)

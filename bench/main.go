@@ -31,6 +31,7 @@ type options struct {
 	steadyTime          time.Duration
 	enduranceTime       time.Duration
 	withoutPeers        bool
+	withoutJVMs         bool
 	large               largeOptions
 }
 
@@ -61,6 +62,7 @@ func main() {
 	flag.DurationVar(&o.steadyTime, "everyday", time.Minute, "the time for which an everyday load is measured in each round")
 	flag.DurationVar(&o.enduranceTime, "endurance", time.Hour, "the time of the step endurance, in which Gantry alone gets the everyday load")
 	flag.BoolVar(&o.withoutPeers, "no-peers", false, "measure everyday loads at Gantry and the floor only")
+	flag.BoolVar(&o.withoutJVMs, "no-jvms", false, "leave the brokers that run in a JVM out of everyday loads; their warm-up takes most of the time")
 	o.large.defineFlags()
 	flag.Usage = func() {
 		fmt.Fprintf(os.Stderr, "usage: bench/run [FLAG]... [STEP]...\nSteps: %v\n"+
