@@ -5,8 +5,14 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # Everything but the race detector is compiled in this one configuration.
 export GOTOOLCHAIN=local CGO_ENABLED=0
+# Without the paths in it, what one clone has compiled serves the next.
+GOFLAGS="$(go env GOFLAGS) -trimpath"
+export GOFLAGS
 # The slow tests and cases run too; see package internal/testkit/tier.
 export GANTRY_TEST_SLOW=1
+
+# The time-out of a test program only ends a hang. It leaves room for a slow or shared machine.
+HANG=45m
 
 work=$(mktemp -d)
 trap 'if mountpoint -q "$work/tmp"; then umount -l "$work/tmp"; fi; rm -rf "$work"' EXIT
@@ -63,7 +69,7 @@ verbose() { go test -vet=off -count=1 -v "$@" | grep --line-buffered -vE '^=== (
 # interop_test runs tests behind the build tag interop.
 interop_test() {
 	use_gantry
-	verbose -tags interop -timeout 20m "$@"
+	verbose -tags interop -timeout "$HANG" "$@"
 }
 
 # race_test is go test -race. Go 1.26 has one context of the race detector for all timers of a
@@ -76,7 +82,7 @@ race_test() {
 		previous ~ /var tsLocal \*timers$/ && sub(/bubble == nil/, "& || t.ts == nil") { marks++ }
 		before ~ /"unexpected racectx"/ && sub(/bubble == nil/, "& || ts == nil") { marks++ }
 		{ before = previous; previous = $0 }'
-	CGO_ENABLED=1 patched_test -race -timeout 20m "$@"
+	CGO_ENABLED=1 patched_test -race -timeout "$HANG" "$@"
 }
 
 # faults_test runs replicas and controllers in network namespaces, under random faults.
