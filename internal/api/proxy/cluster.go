@@ -163,9 +163,6 @@ func (c *Cluster) Broker(ctx context.Context, name string) (grpcapi.Broker, erro
 	if c.isLocal(name) {
 		return c.opts.Local, nil
 	}
-	if addr := c.followedMaster(name); addr != "" {
-		return c.remoteAt(name, addr), nil
-	}
 	return c.remote(ctx, name)
 }
 
@@ -178,6 +175,9 @@ func (c *Cluster) followedMaster(name string) string {
 }
 
 func (c *Cluster) remote(ctx context.Context, name string) (remote, error) {
+	if addr := c.followedMaster(name); addr != "" {
+		return c.remoteAt(name, addr), nil
+	}
 	masters, err := c.masters.get(ctx, "")
 	switch {
 	case masters[name] != "":
@@ -195,6 +195,23 @@ func (c *Cluster) remote(ctx context.Context, name string) (remote, error) {
 		err = fmt.Errorf("%.127q: %w", name, grpcapi.ErrNoBroker)
 	}
 	return remote{}, err
+}
+
+// lookUp is remote.ask at the master of a broker. If the cached master is none any more, it asks the
+// successor at once, or the caller would go by the other brokers although this one has a master.
+func (c *Cluster) lookUp(ctx context.Context, broker string, req func() *remoting.Command, body remoting.Body) error {
+	b, err := c.remote(ctx, broker)
+	if err != nil {
+		return err
+	}
+	if err = b.ask(ctx, req(), body); !errors.Is(err, grpcapi.ErrNoMaster) {
+		return err
+	}
+	_, _ = c.masters.getRecent(ctx, "") // remote reports a failure
+	if successor, noMaster := c.remote(ctx, broker); noMaster == nil && successor.addr != b.addr {
+		return successor.ask(ctx, req(), body)
+	}
+	return err
 }
 
 func (c *Cluster) remoteAt(name, addr string) remote {
@@ -233,7 +250,7 @@ func (c *Cluster) keepMasters(ctx context.Context, _ string, last, now map[strin
 	}
 	for name, addr := range last {
 		if _, listed := now[name]; !listed && addr != "" {
-			if _, err := c.remoteAt(name, addr).topicConfig(ctx, name); err != nil && !isAbsent(err) { // a broker has a topic of its name, but any answer will do
+			if _, err := c.remoteAt(name, addr).request(ctx, topicConfigRequest(name), lookUpTimeout); err != nil && !isAbsent(err) { // a broker has a topic of its name, but any answer will do
 				return false
 			}
 		}
@@ -272,10 +289,7 @@ func (c *Cluster) fetchGroup(ctx context.Context, group string) (found groupAnsw
 	var asking sync.WaitGroup
 	for i, name := range names {
 		asking.Go(func() {
-			var b remote
-			if b, errs[i] = c.remote(ctx, name); errs[i] == nil {
-				errs[i] = b.ask(ctx, remoting.NewRequest(remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: group}), &configs[i])
-			}
+			errs[i] = c.lookUp(ctx, name, func() *remoting.Command { return groupConfigRequest(group) }, &configs[i])
 		})
 	}
 	asking.Wait()

@@ -186,6 +186,41 @@ func TestGroupStaysOrderedWhileItsBrokerIsAway(t *testing.T) {
 	})
 }
 
+func TestFirstLookUpsAfterAHandOverReachTheSuccessor(t *testing.T) {
+	for name, isRight := range map[string]func(*mock) bool{
+		"group": func(m *mock) bool {
+			g, err := m.Group(m.ctx, "G", "")
+			return err == nil && g.ConsumeMessageOrderly
+		},
+		"topic": func(m *mock) bool {
+			_, err := m.topicAt(m.ctx, "a", "T")
+			return err == nil
+		},
+	} {
+		withMock(t, func(t *testing.T, m *mock) {
+			if _, err := m.Broker(m.ctx, "a"); err != nil { // it caches the masters
+				t.Fatal(err)
+			}
+			time.Sleep(freshFor / 2)
+			m.become(mockBroker{deposed: true, successor: "a2"}, mockBroker{}, 0)
+			m.brokers["a2"] = &mockBroker{ordered: true, unlisted: true}
+			if !isRight(m) {
+				t.Errorf("the %s is not that of the successor", name)
+			}
+		})
+	}
+}
+
+func TestLookUpsGoToTheMasterThatTheLocalBrokerFollows(t *testing.T) {
+	withMock(t, func(t *testing.T, m *mock) {
+		m.brokers["a2"] = &mockBroker{ordered: true, unlisted: true}
+		m.opts.Local, m.opts.IsMaster, m.opts.LocalsMaster = &grpcapi.Local{Name: "a"}, func() bool { return false }, func() string { return "a2" }
+		if g, err := m.Group(m.ctx, "G", "a"); err != nil || !g.ConsumeMessageOrderly {
+			t.Errorf("got %+v, %v, which is of the master that the name server lists", g, err)
+		}
+	})
+}
+
 func TestDefaultsOfOthersDoNotCountForABrokerThatWasAway(t *testing.T) {
 	for _, away := range []mockBroker{{down: true}, {masterless: true}, {deposed: true}, {down: true, unlisted: true}} {
 		withMock(t, func(t *testing.T, m *mock) {

@@ -101,6 +101,10 @@ func topicConfigRequest(topic string) *remoting.Command {
 	return remoting.NewRequest(remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: topic})
 }
 
+func groupConfigRequest(group string) *remoting.Command {
+	return remoting.NewRequest(remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: group})
+}
+
 func (b remote) topicConfig(ctx context.Context, topic string) (config remoting.TopicConfig, err error) {
 	err = b.ask(ctx, topicConfigRequest(topic), &config)
 	return config, err
@@ -351,7 +355,7 @@ func isMessageOf(r grpcapi.Receipt, m *message.Ext) bool {
 // such a group sends back, and stores nothing. An unknown group gets the defaults.
 func (b remote) checkKeepsDeadLetters(ctx context.Context, group string) error {
 	var g remoting.GroupConfig
-	err := b.ask(ctx, remoting.NewRequest(remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: group}), &g)
+	err := b.ask(ctx, groupConfigRequest(group), &g)
 	switch {
 	case isAbsent(err):
 		return nil

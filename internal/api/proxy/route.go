@@ -131,9 +131,7 @@ func (c *Cluster) topicAt(ctx context.Context, broker, topic string) (remoting.T
 		}
 		return *config, nil
 	}
-	b, err := c.remote(ctx, broker)
-	if err != nil {
-		return remoting.TopicConfig{}, err
-	}
-	return b.topicConfig(ctx, topic)
+	var config remoting.TopicConfig
+	err := c.lookUp(ctx, broker, func() *remoting.Command { return topicConfigRequest(topic) }, &config)
+	return config, err
 }
