@@ -6,8 +6,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # Everything but the race detector is compiled in this one configuration.
 export GOTOOLCHAIN=local CGO_ENABLED=0
 # Without the paths in it, what one clone has compiled serves the next.
-GOFLAGS="$(go env GOFLAGS) -trimpath"
-export GOFLAGS
+export GOFLAGS="${GOFLAGS:+$GOFLAGS }-trimpath"
 # The slow tests and cases run too; see package internal/testkit/tier.
 export GANTRY_TEST_SLOW=1
 
