@@ -5,8 +5,6 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # Everything but the race detector is compiled in this one configuration.
 export GOTOOLCHAIN=local CGO_ENABLED=0
-# Without the paths in it, what one clone has compiled serves the next.
-export GOFLAGS="${GOFLAGS:+$GOFLAGS }-trimpath"
 # The slow tests and cases run too; see package internal/testkit/tier.
 export GANTRY_TEST_SLOW=1
 
@@ -52,6 +50,12 @@ own_disk() {
 	else
 		echo "tests fail once the disk of $work is 75 % full; set TMPDIR to a directory on another" >&2
 	fi
+}
+
+# share_builds keeps paths out of what Go compiles, so that a fresh clone finds what another has built.
+share_builds() {
+	GOFLAGS="$(go env GOFLAGS 2>/dev/null || true) -trimpath" # --list and --table need no Go
+	export GOFLAGS
 }
 
 need_java() { need javac:openjdk-17-jdk-headless mvn:maven; }
