@@ -34,6 +34,16 @@ func (h *history) acknowledgeSecond() {
 	time.Sleep(time.Minute)
 }
 
+// repeatWithAnother pops a and the message of another producer in some queue, and repeats the attempt with only the latter.
+func (h *history) repeatWithAnother(queue int) {
+	h.send("c", "", 2, ordered)
+	c := h.byID["c"]
+	c.Producer, c.Queue, c.previous = "another", queue, nil
+	h.pop("x", "1", "c a")
+	h.pop("x", "1", "c")
+	h.ack("x", "c")
+}
+
 func (h *history) lock(member, from string) {
 	h.note(h.Locked(ordered, member, from, time.Now()))
 	time.Sleep(time.Second)
@@ -71,6 +81,8 @@ func TestOrderedGroups(t *testing.T) {
 		{"two members", Holding, all, func(h *history) { h.pop("x", "", "a b"); h.ack("x", "a"); h.pop("y", "", "b") }},
 		{"two pops of one member", Holding, all, func(h *history) { h.pop("x", "1", "a"); h.pop("x", "2", "a") }},
 		{"the same attempt", "", all, func(h *history) { h.pop("x", "1", "a"); h.pop("x", "1", "a") }},
+		{"a shorter repeat frees the rest of its queue", "", all, func(h *history) { h.repeatWithAnother(0); h.pop("y", "2", "a") }},
+		{"but no other queue", Holding, all, func(h *history) { h.repeatWithAnother(1); h.pop("y", "2", "a") }},
 		{"a response has a message twice", "", all, func(h *history) { h.pop("x", "1", "a a"); h.ack("x", "a"); h.pop("y", "2", "b") }},
 		{"the invisible time is over", "", all, func(h *history) { h.pop("x", "", "a"); time.Sleep(9 * time.Second); h.pop("y", "", "a") }},
 		{"the member has ended", "", all, func(h *history) { h.pop("x", "1", "a"); h.Left("x"); h.pop("y", "2", "a") }},
