@@ -171,14 +171,16 @@ func (d *delivery) stream() stream { return stream{d.Group, d.message.Topic, d.m
 // up all of that response, also the messages of other producers for which the repeat has no room.
 func (d *delivery) replaces(held *delivery) bool {
 	isSameQueue := d.stream() == held.stream() || d.message.Topic == held.message.Topic && d.message.Queue == held.message.Queue
-	return d.Attempt != "" && d.Attempt == held.Attempt && isSameQueue
+	return d.Attempt == held.Attempt && isSameQueue
 }
 
 // checkNotHeldLocked returns an error if an earlier pop still has a message of the same queue. A
 // response that is late may be of a pop before that one, so both must be within their invisible times.
 func (l *Ledger) checkNotHeldLocked(d *delivery) error {
-	for s, all := range l.popped {
-		l.popped[s] = slices.DeleteFunc(all, d.replaces)
+	if d.Attempt != "" {
+		for s, all := range l.popped {
+			l.popped[s] = slices.DeleteFunc(all, d.replaces)
+		}
 	}
 	s := d.stream()
 	l.popped[s] = slices.DeleteFunc(l.popped[s], func(held *delivery) bool {
