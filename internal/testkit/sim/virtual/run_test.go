@@ -49,7 +49,7 @@ func TestRun(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)))
 		w, began := New(), time.Now()
 		w.Log, w.Wire = create(*logFile), create(*wireFile)
-		go keepHouse(w.Log)
+		go keepHouse(w)
 		outcome := sim.Run(w, plan, sim.Options{Pace: 50 * time.Millisecond, StopLimit: 30 * time.Second, Log: w.Log})
 		if w.Log != nil && outcome.Broken != "" { // they show what a server waits for
 			must(pprof.Lookup("goroutine").WriteTo(w.Log, 1))
@@ -74,11 +74,11 @@ func create(name string) io.Writer {
 	return file
 }
 
-// A run that exceeds these waits for ever, or leaks.
+// A run that exceeds these waits for ever, or leaks. The files on the simulated disks do not count.
 const maxSimulated, maxMemory = time.Hour, 1 << 30
 
 // keepHouse collects garbage while all else waits, and tells the watchdog that time passes.
-func keepHouse(log io.Writer) {
+func keepHouse(w *World) {
 	var live uint64
 	for tick, began := 0, time.Now(); ; tick++ {
 		time.Sleep(100 * time.Millisecond)
@@ -90,13 +90,21 @@ func keepHouse(log io.Writer) {
 			continue
 		}
 		fmt.Print(" ")
-		if time.Since(began) > maxSimulated || memory() > maxMemory {
-			if log != nil {
-				must(pprof.Lookup("goroutine").WriteTo(log, 1))
+		if time.Since(began) > maxSimulated || memory() > maxMemory && memory() > maxMemory+onDisks(w) {
+			if w.Log != nil {
+				must(pprof.Lookup("goroutine").WriteTo(w.Log, 1))
 			}
 			panic(fmt.Sprintf("the run has taken %v and %d MiB", time.Since(began), memory()>>20))
 		}
 	}
+}
+
+func onDisks(w *World) uint64 {
+	used := w.share.Used()
+	for _, m := range w.machines {
+		used += m.files.Used()
+	}
+	return uint64(used)
 }
 
 func memory() uint64 {
