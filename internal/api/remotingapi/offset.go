@@ -94,18 +94,26 @@ func (a *API) updateConsumerOffset(ctx context.Context, c *remoting.Conn, cmd *r
 	if err != nil {
 		return nil, err
 	}
-	return a.confirmCommit(ctx, c, cmd, h), nil
+	return a.confirmCommit(ctx, c, cmd, h)
 }
 
 // confirmCommit returns the response to a commit that is stored. That to a first commit waits until
 // the offset is durable, which must not block the connection's goroutine.
-func (a *API) confirmCommit(ctx context.Context, c *remoting.Conn, cmd *remoting.Command, h *remoting.UpdateOffsetRequest) *remoting.Command {
+func (a *API) confirmCommit(ctx context.Context, c *remoting.Conn, cmd *remoting.Command, h *remoting.UpdateOffsetRequest) (*remoting.Command, error) {
 	if !cmd.IsInline() {
-		a.Ops.AwaitBegun(ctx, h.ConsumerGroup, h.Topic, h.QueueID)
-	} else if a.Ops.WhenBegun(h.ConsumerGroup, h.Topic, h.QueueID, func() { _ = c.Reply(cmd, handler.Success()) }) { // it fails when the connection has closed
-		return remoting.Later
+		return handler.Success(), a.Ops.AwaitBegun(ctx, h.ConsumerGroup, h.Topic, h.QueueID)
 	}
-	return handler.Success()
+	waits := a.Ops.WhenBegun(h.ConsumerGroup, h.Topic, h.QueueID, func(refusal error) {
+		resp := handler.Success()
+		if refusal != nil {
+			resp = codedResponse(refusal)
+		}
+		_ = c.Reply(cmd, resp) // it fails when the connection has closed
+	})
+	if waits {
+		return remoting.Later, nil
+	}
+	return handler.Success(), nil
 }
 
 // maxOffset answers 30 GET_MAX_OFFSET; that of a queue without messages is 0.

@@ -27,6 +27,8 @@ type file struct {
 	missing bool
 	// beforeWrite, if set, runs between encoding the content and writing it.
 	beforeWrite func() error
+	// afterWrite, if set, is part of each save. It gets the count of changes that the file has.
+	afterWrite func(saved uint64) error
 	// afterFirstWrite, if set, is part of each save until it has succeeded.
 	afterFirstWrite func() error
 
@@ -91,7 +93,9 @@ func (f *file) save(encode func() []byte) error {
 		}
 	}
 	err := f.Save(data)
-	f.HasDir = err == nil
+	if f.HasDir = err == nil; err == nil && f.afterWrite != nil {
+		err = f.afterWrite(n)
+	}
 	if err != nil {
 		return fmt.Errorf("save %s: %w", f.Path, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -14,8 +15,8 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
 
-// UnsafeBeginning is the warning for a first offset that a crash or a fail-over can still lose.
-const UnsafeBeginning = "a group begins a queue before the disk and the slaves have its offset"
+// UnsafeBeginning is the warning for a first offset that a fail-over can still lose.
+const UnsafeBeginning = "a group begins a queue before the slaves have its offset"
 
 // maxRoundPause bounds the pause between two rounds of beginnings.
 const maxRoundPause = 100 * time.Millisecond
@@ -28,8 +29,9 @@ const maxRoundPause = 100 * time.Millisecond
 // has saved the table and the slaves have saved it too. One round runs at a time, and the next one
 // takes all first offsets that have come meanwhile.
 //
-// Consuming must go on without a disk or a slave. A round therefore gives up after the timeouts of a
-// send, and later rounds do not wait for that save or those slaves while they are still behind.
+// Consuming must go on without a slave. A round therefore gives up on it after the timeout of a send, and
+// later rounds do not wait for it while it is still behind. If the table cannot be saved in time, a round
+// writes to its reserve. If the disk takes nothing, the requests are refused, and their offsets stay pending.
 type beginnings struct {
 	b        *Broker
 	failures base.RefusalLog
@@ -41,21 +43,25 @@ type beginnings struct {
 	next    *round // takes new first offsets; nil if there are none
 	serial  uint64 // of the newest round
 	running bool
-	stuck   bool // the running round's save has timed out, and has not returned
 	stopped bool
 
-	late *replica.Change // the slaves have not saved it in time; only the running round uses it
+	// Only the running round uses these.
+	late                     *replica.Change // the slaves have not saved it in time
+	tables, reserve, version diskStep
 }
+
+// A diskStep is a part of a round that may hang.
+type diskStep struct{ busy atomic.Bool }
 
 // A round is one save and replication of the consumer offsets. beginnings.mu guards it.
 type round struct {
 	serial  uint64
 	queues  []metadata.GroupQueue
-	waiters []func()
+	waiters []func(refusal error)
 }
 
 var (
-	errSaveIsLate    = errors.New("the consumer offsets are not saved within syncFlushTimeout")
+	errSaveIsLate    = errors.New("a save has not ended within syncFlushTimeout")
 	errSlavesAreLate = errors.New("the slaves still lack an earlier offset")
 )
 
@@ -132,37 +138,37 @@ func (s *beginnings) roundOfLocked(q metadata.GroupQueue) (last *round) {
 }
 
 // notify reports whether a request for a queue has to wait. If so, it calls done when that wait is
-// over, perhaps before it returns. done must not block.
-func (s *beginnings) notify(q metadata.GroupQueue, done func()) (waits bool) {
+// over, perhaps before it returns. done must not block. Its error is nil or an ErrCannotBegin.
+func (s *beginnings) notify(q metadata.GroupQueue, done func(refusal error)) (waits bool) {
 	if !s.anyWaits.Load() {
 		return false
 	}
 	s.mu.Lock()
-	r, stuck := s.roundOfLocked(q), s.stuck
-	if waits = r != nil && !stuck; waits {
+	r := s.roundOfLocked(q)
+	if r != nil {
 		r.waiters = append(r.waiters, done)
 	}
 	s.mu.Unlock()
-	if r != nil && stuck {
-		s.warn(q, errSaveIsLate)
-	}
-	if waits {
+	if r != nil {
 		s.start()
 	}
-	return waits
+	return r != nil
 }
 
 // await is notify for a caller that may block.
-func (s *beginnings) await(ctx context.Context, q metadata.GroupQueue) {
+func (s *beginnings) await(ctx context.Context, q metadata.GroupQueue) error {
 	if !s.anyWaits.Load() {
-		return
+		return nil
 	}
-	done := make(chan struct{})
-	if s.notify(q, func() { close(done) }) {
-		select {
-		case <-done:
-		case <-ctx.Done():
-		}
+	done := make(chan error, 1)
+	if !s.notify(q, func(refusal error) { done <- refusal }) {
+		return nil
+	}
+	select {
+	case refusal := <-done:
+		return refusal
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 
@@ -197,16 +203,25 @@ func (s *beginnings) run() {
 		s.mu.Unlock()
 
 		began := time.Now()
-		change, err := s.save(r)
+		unsaved := s.save(r)
 		saving := time.Since(began)
-		if change != nil {
-			err = cmp.Or(err, s.awaitSlaves(change))
+		var uncopied error
+		if unsaved == nil {
+			uncopied = s.replicate()
+		} else {
+			time.Sleep(maxRoundPause) // consumers repeat a refused request, and each round encodes the whole table
 		}
 
 		s.mu.Lock()
-		release := s.endLocked(r, err)
-		more := s.next != nil
-		s.running, s.stuck = more, false
+		var release func()
+		if unsaved == nil {
+			release = s.endLocked(r, uncopied)
+		} else {
+			release = s.putOffLocked(r, unsaved)
+		}
+		// After a failure, the next request or Broker.Save tries again.
+		more := s.next != nil && (unsaved == nil || len(s.next.waiters) > 0)
+		s.running = more
 		s.mu.Unlock()
 		release()
 		if !more {
@@ -218,70 +233,98 @@ func (s *beginnings) run() {
 	}
 }
 
-// save saves the offsets with their groups, and makes the slaves copy them. The change is nil
-// if no slave is to be waited for.
-func (s *beginnings) save(r *round) (change *replica.Change, err error) {
-	b, gaveUp := s.b, make(chan struct{})
-	timeout := time.AfterFunc(b.env.Store.Tuning().SyncFlushTimeout, func() {
-		defer close(gaveUp)
-		s.giveUp(r)
-	})
-	defer func() {
-		if !timeout.Stop() {
-			<-gaveUp
-		}
-	}()
-	b.undo.SaveBeginnings()
-	err = cmp.Or(b.env.Groups.Save(), b.env.Offsets.Save())
-	if b.env.BeginChange == nil {
-		return nil, err
+// inTime runs a step, and stops waiting for it after the timeout of a send. Until it has returned, later
+// calls fail at once. After stop there is no timeout, because nobody would wait for another goroutine.
+func (s *beginnings) inTime(step *diskStep, run func() error) error {
+	if step.busy.Swap(true) {
+		return errSaveIsLate
 	}
-	// A master that has not compared itself with its slaves may have older tables than they have.
-	// A new version would make its tables look newer.
-	if notYet := b.checkCaughtUp(); notYet != nil {
-		return nil, cmp.Or(err, notYet)
+	result := make(chan error, 1)
+	task := func() {
+		err := run()
+		step.busy.Store(false)
+		result <- err
 	}
-	b.changing.RLock()
-	defer b.changing.RUnlock()
-	change, notMaster := b.env.BeginChange()
-	if notMaster != nil {
-		return nil, cmp.Or(err, notMaster)
-	}
-	return change, cmp.Or(err, change.PublishOffsets()) // the slaves copy from memory, also if the disk is full
-}
-
-// giveUp lets all requests go on while the save of r hangs. The next round still takes place.
-func (s *beginnings) giveUp(r *round) {
 	s.mu.Lock()
-	s.stuck = true
-	releases := []func(){s.endLocked(r, errSaveIsLate)}
-	if s.next != nil {
-		releases = append(releases, s.endLocked(s.next, errSaveIsLate))
+	stopped := s.stopped
+	if !stopped {
+		s.rounds.Go(task)
 	}
 	s.mu.Unlock()
-	for _, release := range releases {
-		release()
+	if stopped {
+		task()
+	}
+	timeout := time.NewTimer(s.b.env.Store.Tuning().SyncFlushTimeout)
+	defer timeout.Stop()
+	select {
+	case err := <-result:
+		return err
+	case <-timeout.C:
+		return errSaveIsLate
 	}
 }
 
-func (s *beginnings) awaitSlaves(change *replica.Change) error {
+// save saves the offsets with their groups.
+func (s *beginnings) save(r *round) error {
+	b := s.b
+	err := s.inTime(&s.tables, func() error {
+		b.undo.SaveBeginnings()
+		return cmp.Or(b.env.Groups.Save(), b.env.Offsets.Save())
+	})
+	if err == nil {
+		return nil
+	}
+	if reserveErr := s.inTime(&s.reserve, func() error { return b.env.Offsets.SaveFirst(r.queues, b.env.Groups) }); reserveErr != nil {
+		return fmt.Errorf("%w; %w", err, reserveErr)
+	}
+	return nil
+}
+
+// replicate makes the slaves copy the offsets, and waits for those that a send would wait for.
+func (s *beginnings) replicate() error {
+	if s.b.env.BeginChange == nil {
+		return nil
+	}
+	var change *replica.Change
+	err := s.inTime(&s.version, func() (err error) {
+		change, err = s.publish()
+		return err
+	})
+	if err != nil || change == nil {
+		return err
+	}
 	if s.late != nil && s.late.IsAwaited() {
 		return errSlavesAreLate
 	}
 	s.late = nil
-	err := change.Await(context.Background()) // it ends after slaveTimeout
+	err = change.Await(context.Background()) // it ends after slaveTimeout
 	if errors.Is(err, ErrSlaveTimeout) {
 		s.late = change
 	}
 	return err
 }
 
-// endLocked ends the wait for the first offsets that r has so far. The caller calls release without the lock.
-func (s *beginnings) endLocked(r *round, err error) (release func()) {
-	queues, waiters := r.queues, r.waiters
-	r.queues, r.waiters = nil, nil
+// publish gives the tables a new version. The change is nil if no slave is to be waited for.
+func (s *beginnings) publish() (*replica.Change, error) {
+	// A master that has not compared itself with its slaves may have older tables than they have.
+	// A new version would make its tables look newer.
+	if err := s.b.checkCaughtUp(); err != nil {
+		return nil, err
+	}
+	s.b.changing.RLock()
+	defer s.b.changing.RUnlock()
+	change, err := s.b.env.BeginChange()
+	if err != nil {
+		return nil, err
+	}
+	_ = change.PublishOffsets() // the slaves copy from memory, also if the version cannot be saved
+	return change, nil
+}
+
+// endLocked ends the wait for the first offsets of r, which are saved. The caller calls release without the lock.
+func (s *beginnings) endLocked(r *round, uncopied error) (release func()) {
 	unsafe := make(map[string]metadata.GroupQueue) // one of each group
-	for _, q := range queues {
+	for _, q := range r.queues {
 		key := groupTopic{q.Group, q.Topic}
 		if s.pending[key][q.ID] == r { // it may have been deleted, and begun again
 			delete(s.pending[key], q.ID)
@@ -289,21 +332,33 @@ func (s *beginnings) endLocked(r *round, err error) (release func()) {
 		if len(s.pending[key]) == 0 {
 			delete(s.pending, key)
 		}
-		if err != nil {
+		if uncopied != nil {
 			unsafe[q.Group] = q
 		}
 	}
 	s.anyWaits.Store(len(s.pending) > 0)
 	return func() {
 		for _, group := range base.SortedKeys(unsafe) {
-			s.warn(unsafe[group], err)
+			s.failures.Note(s.b.env.Log, slog.LevelWarn, group, UnsafeBeginning, "group", group, "topic", unsafe[group].Topic, "err", uncopied)
 		}
-		for _, done := range waiters {
-			done()
+		for _, done := range r.waiters {
+			done(nil)
 		}
 	}
 }
 
-func (s *beginnings) warn(q metadata.GroupQueue, err error) {
-	s.failures.Note(s.b.env.Log, slog.LevelWarn, q.Group, UnsafeBeginning, "group", q.Group, "topic", q.Topic, "err", err)
+// putOffLocked is endLocked for first offsets that are not saved. The next round takes them.
+func (s *beginnings) putOffLocked(r *round, unsaved error) (release func()) {
+	for _, q := range r.queues {
+		if s.pending[groupTopic{q.Group, q.Topic}][q.ID] == r {
+			s.markLocked(q)
+		}
+	}
+	return func() {
+		s.failures.Note(s.b.env.Log, slog.LevelWarn, "", "groups cannot begin new queues, because their first offsets cannot be saved", "err", unsaved)
+		refusal := errorf(ErrCannotBegin, "the broker's disk cannot save where the group begins this queue; see the broker's log, and try again")
+		for _, done := range r.waiters {
+			done(refusal)
+		}
+	}
 }

@@ -3,11 +3,13 @@ package ops
 import (
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
 // withManyQueues runs a test with a topic T of 1000 queues, whose rig saves nothing by itself.
@@ -65,30 +67,69 @@ func TestFirstReadsShareTheirSaves(t *testing.T) {
 	}
 }
 
-func TestConsumingGoesOnWithoutTheDisk(t *testing.T) {
-	for _, fault := range []string{"full", "hung"} {
+func TestGroupBeginsOnAFullDisk(t *testing.T) {
+	withSyncFlush(t, func(r *rig) {
+		disk := r.opts.FS.(*memfs.FS)
+		disk.SetCapacity(disk.Used())
+		r.pull(pullAt("T", 0, 2))
+		if r.SaveOffsets() == nil {
+			r.t.Fatal("the disk is not full")
+		}
+		left := disk.CrashClone(memfs.LoseUnsynced)
+		disk.SetCapacity(0)
+		left.SetCapacity(0)
+		r.restart(func(o *options) { o.FS = left })
+		r.wantBegun("T", 2)
+	})
+}
+
+func TestSlowTableDelaysOneFirstPull(t *testing.T) {
+	withManyQueues(t, func(r *rig, disk *faultfs.FS, saves faultfs.Rule) {
+		hung := make(chan struct{})
+		defer close(hung)
+		saves.Hook = func(faultfs.Call) { <-hung }
+		disk.Inject(saves)
+		began := time.Now()
+		for id := range int32(manyQueues) {
+			r.pull(pullAt("T", id, 0))
+		}
+		if took, want := time.Since(began), r.env.Store.Tuning().SyncFlushTimeout; took != want {
+			t.Errorf("the first pulls, one after the other, took %v, want %v", took, want)
+		}
+	})
+}
+
+func TestGroupDoesNotBeginWithoutTheDisk(t *testing.T) {
+	for _, fault := range []string{"failed", "hung"} {
 		t.Run(fault, func(t *testing.T) {
 			withManyQueues(t, func(r *rig, disk *faultfs.FS, saves faultfs.Rule) {
+				r.pull(pullAt("T", 0, 0))
 				hung, want := make(chan struct{}), time.Duration(0)
-				if fault == "full" {
-					saves.Err = faultfs.ErrNoSpace
+				writes := faultfs.Rule{Ops: faultfs.OpWrite, Name: "/store/config/*"}
+				if fault == "failed" {
+					writes.Err = syscall.EIO
 				} else {
-					saves.Hook, want = func(faultfs.Call) { <-hung }, r.env.Store.Tuning().SyncFlushTimeout
+					writes.Hook, want = func(faultfs.Call) { <-hung }, 2*r.env.Store.Tuning().SyncFlushTimeout
 				}
-				rule, began := disk.Inject(saves), time.Now()
-				for id := range int32(manyQueues - 1) {
-					r.pull(pullAt("T", id, 0))
+				rule, began := disk.Inject(writes), time.Now()
+				for range 2 { // the second time the offsets are in the table
+					r.want(errOf(r.beginPull(pullAt("T", 1, 0))()), ErrCannotBegin)
+					r.want(errOf(r.Pop(r.t.Context(), PopRequest{Group: "G", Topic: "T", QueueID: 2, MaxMessages: 1})), ErrCannotBegin)
+					r.commit("G", "T", 3, 0)
+					r.want(r.AwaitBegun(r.t.Context(), "G", "T", 3), ErrCannotBegin)
 				}
-				if took := time.Since(began); took != want {
-					t.Errorf("the first pulls, one after the other, took %v, want %v", took, want)
+				r.pull(pullAt("T", 0, 0))
+				if took := time.Since(began); took != want+6*maxRoundPause {
+					t.Errorf("the requests, one after the other, took %v, want %v and a pause for each", took, want)
 				}
 				rule.Remove()
 				close(hung)
 				r.pass(time.Second)
-				saves.Err, saves.Hook = nil, func(faultfs.Call) { time.Sleep(time.Second) }
+				r.pull(pullAt("T", 1, 0))
+				saves.Hook = func(faultfs.Call) { time.Sleep(time.Second) }
 				disk.Inject(saves)
 				began = time.Now()
-				if r.pull(pullAt("T", manyQueues-1, 0)); time.Since(began) < time.Second {
+				if r.pull(pullAt("T", 4, 0)); time.Since(began) < time.Second {
 					t.Error("a first pull does not wait for a disk that works again")
 				}
 			})

@@ -45,6 +45,9 @@ var (
 	// message may exist although it was not read.
 	ErrUnreadable = errors.New("the log cannot be read")
 
+	// ErrCannotBegin refuses a request of a group whose first offset in the queue cannot be saved.
+	ErrCannotBegin = errors.New("the group's first offset cannot be saved")
+
 	// ErrTooManyLMQs says that a message would create an LMQ beyond the quota.
 	ErrTooManyLMQs = errors.New("too many light message queues")
 

@@ -31,15 +31,15 @@ func (b *Broker) commit(group, topic string, queueID int32, offset int64) metada
 }
 
 // WhenBegun reports whether the response to a commit has to wait, because it has stored the group's
-// first offset in the queue. If so, it calls done when that is durable, or cannot become so in time.
+// first offset in the queue. If so, it calls done when that is durable, or with an ErrCannotBegin.
 // That may be before it returns. done must not block.
-func (b *Broker) WhenBegun(group, topic string, queueID int32, done func()) (waits bool) {
+func (b *Broker) WhenBegun(group, topic string, queueID int32, done func(refusal error)) (waits bool) {
 	return b.beginnings.notify(metadata.GroupQueueOf(group, topic, queueID), done)
 }
 
 // AwaitBegun is WhenBegun for a caller that may block.
-func (b *Broker) AwaitBegun(ctx context.Context, group, topic string, queueID int32) {
-	b.beginnings.await(ctx, metadata.GroupQueueOf(group, topic, queueID))
+func (b *Broker) AwaitBegun(ctx context.Context, group, topic string, queueID int32) error {
+	return b.beginnings.await(ctx, metadata.GroupQueueOf(group, topic, queueID))
 }
 
 // PullsBegin reports whether the first pull of a group stores an offset. That of a tool does not, nor
@@ -77,8 +77,8 @@ func (p *pull) begin() (waits bool) {
 			b.guesses.note(q, offset)
 		}
 	}
-	return b.beginnings.isPending(q) && b.beginnings.notify(q, func() {
-		p.queued = true
+	return b.beginnings.isPending(q) && b.beginnings.notify(q, func(refusal error) {
+		p.queued, p.refusal = true, refusal
 		if !b.holds.queue(&b.holds.firstPulls, p) { // the broker is shutting down
 			p.resume(nil)
 		}
@@ -164,11 +164,11 @@ func (b *Broker) lacksOffsets(group, topic string, queueID int32) bool {
 // beginPop gives a group its first offsets in the queues that r reads, and waits until they are
 // durable. That comes before the pop, so that it takes nothing of the invisible time. Retry queues
 // need no offset, because a pop always reads them from their first message.
-func (b *Broker) beginPop(ctx context.Context, r *pop.Request) {
+func (b *Broker) beginPop(ctx context.Context, r *pop.Request) error {
 	if b.lacksOffsets(r.Group, r.Topic, r.QueueID) && b.checkCaughtUp() == nil {
 		b.pops.Begin(r, func(id int32, offset int64) { b.begin(r.Group, r.Topic, id, offset) })
 	}
-	b.AwaitBegun(ctx, r.Group, r.Topic, r.QueueID)
+	return b.AwaitBegun(ctx, r.Group, r.Topic, r.QueueID)
 }
 
 // popStart implements pop.Request.Begin for PopRequest.FromEnd.

@@ -75,7 +75,7 @@ func TestWhereAGroupBeginsSurvivesAPowerCut(t *testing.T) {
 		"a commit": {"T", func(r *rig) {
 			r.join("G", "T")
 			r.commit("G", "T", 0, 2)
-			r.AwaitBegun(r.t.Context(), "G", "T", 0)
+			r.want(r.AwaitBegun(r.t.Context(), "G", "T", 0), nil)
 		}, 2},
 		"a pull after a commit that has not waited": {"T", func(r *rig) {
 			r.join("G", "T")

@@ -233,6 +233,9 @@ func New(env Env) *Broker {
 		b.light, b.env.Observer = true, lightObserver{env.Observer}
 	}
 	env.Offsets.TrackLog(func() int64 { return int64(b.logEnd()) })
+	if !env.Store.Options().ReadOnly {
+		env.Offsets.OpenReserve(env.Groups)
+	}
 	b.subs = newSubscriptions(b)
 	b.referee = newReferee(b)
 	b.limits = newLimits(&env, b.referee)

@@ -59,7 +59,9 @@ func (b *Broker) Pop(ctx context.Context, req PopRequest) (res popwire.Result, e
 		r.Begin = func(id int32) message.QueueOffset { return b.popStart(r.Group, r.Topic, id) }
 	}
 	if b.limits.Group(r.Group) != nil { // it may be held without a call of popNow
-		b.beginPop(ctx, r)
+		if err := b.beginPop(ctx, r); err != nil {
+			return res, err
+		}
 	}
 	c := popCall{b: b, req: LitePopRequest{PopRequest: req}, r: r}
 	return c.poll(ctx)
@@ -208,7 +210,9 @@ func (b *Broker) popNow(ctx context.Context, req *PopRequest, r *pop.Request) (p
 			return popwire.Result{}, err
 		}
 		b.followGroupInPop(req, r, group, false)
-		b.beginPop(ctx, r) // the topic may get queues while a pop waits
+		if err := b.beginPop(ctx, r); err != nil { // the topic may get queues while a pop waits
+			return popwire.Result{}, err
+		}
 		if res, err := b.popOnce(ctx, r); err != nil || len(res.Messages) > 0 || res.Rest == 0 || !res.Skipped {
 			return res, err
 		}

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -125,7 +126,8 @@ type pull struct {
 
 	topicSysFlag, groupSysFlag int32
 
-	hold hold
+	hold    hold
+	refusal error // why the group cannot begin the queue
 }
 
 // Pull reads messages of a queue (upstream: PullMessageProcessor). If there are none and req.Wait
@@ -370,7 +372,7 @@ func (p *pull) resume(outbox *base.Outbox) {
 		p.endTurn(nil)
 		p.b.notePullOfDeleted(p.req.Topic, p.done)
 		p.later(PullResult{}, opserr.NoTopic(p.req.Topic))
-	} else if err := p.followGroup(); err != nil {
+	} else if err := cmp.Or(p.refusal, p.followGroup()); err != nil {
 		p.memory.Take().Return()
 		p.endTurn(nil)
 		p.later(PullResult{}, err)

@@ -64,7 +64,7 @@ func (c *client) pullAtEnd(r reader) (int64, error) {
 	return end.Offset, nil
 }
 
-// noteUnsafeBeginningLocked is for a broker's warning that its disk or its slaves were missing when a
+// noteUnsafeBeginningLocked is for a broker's warning that its slaves were missing when a
 // consumer group began. Consuming goes on without them, as the manual says.
 func (g *group) noteUnsafeBeginningLocked(consumers string) {
 	if !g.isUndisturbed.Load() { // otherwise nothing is missing
