@@ -101,7 +101,7 @@ func (a *API) afterForwarded(own remoting.Handler) remoting.Handler {
 // queue, and that request is not forwarded; see forks.Guard.EndFor.
 func (a *API) notingNewGroups(own, forwarded remoting.Handler) remoting.Handler {
 	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-		if a.Replica.Role().Slave && a.Replica.Forks().OffsetsTo() > 0 {
+		if a.Replica.Role().Slave && a.Ops.Forks().MayLackFirstOffsets() {
 			_, _ = own(ctx, c, cmd) // the client gets the master's response
 		}
 		return forwarded(ctx, c, cmd)

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -65,6 +64,11 @@ func (l Lineage) lacksRunOf(other Lineage) bool {
 	return len(l) > 0 && len(other) > 0 && !l.has(last) && !slices.ContainsFunc(l, func(s Step) bool { return s.Run == last.Run })
 }
 
+// isOfOtherRun reports whether two tables are known to be from different masters.
+func (l Lineage) isOfOtherRun(other Lineage) bool {
+	return len(l) > 0 && len(other) > 0 && l.last().Run != other.last().Run
+}
+
 // compareTables returns a positive number if the tables a are newer than b, and a negative one if
 // they are older. The versions, and with them the clocks, decide only if both or neither have
 // missed something.
@@ -103,11 +107,7 @@ var errMasterIsBehind = errors.New("this slave keeps its log and tables, and doe
 // A slave normally gives up what its master lacks, because that master was elected or promoted in
 // spite of it. But nobody has chosen a master that was started from a back-up, with an empty disk,
 // or again after it had been replaced. Only the operator can decide between the two states then.
-func (n *Node) checkMasterIsCurrent(ctx context.Context, master remoteLog, common offset) error {
-	theirs, err := master.version(ctx)
-	if err != nil {
-		return err
-	}
+func (n *Node) checkMasterIsCurrent(master remoteLog, theirs VersionResponse, common offset) error {
 	first, end := n.env.Log.Range()
 	if theirs.Unproven && master.first == 0 && common == first && first < end {
 		return fmt.Errorf("the master at %s has none of these messages and has never had a slave, so it may have lost its disk: %w. "+

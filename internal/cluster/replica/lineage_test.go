@@ -1,14 +1,12 @@
 package replica
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"testing"
 	"testing/synctest"
 
-	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -52,11 +50,7 @@ func TestSlaveFollowsAFormerMasterThatWasPromotedAgain(t *testing.T) {
 			former.nextVersion()
 			err := former.version.share()
 
-			successorEnv := testEnv(func(*remoting.Command) (resp *remoting.Command, err error) {
-				resp = handler.Success()
-				resp.Body, err = json.Marshal(former.version.current())
-				return resp, err
-			})
+			successorEnv := testEnv(nil)
 			successorEnv.Log = rangeLog{stalledLog{end: 200}}
 			successor := fencedNode(successorEnv)
 			successor.version.load(successorEnv)
@@ -75,7 +69,7 @@ func TestSlaveFollowsAFormerMasterThatWasPromotedAgain(t *testing.T) {
 			}
 			former = start()
 			former.nextVersion()
-			err = successor.checkMasterIsCurrent(t.Context(), remoteLog{Peer: successorEnv.peer("former")}, 100)
+			err = successor.checkMasterIsCurrent(remoteLog{Peer: successorEnv.peer("former")}, former.version.current(), 100)
 			if wasSlave && err != nil || !wasSlave && !errors.Is(err, errMasterIsBehind) {
 				t.Errorf("%s: %v", name, err)
 			}

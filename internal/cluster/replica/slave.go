@@ -222,13 +222,20 @@ func (n *Node) truncateDiverged(ctx context.Context, master *profile, theirEpoch
 	if err := n.checkCut(common, theirs); err != nil {
 		return theirs, err
 	}
-	if err := n.checkMasterIsCurrent(ctx, theirs, common); err != nil {
+	tables, err := theirs.version(ctx)
+	if err != nil {
+		return theirs, err
+	}
+	if err := n.checkMasterIsCurrent(theirs, tables, common); err != nil {
 		return theirs, err
 	}
 	if common < endOf(n.env.Log) {
-		if err := n.env.Broker.Rewind(ctx, master.Peer, common); err != nil {
-			return theirs, err
-		}
+		err = n.env.Broker.Rewind(ctx, master.Peer, common)
+	} else {
+		err = n.env.Broker.OfferOffsets(ctx, master.Peer, common, n.version.current().Lineage.isOfOtherRun(tables.Lineage))
+	}
+	if err != nil {
+		return theirs, err
 	}
 	if first, end := n.env.Log.Range(); common <= first && common < end {
 		if err := n.dropExpired(ctx, master, theirs, theirEpochs); err != nil {

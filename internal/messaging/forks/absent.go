@@ -1,8 +1,6 @@
 package forks
 
 import (
-	"encoding/json"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -18,27 +16,15 @@ import (
 // suspended or cut off for longer. So a group is absent from a queue until it has pulled there after the
 // fork. The master saves where the queue ended, its slaves copy that, and no time ends it.
 
-// maxAbsentSize bounds the table of absent groups in bytes, so that a slave gets it in one response.
-// That is some 300 000 queues.
-const maxAbsentSize = 8 << 20
-
-// queueSize is at least what a queue adds to that table.
-const queueSize = 26
-
-// absentees has the absent groups. Guard.mu guards the maps and changes.
+// absentees has the absent groups. Guard.mu guards returned and listed.
 type absentees struct {
-	// readers has at least the groups and topics of both maps, so that the pulls of others take no lock.
+	// The table has the offset after which a running consumer of the group may be ahead.
+	table
+	// readers has at least the groups and topics of the table and of returned, so that the pulls of others take no lock.
 	readers base.Atomic[*map[reader]bool]
-	// ends has the offset after which a running consumer of the group may be ahead.
-	ends map[metadata.GroupQueue]message.QueueOffset
 	// returned has those that have pulled within the overlap. A commit from before their set-back may still come.
 	returned map[metadata.GroupQueue]returnee
-	changes  uint64 // of ends
-	listed   int    // the entries of both maps when readers was made
-
-	saving   base.Mutex // guards the rest; before Guard.mu
-	saved    uint64
-	failures base.RefusalLog
+	listed   int // the entries of both when readers was made
 }
 
 type returnee struct {
@@ -50,14 +36,14 @@ type reader struct{ group, topic string }
 
 func (a *absentees) listReadersLocked() {
 	readers := make(map[reader]bool)
-	for q := range a.ends {
+	for q := range a.offsets {
 		readers[reader{q.Group, q.Topic}] = true
 	}
 	for q := range a.returned {
 		readers[reader{q.Group, q.Topic}] = true
 	}
 	a.readers.Store(&readers)
-	a.listed = len(a.ends) + len(a.returned)
+	a.listed = len(a.offsets) + len(a.returned)
 }
 
 func (a *absentees) mayHave(q metadata.GroupQueue) bool {
@@ -76,7 +62,7 @@ func (g *Guard) absentEnd(q metadata.GroupQueue, stored message.QueueOffset) (en
 	if r, ok := g.absent.returned[q]; ok {
 		return r.end, true
 	}
-	end, ok = g.absent.ends[q]
+	end, ok = g.absent.offsets[q]
 	return end, ok && stored <= end
 }
 
@@ -92,11 +78,11 @@ func (g *Guard) NoteAbsent(offsets func() metadata.OffsetTable) {
 		return
 	}
 	g.lock()
-	earlier := maps.Clone(g.absent.ends)
+	earlier := maps.Clone(g.absent.offsets)
 	g.mu.Unlock()
-	all, ends, size := offsets(), make(map[metadata.GroupQueue]message.QueueOffset), 0
+	all, ends, size := offsets(), make(queueOffsets), 0
 	for _, key := range slices.Backward(base.SortedKeys(all)) { // LMQs come late, because there may be millions
-		if size += len(key) + (1+len(all[key]))*queueSize; size > maxAbsentSize {
+		if size += len(key) + (1+len(all[key]))*queueSize; size > maxTableSize {
 			g.env.Log.Warn("there are too many consumer offsets to remember which groups have not pulled since this start", "remembered", len(ends))
 			break
 		}
@@ -117,13 +103,10 @@ func (g *Guard) NoteAbsent(offsets func() metadata.OffsetTable) {
 	g.Save()
 }
 
-func (g *Guard) setAbsent(ends map[metadata.GroupQueue]message.QueueOffset) {
+func (g *Guard) setAbsent(ends queueOffsets) {
 	g.lock()
 	defer g.mu.Unlock()
-	if !maps.Equal(ends, g.absent.ends) {
-		g.absent.ends = ends
-		g.absent.changes++
-	}
+	g.absent.setLocked(ends)
 	g.absent.listReadersLocked()
 }
 
@@ -131,88 +114,28 @@ func (g *Guard) setAbsent(ends map[metadata.GroupQueue]message.QueueOffset) {
 func (g *Guard) Returned(q metadata.GroupQueue) {
 	g.lock()
 	defer g.mu.Unlock()
-	if end, ok := g.absent.ends[q]; ok {
+	if end, ok := g.absent.offsets[q]; ok {
 		q.Group, q.Topic = strings.Clone(q.Group), strings.Clone(q.Topic)
 		g.absent.returned[q] = returnee{end, time.Now()}
-		delete(g.absent.ends, q)
+		delete(g.absent.offsets, q)
 		g.absent.changes++
 	}
 }
 
 // AbsentChanges counts the changes of the absent groups, from 1.
-func (g *Guard) AbsentChanges() uint64 {
-	g.lock()
-	defer g.mu.Unlock()
-	return 1 + g.absent.changes
-}
+func (g *Guard) AbsentChanges() uint64 { return g.changesOf(&g.absent.table) }
 
 // Absent returns AbsentChanges and, unless that count is known, the table of the absent groups.
-func (g *Guard) Absent(known uint64) (table metadata.OffsetTable, changes uint64) {
-	g.lock()
-	if changes = 1 + g.absent.changes; changes == known {
-		g.mu.Unlock()
-		return nil, changes
-	}
-	ends := maps.Clone(g.absent.ends)
-	g.mu.Unlock()
-	table = make(metadata.OffsetTable)
-	for q, end := range ends {
-		key := q.Topic + "@" + q.Group
-		if table[key] == nil {
-			table[key] = make(map[int32]int64)
-		}
-		table[key][q.ID] = int64(end)
-	}
-	return table, changes
+func (g *Guard) Absent(known uint64) (metadata.OffsetTable, uint64) {
+	return g.contentOf(&g.absent.table, known)
 }
 
 // TakeAbsent replaces the absent groups by those of another member.
-func (g *Guard) TakeAbsent(table metadata.OffsetTable) {
-	ends := make(map[metadata.GroupQueue]message.QueueOffset)
-	for key, queues := range table {
-		topic, group, _ := base.SplitOffsetKey(key)
-		for id, end := range queues {
-			ends[metadata.GroupQueueOf(group, topic, id)] = message.QueueOffset(end)
-		}
-	}
-	g.setAbsent(ends)
-}
+func (g *Guard) TakeAbsent(content metadata.OffsetTable) { g.setAbsent(byQueue(content)) }
 
-func (g *Guard) loadAbsent() {
-	var table metadata.OffsetTable
-	_ = g.env.File.Read(g.env.Log, func(data []byte) error { return json.Unmarshal(data, &table) }) // it logs the damage
-	if g.TakeAbsent(table); !g.env.File.Damaged {
-		g.absent.saved = 1 + g.absent.changes
-	}
-}
-
-// Save forgets what has had its time, and writes the absent groups if they have changed. A full disk must not
-// prevent a start or a stop, so a failure is only logged, and the next call tries again.
-func (g *Guard) Save() {
-	a := &g.absent
-	a.saving.Lock()
-	defer a.saving.Unlock()
-	g.lock()
-	g.expireChoosersLocked()
+func (a *absentees) expireLocked() {
 	maps.DeleteFunc(a.returned, func(_ metadata.GroupQueue, r returnee) bool { return time.Since(r.at) >= overlap })
-	if len(a.ends)+len(a.returned) != a.listed {
+	if len(a.offsets)+len(a.returned) != a.listed {
 		a.listReadersLocked()
 	}
-	g.mu.Unlock()
-	if g.env.IsReadOnly {
-		return
-	}
-	table, changes := g.Absent(a.saved)
-	var err error
-	if len(table) > 0 {
-		data, _ := json.Marshal(table) // numbers and text cannot fail
-		err = g.env.File.Save(data)
-	} else if table != nil {
-		err = g.env.File.Remove()
-	}
-	if err != nil {
-		a.failures.Note(g.env.Log, slog.LevelWarn, "", "cannot save which groups have not pulled since the last start", "err", err)
-		return
-	}
-	a.saved = changes
 }

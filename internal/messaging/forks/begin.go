@@ -16,11 +16,21 @@ import (
 // fork lasts, the end for a new group is where the queue ended when the replica last had all first offsets.
 
 // EndForNewGroup returns where a group begins that has no offset and chooses the end of a queue.
-func (g *Guard) EndForNewGroup(q base.Queue, end message.QueueOffset) message.QueueOffset {
+func (g *Guard) EndForNewGroup(q metadata.GroupQueue, end message.QueueOffset) message.QueueOffset {
+	if offset, isLost := g.lostOffset(q); isLost {
+		end = min(end, offset)
+	}
 	if to := g.env.Forks().OffsetsTo(); to > 0 {
-		return min(end, g.endAt(queueAt{q, to}))
+		end = min(end, g.endAt(queueAt{q.Queue, to}))
 	}
 	return end
+}
+
+// MayLackFirstOffsets reports whether a group without an offset may have begun before.
+func (g *Guard) MayLackFirstOffsets() bool {
+	g.lock()
+	defer g.mu.Unlock()
+	return g.forks.OffsetsTo() > 0 || len(g.lost.offsets) > 0
 }
 
 // choiceTime is how long after learning that its group has no offset a consumer may ask for the end of the queue.
@@ -35,7 +45,7 @@ type chooser struct {
 // FoundNoOffset notes that a client was told that its group has no offset in a queue. The broker cannot respond with
 // one, because the consumer may want to begin at the first message or at a time.
 func (g *Guard) FoundNoOffset(client netip.AddrPort, q metadata.GroupQueue) {
-	if g.env.Forks().OffsetsTo() > 0 {
+	if g.MayLackFirstOffsets() {
 		g.lock()
 		defer g.mu.Unlock()
 		q.Group, q.Topic = strings.Clone(q.Group), strings.Clone(q.Topic) // they may be parts of a request
@@ -50,15 +60,13 @@ func (g *Guard) FoundNoOffset(client netip.AddrPort, q metadata.GroupQueue) {
 // EndFor returns what to tell a client that asks for the end of a queue. That request names no group, so it counts as
 // that of a new group if it comes soon after FoundNoOffset, and before that group has begun.
 func (g *Guard) EndFor(client netip.AddrPort, q base.Queue, end message.QueueOffset) message.QueueOffset {
-	if g.env.Forks().OffsetsTo() == 0 {
-		return end
-	}
 	g.lock()
 	groups := maps.Clone(g.choosers[chooser{client.Addr(), q}])
 	g.mu.Unlock()
 	for group, told := range groups {
-		if _, hasBegun := g.env.Stored(metadata.GroupQueueOf(group, q.Topic, q.ID)); !hasBegun && time.Since(told) < choiceTime {
-			return g.EndForNewGroup(q, end)
+		read := metadata.GroupQueueOf(group, q.Topic, q.ID)
+		if _, hasBegun := g.env.Stored(read); !hasBegun && time.Since(told) < choiceTime {
+			end = g.EndForNewGroup(read, end)
 		}
 	}
 	return end

@@ -28,6 +28,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
@@ -45,8 +46,11 @@ type Env struct {
 	// EndAt returns where a queue ended when the log ended at a position. It is not final while
 	// the queue may lack records before that position.
 	EndAt func(topic string, queueID int32, at message.PhysicalOffset) (end message.QueueOffset, isFinal bool)
-	// File is that of statefile.AbsentGroups.
-	File       *statefile.File
+	// HasBegun reports whether a group has a durable offset.
+	HasBegun func(metadata.GroupQueue) bool
+	// FS and Dir are those of the store.
+	FS         vfs.FS
+	Dir        string
 	IsReadOnly bool
 	Log        *slog.Logger
 }
@@ -77,6 +81,7 @@ type Guard struct {
 	lookups lookups
 
 	absent   absentees
+	lost     table
 	choosers map[chooser]map[string]time.Time // when each group was told that it has no offset
 }
 
@@ -89,8 +94,21 @@ type queueAt struct {
 // New returns a Guard.
 func New(env Env) *Guard {
 	g := &Guard{env: env, choosers: map[chooser]map[string]time.Time{}}
-	g.loadAbsent()
+	g.load(&g.absent.table, statefile.AbsentGroups)
+	g.load(&g.lost, statefile.LostGroups)
+	g.absent.listReadersLocked()
 	return g
+}
+
+// Save forgets what has had its time, and writes the absent and the lost groups if they have changed.
+func (g *Guard) Save() {
+	g.lock()
+	g.expireChoosersLocked()
+	g.absent.expireLocked()
+	g.mu.Unlock()
+	g.save(&g.absent.table, "cannot save which groups have not pulled since the last start")
+	g.dropBegun()
+	g.saveLost()
 }
 
 // Concerns reports whether a group's requests for a queue may have to be checked. It is cheap.
@@ -247,11 +265,9 @@ func (g *Guard) DropTopics(topics []string) {
 	g.lock()
 	defer g.mu.Unlock()
 	maps.DeleteFunc(g.ends, func(q queueAt, _ message.QueueOffset) bool { return dropped[q.Topic] })
-	isDropped := func(q metadata.GroupQueue, _ message.QueueOffset) bool { return dropped[q.Topic] }
-	maps.DeleteFunc(g.served, isDropped)
+	maps.DeleteFunc(g.served, func(q metadata.GroupQueue, _ message.QueueOffset) bool { return dropped[q.Topic] })
 	maps.DeleteFunc(g.absent.returned, func(q metadata.GroupQueue, _ returnee) bool { return dropped[q.Topic] })
-	before := len(g.absent.ends)
-	if maps.DeleteFunc(g.absent.ends, isDropped); len(g.absent.ends) < before {
-		g.absent.changes++
-	}
+	isDropped := func(q metadata.GroupQueue) bool { return dropped[q.Topic] }
+	g.absent.dropLocked(isDropped)
+	g.lost.dropLocked(isDropped)
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
-	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -42,7 +41,7 @@ func run(t *testing.T, name string, test func(*rig)) {
 		synctest.Test(t, func(t *testing.T) {
 			r := &rig{t: t, forks: begun(replica.Fork{At: 10}), stored: 7, dispatchedTo: 1000}
 			r.Guard = New(Env{
-				File:   statefile.AbsentGroups.In(memfs.New(), "/store"),
+				FS: memfs.New(), Dir: "/store",
 				Forks:  func() *replica.Forks { return r.forks },
 				Stored: func(metadata.GroupQueue) (offset, bool) { return max(r.stored, 0), r.stored != none },
 				EndAt: func(_ string, _ int32, at message.PhysicalOffset) (offset, bool) {

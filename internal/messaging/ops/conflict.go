@@ -192,7 +192,7 @@ func (b *Broker) beginAddedTopics(group string) {
 			_, end := b.QueueRange(topic, id)
 			offset, err := b.ConsumerOffset(group, topic, id, true)
 			if errors.Is(err, ErrNoOffset) {
-				offset = int64(end)
+				offset = int64(b.forks.EndForNewGroup(metadata.GroupQueueOf(group, topic, id), end))
 			} else if err != nil {
 				continue // the next heartbeat tries again
 			}

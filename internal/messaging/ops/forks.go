@@ -10,14 +10,16 @@ import (
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/forks"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
 
 func newForkGuard(b *Broker) *forks.Guard {
 	o := b.env.Store.Options()
 	env := forks.Env{
-		Forks: b.env.Forks, File: statefile.AbsentGroups.In(o.FS, b.env.Store.Dir()), IsReadOnly: o.ReadOnly, Log: b.env.Log,
+		Forks: b.env.Forks, FS: o.FS, Dir: b.env.Store.Dir(), IsReadOnly: o.ReadOnly, Log: b.env.Log,
+		HasBegun: func(q metadata.GroupQueue) bool {
+			return b.HasOffset(q.Group, q.Topic, q.ID) && !b.beginnings.isPending(q)
+		},
 		Stored: func(q metadata.GroupQueue) (message.QueueOffset, bool) {
 			offset, ok := b.env.Offsets.Query(q.Group, q.Topic, q.ID)
 			return message.QueueOffset(offset), ok
@@ -49,6 +51,32 @@ func (b *Broker) pulledOffsets() metadata.OffsetTable {
 		return !metadata.IsApplicationGroup(group) || b.hasParent(topic) // lite topics are popped
 	})
 	return all
+}
+
+// OffsetsToOffer returns the offsets of the lost groups, and withOwn also those of all applications. It leaves
+// out LMQs, which a new group always begins at their first message.
+func (b *Broker) OffsetsToOffer(withOwn bool) metadata.OffsetTable {
+	all, _ := b.forks.Lost(0)
+	if !withOwn {
+		return all
+	}
+	for key, queues := range b.pulledOffsets() {
+		if topic, _, _ := base.SplitOffsetKey(key); !b.isLight(topic) {
+			maps.Copy(queues, all[key])
+			all[key] = queues
+		}
+	}
+	return all
+}
+
+// NoteLostGroups takes OffsetsToOffer of a member whose log equals this master's before a position.
+func (b *Broker) NoteLostGroups(offered metadata.OffsetTable, common message.PhysicalOffset) {
+	maps.DeleteFunc(offered, func(key string, _ map[int32]int64) bool {
+		topic, _, _ := base.SplitOffsetKey(key)
+		_, exists := b.env.Topics.Get(topic)
+		return !exists
+	})
+	b.forks.NoteLost(offered, common)
 }
 
 // isAhead is forks.Guard.Check for the groups that keep their offsets at the broker. The caller

@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 
-	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/message"
@@ -177,7 +176,7 @@ func (b *Broker) popStart(group, topic string, queueID int32) message.QueueOffse
 		return message.QueueOffset(off)
 	}
 	first, end := b.QueueRange(topic, queueID)
-	return max(first, b.forks.EndForNewGroup(base.Queue{Topic: topic, ID: queueID}, end)-1) // as in RocketMQ, the last message is included
+	return max(first, b.forks.EndForNewGroup(metadata.GroupQueueOf(group, topic, queueID), end)-1) // as in RocketMQ, the last message is included
 }
 
 // awaitLiteBeginning waits as a send does, after a pop that has begun a lite topic.

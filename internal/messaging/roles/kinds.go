@@ -305,6 +305,28 @@ var kinds = []kind{{
 		return nil
 	},
 }, {
+	files: []*statefile.Row{statefile.LostGroups},
+	ask: func(x *taking) {
+		if x.req.Lost = new(uint64); x.Ops.Forks().LostChanges() == x.ownLost {
+			*x.req.Lost = x.theirs.LostChanges
+		}
+	},
+	give: func(_ context.Context, x *giving) {
+		if x.req.Offer != nil && x.isMaster {
+			x.c.LostChanges = x.takeOffer(x.req.Offer)
+		}
+		if x.req.Lost != nil {
+			x.c.Lost, x.c.LostChanges = x.Ops.Forks().Lost(*x.req.Lost)
+		}
+	},
+	take: func(_ context.Context, x *taking) error {
+		if x.theirs.LostChanges = x.c.LostChanges; x.c.Lost != nil || x.c.LostChanges == 0 {
+			x.Ops.Forks().TakeLost(x.c.Lost)
+			x.ownLost = x.Ops.Forks().LostChanges()
+		}
+		return nil
+	},
+}, {
 	// FetchProgress takes the offsets, because they must wait for the log.
 	files: []*statefile.Row{statefile.Offsets, statefile.LightOffsets, statefile.DelayOffsets},
 	give: func(_ context.Context, x *giving) {

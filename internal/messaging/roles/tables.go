@@ -85,8 +85,14 @@ func (r *Roles) Rewind(ctx context.Context, master replica.Peer, cut message.Phy
 		return err
 	}
 	r.pendingResets = nil
+	if err := r.Ops.RewindBefore(ctx, cut); err != nil {
+		return err
+	}
+	if err := r.offer(ctx, master, without(r.Ops.OffsetsToOffer(true), offsets), cut); err != nil { // before those that the master lacks become 0
+		return err
+	}
 	r.Offsets.Rewind(offsets)
-	return errors.Join(r.Ops.RewindBefore(ctx, cut), r.Offsets.Save())
+	return r.Offsets.Save()
 }
 
 // CatchUpConfig implements replica.Broker.

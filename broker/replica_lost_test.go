@@ -1,0 +1,125 @@
+package broker
+
+import (
+	"encoding/json"
+	"testing"
+	"time"
+
+	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
+	"github.com/gantrymq/gantry/remoting"
+)
+
+// With this ratio a new group gets no old messages, as when the first ones have expired.
+const choosesItsStart = " accessMessageInMemoryMaxRatio=0"
+
+// stopAfterItsForks stops a master, and leaves its disk as it would be a day later.
+func (m *groupMember) stopAfterItsForks() *memfs.FS {
+	disk := m.stop()
+	file := statefile.TablesVersion.In(disk, "/store")
+	var content map[string]json.RawMessage
+	data, err := file.Bytes()
+	m.must(err)
+	m.must(json.Unmarshal(data, &content))
+	delete(content, "forks")
+	data, err = json.Marshal(content)
+	m.must(err)
+	m.must(file.Save(data))
+	return disk
+}
+
+// wantStart checks where a consumer of a group without an offset begins queue 0 of T if it chooses the end.
+func (m *groupMember) wantStart(group string, want int64) {
+	m.t.Helper()
+	m.Refused(remoting.CodeQueryNotFound, remoting.ReqQueryConsumerOffset, &remoting.QueryOffsetRequest{ConsumerGroup: group, Topic: "T", SetZeroIfNotFound: true}, nil)
+	got := Decode(m.t, m.OK(remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: "T"}, nil), new(remoting.OffsetResponse)).Offset
+	if got != want {
+		m.t.Errorf("%s begins at %d, want %d", group, got, want)
+	}
+	time.Sleep(time.Minute) // until then its host would be told the same for every group
+}
+
+func TestFormerMasterTellsOfTheGroupsThatAFailOverHasLost(t *testing.T) {
+	for name, lost := range map[string][]string{"with messages": {"lost", "lost"}, "alone": nil} {
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			master, slave := g.start(nil, asAsyncMaster), g.start(nil, asSlave)
+			master.storeUpToFork()
+			slave.awaitOffset(1)
+			disk := slave.stop()
+			master.sendAll(lost...)
+			for group, offset := range map[string]int64{"behind": 1, "ahead": 2 + int64(len(lost)), "popper": 2, "deleted": 1} {
+				h := PullHeader("T", 0, offset)
+				h.ConsumerGroup = group
+				master.Call(remoting.ReqPullMessage, h, nil)
+			}
+			former := master.stop()
+
+			master = g.start(disk, asAsyncMaster)
+			master.sendAll("c", "d")
+			master = g.start(master.stopAfterItsForks(), asAsyncMaster+choosesItsStart)
+			slave = g.start(former, asSlave)
+			slave.awaitLogOf(master)
+			time.Sleep(time.Second)
+			master.must(master.b.ops.DeleteGroup("deleted", true))
+			time.Sleep(time.Second)
+
+			// The master has saved what it has learned, and the slave has copied that.
+			disks := []*memfs.FS{master.snapshot(), slave.stop()}
+			master.stop()
+			for i, disk := range disks {
+				o := g.options(disk, "brokerName=alone"+choosesItsStart)
+				o.Config.NameServers = nil
+				m := g.startWith(o)
+				m.sendAll("e")
+				m.wantStart("behind", 1)
+				m.wantStart("ahead", 2)
+				if i > 0 {
+					continue // its promotion is a fork, after which all groups begin early
+				}
+				_, end := m.b.ops.QueueRange("T", 0)
+				m.wantStart("new", int64(end))
+				m.wantStart("deleted", int64(end))
+				res, err := m.b.ops.Pop(t.Context(), ops.PopRequest{Group: "popper", Topic: "T", QueueID: -1, MaxMessages: 8, Invisible: time.Minute, FromEnd: true})
+				if m.must(err); len(res.Messages) != int(end)-1 { // a pop includes the message before the end
+					t.Errorf("a pop gets %d of %d messages, want all from b on", len(res.Messages), end)
+				}
+				time.Sleep(10 * time.Second)
+				if left, _ := m.b.ops.Forks().Lost(0); len(left) != 2 || left["T@popper"] != nil {
+					t.Errorf("after one has begun again, the lost groups are %v", left)
+				}
+			}
+		})
+	}
+}
+
+// The second master has learned of the group, but the third was away then.
+func TestLostGroupSurvivesAFurtherFailOver(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		first, second := g.start(nil, asAsyncMaster), g.start(nil, asSlave)
+		first.storeUpToFork()
+		second.awaitOffset(1)
+		disk := second.stop()
+		h := PullHeader("T", 0, 1)
+		h.ConsumerGroup = "lost"
+		first.OK(remoting.ReqPullMessage, h, nil)
+		former := first.stop()
+
+		second = g.start(disk, asAsyncMaster)
+		second.sendAll("c")
+		third := g.start(nil, asSlave)
+		third.awaitOffset(1)
+		disk = third.stop()
+		first = g.start(former, asSlave)
+		first.awaitLogOf(second)
+		time.Sleep(time.Second)
+		former = first.stop()
+		second.stop()
+
+		third = g.start(g.start(disk, asAsyncMaster).stopAfterItsForks(), asAsyncMaster+choosesItsStart)
+		third.sendAll("d")
+		g.start(former, asSlave).awaitLogOf(third)
+		third.wantStart("lost", 1)
+	})
+}

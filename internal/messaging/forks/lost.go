@@ -1,0 +1,99 @@
+package forks
+
+import (
+	"maps"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
+)
+
+// A group whose first offset a fail-over has lost may stay away for longer than the fork lasts. But the former
+// master still has that offset, and offers it when it returns. The group is then lost, until it has begun again,
+// and no time ends that. The offset does not become the group's own, because an administrator may have deleted
+// the group meanwhile. It is only what the group gets if it chooses the end, which can skip nothing.
+
+// NoteLost takes the offsets that a member has and this master lacks. Their logs are equal before a position.
+// The caller calls Save after the last ones.
+func (g *Guard) NoteLost(offered metadata.OffsetTable, common message.PhysicalOffset) {
+	offsets := byQueue(offered)
+	for q, offset := range offsets {
+		if _, hasStored := g.env.Stored(q); hasStored || offset < 0 {
+			delete(offsets, q)
+		} else {
+			end, _ := g.env.EndAt(q.Topic, q.ID, common)
+			offsets[q] = min(offset, end)
+		}
+	}
+	if !g.addLost(offsets) {
+		g.env.Log.Warn("a replica has too many offsets that this master lacks; seek these groups before you start them", "offsets", base.SortedKeys(offered))
+	}
+}
+
+// addLost keeps the offsets that it has, because a member that repeats its offer has lowered its own since.
+func (g *Guard) addLost(offsets queueOffsets) (fits bool) {
+	g.lock()
+	defer g.mu.Unlock()
+	if sizeOf(g.lost.offsets)+sizeOf(offsets) > maxTableSize {
+		return false
+	}
+	for q, offset := range offsets {
+		if _, ok := g.lost.offsets[q]; !ok {
+			g.lost.offsets[q] = offset
+			g.lost.changes++
+		}
+	}
+	return true
+}
+
+func sizeOf(offsets queueOffsets) (size int) {
+	for q := range offsets {
+		size += len(q.Group) + len(q.Topic) + 2*queueSize
+	}
+	return size
+}
+
+func (g *Guard) lostOffset(q metadata.GroupQueue) (offset message.QueueOffset, ok bool) {
+	g.lock()
+	defer g.mu.Unlock()
+	offset, ok = g.lost.offsets[q]
+	return offset, ok
+}
+
+// DropLost forgets lost groups whose offsets an administrator has deleted.
+func (g *Guard) DropLost(groups map[string]bool) {
+	g.lock()
+	g.lost.dropLocked(func(q metadata.GroupQueue) bool { return groups[q.Group] })
+	g.mu.Unlock()
+	g.saveLost()
+}
+
+// dropBegun forgets the lost groups that have a durable offset again.
+func (g *Guard) dropBegun() {
+	g.lock()
+	begun := maps.Clone(g.lost.offsets)
+	g.mu.Unlock()
+	maps.DeleteFunc(begun, func(q metadata.GroupQueue, _ message.QueueOffset) bool { return !g.env.HasBegun(q) })
+	g.lock()
+	defer g.mu.Unlock()
+	g.lost.dropLocked(func(q metadata.GroupQueue) bool {
+		_, ok := begun[q]
+		return ok
+	})
+}
+
+func (g *Guard) saveLost() { g.save(&g.lost, "cannot save which groups a fail-over has lost") }
+
+// LostChanges counts the changes of the lost groups, from 1.
+func (g *Guard) LostChanges() uint64 { return g.changesOf(&g.lost) }
+
+// Lost returns LostChanges and, unless that count is known, the offsets of the lost groups.
+func (g *Guard) Lost(known uint64) (metadata.OffsetTable, uint64) { return g.contentOf(&g.lost, known) }
+
+// TakeLost replaces the lost groups by those of another member.
+func (g *Guard) TakeLost(content metadata.OffsetTable) {
+	offsets := byQueue(content)
+	g.lock()
+	defer g.mu.Unlock()
+	g.lost.setLocked(offsets)
+}
