@@ -313,7 +313,7 @@ var kinds = []kind{{
 	},
 	give: func(_ context.Context, x *giving) {
 		if x.req.Offer != nil && x.isMaster {
-			x.c.LostChanges = x.takeOffer(x.req.Offer)
+			x.takeOffer(x.req.Offer)
 		}
 		if x.req.Lost != nil {
 			x.c.Lost, x.c.LostChanges = x.Ops.Forks().Lost(*x.req.Lost)

@@ -43,29 +43,41 @@ var errTakesNoOffers = errors.New("it is an earlier release")
 
 // offer sends offsets that the master lacks. A master that cannot take them must still be followed.
 func (r *Roles) offer(ctx context.Context, master replica.Peer, offsets metadata.OffsetTable, common message.PhysicalOffset) error {
-	parts := partsOf(offsets)
+	if len(offsets) == 0 {
+		return nil
+	}
+	err := sendOffer(ctx, master, offsets, common)
+	switch code := call.Code(err); {
+	case err == nil:
+	case code == remoting.CodeServiceNotAvailable, code == call.NoResponse && !errors.Is(err, errTakesNoOffers):
+		return fmt.Errorf("offer the offsets that the master lacks: %w", err)
+	default:
+		names := base.SortedKeys(offsets)
+		r.Log.Warn("the master does not take the offsets that it lacks; unless these groups were deleted, seek them before you start them",
+			"offsets", names[:min(len(names), 100)], "count", len(names), "err", err)
+	}
+	return nil
+}
+
+func sendOffer(ctx context.Context, master replica.Peer, offsets metadata.OffsetTable, common message.PhysicalOffset) error {
+	c, err := askChanges(ctx, master, ChangesRequest{OfMaster: true, Lost: new(uint64)})
+	if err != nil || c.LostChanges == 0 {
+		return cmp.Or(err, errTakesNoOffers)
+	}
+	parts := partsOf(without(offsets, c.Lost))
 	for i, part := range parts {
-		c, err := askChanges(ctx, master, ChangesRequest{OfMaster: true, Offer: &Offer{part, common, i < len(parts)-1}})
-		switch code := call.Code(err); {
-		case err == nil && c.LostChanges > 0:
-		case err != nil && (code == call.NoResponse || code == remoting.CodeServiceNotAvailable):
-			return fmt.Errorf("offer the offsets that the master lacks: %w", err)
-		default:
-			names := base.SortedKeys(offsets)
-			r.Log.Warn("the master does not take the offsets that it lacks; unless these groups were deleted, seek them before you start them",
-				"offsets", names[:min(len(names), 100)], "count", len(names), "err", cmp.Or(err, errTakesNoOffers))
-			return nil
+		if _, err := askChanges(ctx, master, ChangesRequest{OfMaster: true, Offer: &Offer{part, common, i < len(parts)-1}}); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
 // takeOffer is the master's side of offer.
-func (r *Roles) takeOffer(offer *Offer) (lostChanges uint64) {
+func (r *Roles) takeOffer(offer *Offer) {
 	if r.Ops.NoteLostGroups(offer.Offsets, offer.Common); !offer.HasMore {
 		r.Ops.Forks().Save()
 	}
-	return r.Ops.Forks().LostChanges()
 }
 
 // without removes from a table the queues that another has.
