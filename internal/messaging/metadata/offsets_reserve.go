@@ -41,7 +41,9 @@ type reserveLine struct {
 func (o *Offsets) OpenReserve(groups *Groups) {
 	r := &reserve{file: statefile.FirstOffsets.InDir(o.file.FS, filepath.Dir(o.file.Path))}
 	_ = r.file.Read(o.file.logger, func(data []byte) error { // it logs the damage
-		r.exists, data = len(data) == reserveSize, bytes.TrimRight(data, "\x00")
+		// A copy of the file may have holes, or share its blocks. Writing it gives it blocks of its own.
+		r.exists = len(data) == reserveSize && r.write(data, 0) == nil
+		data = bytes.TrimRight(data, "\x00")
 		r.used = int64(len(data))
 		for text := range bytes.Lines(data) {
 			var line reserveLine

@@ -1,10 +1,12 @@
 package metadata
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
@@ -39,7 +41,7 @@ func (r withReserve) begin(group string, offset int64) error {
 	return r.offsets.SaveFirst([]GroupQueue{GroupQueueOf(group, "T", 0)}, r.groups)
 }
 
-func (r withReserve) fill() { r.disk.SetCapacity(r.disk.Used()) }
+func (r withReserve) fill() { r.disk.SetCapacity(max(r.disk.Used(), 1)) }
 
 func (r withReserve) crash() withReserve {
 	return openWithReserve(r.t, r.disk.CrashClone(memfs.LoseUnsynced))
@@ -91,6 +93,22 @@ func TestReserveThatIsFullOrMissingRefuses(t *testing.T) {
 	r.fill()
 	if err := r.begin("H", 1); err != nil {
 		t.Errorf("the reserve was not made when there was room: %v", err)
+	}
+}
+
+func TestReserveThatWasCopiedWithHolesGetsBlocks(t *testing.T) {
+	disk := fuzzFS(t, "firstOffsets", nil)
+	f, err := disk.Open(configDir+"/firstOffsets", vfs.ReadWrite)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(f.Truncate(reserveSize), f.Close()); err != nil {
+		t.Fatal(err)
+	}
+	r := openWithReserve(t, disk)
+	r.fill()
+	if err := r.begin("G", 1); err != nil {
+		t.Error(err)
 	}
 }
 
