@@ -208,7 +208,11 @@ func (s *beginnings) run() {
 		var uncopied error
 		if unsaved == nil {
 			uncopied = s.replicate()
-		} else {
+		}
+		if errors.Is(uncopied, errSaveIsLate) { // no slave is missing, but none has been told
+			unsaved = uncopied
+		}
+		if unsaved != nil {
 			time.Sleep(maxRoundPause) // consumers repeat a refused request, and each round encodes the whole table
 		}
 
@@ -219,8 +223,7 @@ func (s *beginnings) run() {
 		} else {
 			release = s.putOffLocked(r, unsaved)
 		}
-		// After a failure, the next request or Broker.Save tries again.
-		more := s.next != nil && (unsaved == nil || len(s.next.waiters) > 0)
+		more := s.next != nil && unsaved == nil // after a failure, the next request or Broker.Save tries again
 		s.running = more
 		s.mu.Unlock()
 		release()
@@ -347,17 +350,22 @@ func (s *beginnings) endLocked(r *round, uncopied error) (release func()) {
 	}
 }
 
-// putOffLocked is endLocked for first offsets that are not saved. The next round takes them.
+// putOffLocked is endLocked for first offsets that are not saved. The next round takes them, but does not
+// follow by itself, or consumers that keep trying would hold up a stop. So its requests are refused too.
 func (s *beginnings) putOffLocked(r *round, unsaved error) (release func()) {
 	for _, q := range r.queues {
 		if s.pending[groupTopic{q.Group, q.Topic}][q.ID] == r {
 			s.markLocked(q)
 		}
 	}
+	waiters := r.waiters
+	if s.next != nil {
+		waiters, s.next.waiters = append(waiters, s.next.waiters...), nil
+	}
 	return func() {
 		s.failures.Note(s.b.env.Log, slog.LevelWarn, "", "groups cannot begin new queues, because their first offsets cannot be saved", "err", unsaved)
 		refusal := errorf(ErrCannotBegin, "the broker's disk cannot save where the group begins this queue; see the broker's log, and try again")
-		for _, done := range r.waiters {
+		for _, done := range waiters {
 			done(refusal)
 		}
 	}
