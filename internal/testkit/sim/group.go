@@ -59,7 +59,8 @@ type group struct {
 	undone                 []string // the topics in which an accepted loss may have undone a purge
 	hasSkippedIndex        bool     // a member has run without an index, so the indexes may differ
 
-	hasNewLoss bool // see findSurvivors
+	hasNewLoss bool      // see findSurvivors
+	diskLostAt time.Time // when a member has last got an empty or an older disk
 
 	// The nemesis sets these, and clients read them. Only a virtual world has them, and it preempts no goroutine.
 	twins               []*host // the copies of its members, which may acknowledge as slaves
@@ -174,7 +175,13 @@ func (g *group) acceptLossOf(e model.Excuse, since time.Time, mayLack, mayLackRe
 	g.reports.unarchived = nil // their offsets may be given again
 	isLost := func(t time.Time) bool { return t.UnixMilli() >= since.UnixMilli() }
 	g.purged = slices.DeleteFunc(g.purged, func(m purgedMessage) bool { return isLost(m.answered) })
-	if e != model.PowerCut { // a first offset is synced also under ASYNC_FLUSH
+	switch e {
+	case model.PowerCut: // a first offset is synced also under ASYNC_FLUSH
+	case model.AsyncFailOver, model.Promotion:
+		for i, n := range g.newcomers {
+			g.newcomers[i].mayBeUncopied = n.mayBeUncopied || isLost(n.answered)
+		}
+	default:
 		g.newcomers = slices.DeleteFunc(g.newcomers, func(n newcomer) bool { return isLost(n.answered) })
 	}
 	for _, s := range g.subjects {

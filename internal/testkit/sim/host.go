@@ -162,4 +162,11 @@ func (h *host) stop() {
 func (h *host) emptyDisk() {
 	h.machine.EmptyDisk()
 	h.snapshots = nil
+	h.noteLostDisk()
+}
+
+func (h *host) noteLostDisk() {
+	if h.group != nil {
+		h.group.diskLostAt = time.Now()
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/roles"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -28,6 +29,8 @@ type newcomer struct {
 	group    string
 	offset   int64
 	answered time.Time
+	// mayBeUncopied says that a fail-over has come before a replica was known to have the offset.
+	mayBeUncopied bool
 }
 
 func prepareNewcomers(g *group, master string) error {
@@ -41,7 +44,7 @@ func startNewcomers(g *group, c *crews) {
 			name := fmt.Sprint("Newcomer-", g.name, "-", g.lastID.Add(1))
 			if end, err := c.pullAtEnd(reader{Topic: newcomersTopic, Group: name}); err == nil {
 				g.mu.Lock()
-				g.newcomers = append(g.newcomers, newcomer{name, end, time.Now()})
+				g.newcomers = append(g.newcomers, newcomer{group: name, offset: end, answered: time.Now()})
 				g.mu.Unlock()
 			}
 		}
@@ -113,7 +116,7 @@ func (h *host) configFile(name string) string {
 }
 
 // checkNewcomers returns an error if the master lacks a newcomer or its offset. A lower offset only
-// repeats messages.
+// repeats messages. One that a fail-over may have lost must be among the lost groups, while the former master has its disk.
 func (g *group) checkNewcomers() error {
 	g.mu.Lock()
 	newcomers := slices.Clone(g.newcomers)
@@ -129,13 +132,23 @@ func (g *group) checkNewcomers() error {
 	if err != nil {
 		return err
 	}
+	var changes roles.Changes
+	if err := g.operator.ask(g.operator.master(), remoting.ReqGetTableChanges, nil, `{"lost":0}`, &changes); err != nil {
+		return err
+	}
 	for _, n := range newcomers {
+		key := newcomersTopic + "@" + n.group
 		_, exists := groups.Groups[n.group]
-		offset, hasOffset := offsets[newcomersTopic+"@"+n.group][0]
+		offset, hasOffset := offsets[key][0]
+		lostOffset, isLost := changes.Lost[key][0]
 		warned, isUnsafe := g.unsafeSince(n.group)
+		isUnsafe = isUnsafe && !g.ledger.HasOneMaster(warned.Add(-requestTimeout))
+		hasLostDisk := g.diskLostAt.After(n.answered)
 		switch {
 		case exists && hasOffset && offset <= n.offset:
-		case isUnsafe && !g.ledger.HasOneMaster(warned.Add(-requestTimeout)): // only a restart or a fail-over loses what a master has in memory
+		case (isUnsafe || n.mayBeUncopied) && (isLost && lostOffset <= n.offset || hasOffset && offset <= n.offset):
+		case n.mayBeUncopied && hasLostDisk: // the excuse of that fail-over covers it
+		case isUnsafe && hasLostDisk:
 			g.ledger.Use(model.UnsafeBegin)
 		default:
 			return fmt.Errorf("the first pull of %s at offset %d was answered at %s, but %s has the group: %t, and its offset: %t (%d)",

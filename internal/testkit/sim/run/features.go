@@ -18,6 +18,7 @@ const (
 // between alternatives. The table passes over the other seeds. If it spent its time on them, luck
 // would decide whether it meets a plan that can fail.
 var featuresOf = map[string]string{
+	"lost-group-is-forgotten":         "newcomers async pair promoted",
 	"undone-deletion-loses-queue-end": controlled + " spare-topics topic-made-again isolated",
 	"no-checkpoint-before-retention":  "log-rolls-on crashed|power-cut",
 	"unflushed-half-message-is-lost":  "sync-flush transactions disk-slow",

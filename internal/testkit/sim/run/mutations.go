@@ -136,6 +136,8 @@ var mutations = []mutation{
 		edit("cluster/replica/changes.go", "version) })\n\tq.tables.published.Wake()", "version) })\n\tif OFF { q.tables.published.Wake() }"),
 		edit("cluster/replica/pause.go", `final.Publish()`, "final.Publish(); if ON { rs.quorum.tables.published.Wake() }"),
 	}},
+	// A master does not learn of the groups that only the former one knew.
+	{"lost-group-is-forgotten", "286bc853", []seeded.Edit{never("messaging/roles/kinds.go", `x.req.Offer != nil`)}},
 }
 
 func mutationNames() (names []string) {
