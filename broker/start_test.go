@@ -157,7 +157,7 @@ func TestSecondBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		opts := Options{Dir: dir, Config: NewConfig(), Network: memnet.New().Host(), Store: SmallStore()}
-		opts.Config.ListenPort = 0
+		opts.Config.ListenPort, opts.Store.DiskWarningPercent = 0, 100 // the machine's disk may be crowded
 		b, err := Start(t.Context(), opts)
 		if err != nil {
 			t.Fatal(err)
