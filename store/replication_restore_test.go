@@ -111,7 +111,9 @@ func TestDamagedTimerAndDelayedMessageAreRestored(t *testing.T) {
 	}
 }
 
-func TestRestoreTakesOnlyTheSameRecord(t *testing.T) {
+func TestRestoreTakesOnlyTheSameRecord(t *testing.T) { synctest.Test(t, restoreTakesOnlyTheSameRecord) }
+
+func restoreTakesOnlyTheSameRecord(t *testing.T) {
 	own, other := openForEnds(t, memfs.New(), newClock(), false), openForEnds(t, memfs.New(), newClock(), false)
 	putNamed(t, own, "a", 3)
 	putNamed(t, other, "b", 3)
@@ -129,6 +131,7 @@ func TestRestoreTakesOnlyTheSameRecord(t *testing.T) {
 		changed(func(b []byte) []byte { return b[:100] }),
 		changed(func(b []byte) []byte { return append(b, 0) }))
 	s.Replication().Restore(t.Context(), at)
+	synctest.Wait() // the read of its own record has made the store restore in the background too
 	after := make([]byte, s.log.End())
 	if must(t, s.log.Read(0, after)); !bytes.Equal(before, after) {
 		t.Fatal("the log has changed")
