@@ -312,6 +312,7 @@ func TestBackupFollowsSwitchAndPromotion(t *testing.T) {
 				t.Errorf("the switch to %s has left a break: %+v", site, p)
 			}
 		}
+		s.west.awaitLogOf(s.east)
 		s.cut("east", "west")
 		s.east.sendToBoth("lost")
 		s.east.leaveToArchive()
