@@ -2,7 +2,6 @@ package vfs
 
 import (
 	"math"
-	"math/bits"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -25,8 +24,6 @@ const (
 
 	aheadChunks  = 4  // how far reading ahead reaches
 	creditChunks = 16 // bounds what is wasted when the readers change
-	// A miss in a chunk that has sharedPages cached reads all of it; see fillShared.
-	sharedPages = 8
 	// adviceStep is the least that Linux reads for one advice, whatever the device.
 	adviceStep = 128 << 10
 )
@@ -36,6 +33,7 @@ const (
 type coldReader struct {
 	credit atomic.Int64 // bytes that may be read ahead
 	exact  atomic.Bool  // NoReadAhead was advised
+	pace   pace
 
 	mu       sync.Mutex
 	identity os.FileInfo // of the mapped file
@@ -58,9 +56,11 @@ func (m *mapping) readCold(p []byte, off int64) bool {
 		m.readAhead(f, uint64((off+int64(len(p))-1+1<<chunkShift/2)>>chunkShift))
 	}
 	turnover.Add(max(int64(len(p)), 1<<pageShift))
-	n, _ := pread(f.conn, p, off, true)
-	return n == len(p)
+	return f.preadPaced(p, off, &m.disk.pace) == len(p)
 }
+
+// IsQuick implements the function of that name.
+func (m *mapping) IsQuick() bool { return m.disk.pace.isQuick() }
 
 // readAhead starts to read the chunks from first on, as far as the credit lasts.
 func (m *mapping) readAhead(f *osFile, first uint64) {
@@ -72,21 +72,6 @@ func (m *mapping) readAhead(f *osFile, first uint64) {
 			continue
 		}
 		m.disk.credit.Add(-size)
-		adviseChunk(f, chunk)
-	}
-}
-
-// fillShared starts to read the whole chunk of a missed record, if several of its neighbours have
-// been read lately. A group that replays thousands of queues uses every byte of the log, but in no
-// order and too slowly to earn credit. The page cache itself remembers the neighbours. If it is too
-// small to keep a chunk until they are read, it does not keep sharedPages either, and reads stay exact.
-func (m *mapping) fillShared(f *osFile, off, n int64) {
-	chunk := uint64(off >> chunkShift)
-	r, bit := m.regionOf(chunk), uint64(1)<<(chunk%regionChunks)
-	// The previous record of a lone reader must not count as several.
-	least := sharedPages * int(1+n>>(pageShift+1))
-	cached := bits.OnesCount64(r.cached[chunk%regionChunks].Load())
-	if cached >= least && cached < chunkPages && r.filled.Or(bit)&bit == 0 {
 		adviseChunk(f, chunk)
 	}
 }

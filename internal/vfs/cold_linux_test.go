@@ -200,9 +200,37 @@ func TestSharedChunkIsReadWhole(t *testing.T) {
 	for _, advice := range []Advice{Random, NoReadAhead} {
 		m, content := coldMapping(t, 1, false)
 		must(t, m.Advise(0, int64(len(content)), advice))
-		readEvery(t, m, content[:2*(sharedPages+1)<<pageShift], 2<<pageShift, 100)
+		readEvery(t, m, content[:(densePages+2)<<pageShift], 1<<pageShift, 100)
 		if filled := m.regionOf(0).filled.Load() != 0; filled != (advice == Random) {
 			t.Errorf("advice %d: the chunk was read whole: %v", advice, filled)
 		}
+	}
+}
+
+func TestChunksAreReadEarlyOnlyForReadersOfAllOfThem(t *testing.T) {
+	var s sharing
+	// requests returns how many a reader makes for 160 chunks, of each of which it uses so many pages.
+	requests := func(used int) (exact, whole int) {
+		for chunk := range uint64(10 * sampleEvery) {
+			for cached := range used {
+				if s.fills(chunk, cached, 100) {
+					whole++
+					break
+				}
+				exact++
+			}
+		}
+		return exact, whole
+	}
+	if _, whole := requests(densePages); whole > 0 {
+		t.Errorf("%d chunks are read for a reader of half the pages", whole)
+	}
+	if exact, _ := requests(chunkPages); exact > 10*sampleEvery*(sharedPages+2) {
+		t.Errorf("a reader of all pages makes %d requests", exact)
+	}
+	requests(2 * sharedPages) // it uses up what the other has earned
+	requests(2 * sharedPages)
+	if _, whole := requests(2 * sharedPages); whole > 0 {
+		t.Errorf("%d chunks are read for a reader of a quarter of the pages", whole)
 	}
 }

@@ -11,7 +11,7 @@ const minAheadMemory, maxAheadMemory = 4 << 20, 64 << 20
 
 func (l *Log) newAhead() *readahead.Reader {
 	memory := min(max(l.opts.AheadMemory, minAheadMemory), maxAheadMemory)
-	return readahead.New(readahead.Env{Read: l.readUpTo, IsCached: l.isCached, Memory: memory, Exact: l.opts.RandomAccess})
+	return readahead.New(readahead.Env{Read: l.readUpTo, IsCached: l.isCached, IsQuick: l.isQuick, Memory: memory, Exact: l.opts.RandomAccess})
 }
 
 // Ahead returns the reader to which a loop names its next records. ReadRecord and Pass.Copy use
@@ -29,6 +29,11 @@ func (l *Log) readUpTo(phy message.PhysicalOffset, p []byte) ([]byte, error) {
 func (l *Log) isCached(phy message.PhysicalOffset, n int) bool {
 	f, err := l.find(phy, n)
 	return err != nil || f.IsCached(int64(phy)-f.Start(), int64(n))
+}
+
+func (l *Log) isQuick(phy message.PhysicalOffset) bool {
+	f, err := l.find(phy, 1)
+	return err == nil && f.IsQuick()
 }
 
 // useAhead copies rec, which was read ahead at phy, into buf or a larger buffer, and makes v its

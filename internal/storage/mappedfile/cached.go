@@ -11,3 +11,16 @@ func (f *File) IsCached(off, n int64) bool {
 	defer v.unpin()
 	return v.mapping != nil && vfs.IsCached(v.mapping, off, max(min(n, v.length-off), 0))
 }
+
+// IsQuick is vfs.IsQuick for the file's reads.
+func (f *File) IsQuick() bool {
+	v, err := f.acquire()
+	if err != nil {
+		return false
+	}
+	defer v.unpin()
+	if v.mapping != nil {
+		return vfs.IsQuick(v.mapping)
+	}
+	return vfs.IsQuick(v.file)
+}

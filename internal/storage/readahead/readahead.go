@@ -14,6 +14,7 @@ package readahead
 import (
 	"bytes"
 	"encoding/binary"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -54,6 +55,8 @@ const (
 	// Records this near to one that is not cached count as not cached. To ask is a system call.
 	likeNeighbours = 256 << 10
 	sweepInterval  = time.Second
+	// busyProcessors are taken by the loops themselves, and by sends.
+	busyProcessors = 2
 )
 
 // Env is what a Reader gets from the log.
@@ -62,6 +65,8 @@ type Env struct {
 	Read func(at message.PhysicalOffset, p []byte) ([]byte, error)
 	// IsCached reports whether a range is known to be in the page cache.
 	IsCached func(at message.PhysicalOffset, n int) bool
+	// IsQuick is vfs.IsQuick at a position.
+	IsQuick func(at message.PhysicalOffset) bool
 	// Memory bounds the bytes of the records that are held. The buffers of the reads in flight
 	// take about as much again at most.
 	Memory int64
@@ -141,6 +146,10 @@ func (r *Reader) IsCached(s Span) bool {
 // It returns how many of them it has dealt with. The lane has no memory for the next one until
 // earlier ones have been used.
 func (r *Reader) Start(in Lane, spans []Span) int {
+	workers := r.workersFor(in, spans)
+	if workers <= 0 {
+		return len(spans)
+	}
 	var cold []int
 	var missed message.PhysicalOffset
 	for i, s := range spans {
@@ -161,13 +170,26 @@ func (r *Reader) Start(in Lane, spans []Span) int {
 		return len(spans)
 	}
 	l, now := &r.lanes[in], time.Now()
-	defer r.addWorkersLocked(l)
+	defer r.addWorkersLocked(l, workers)
 	for _, i := range cold {
 		if !r.addLocked(l, spans[i], now) {
 			return i
 		}
 	}
 	return len(spans)
+}
+
+// workersFor returns how many reads a lane may have in flight.
+//
+// The reads of a quick disk are mostly work of the kernel, which Go's scheduler does not see. Many at once gain
+// nothing, and keep every processor busy, so that sends wait for milliseconds. Consumers therefore get only the
+// processors that are spare.
+func (r *Reader) workersFor(in Lane, spans []Span) int {
+	limit := r.lanes[in].maxWorkers
+	if in == Asked && len(spans) > 0 && r.env.IsQuick(spans[0].At) {
+		return min(limit, runtime.GOMAXPROCS(0)-busyProcessors)
+	}
+	return limit
 }
 
 // Next is Start for a loop that is about to read spans[0]. It names up to Batch records, and
@@ -249,8 +271,8 @@ func (l *lane) closeRequest(block int64, q *request) {
 	}
 }
 
-func (r *Reader) addWorkersLocked(l *lane) {
-	for range min(len(l.waiting), l.maxWorkers-l.workers) {
+func (r *Reader) addWorkersLocked(l *lane, limit int) {
+	for range min(len(l.waiting), limit-l.workers) {
 		l.workers++
 		r.workers.Go(func() { r.work(l) })
 	}

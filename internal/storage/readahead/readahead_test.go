@@ -3,6 +3,7 @@ package readahead
 import (
 	"encoding/binary"
 	"errors"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -19,15 +20,19 @@ const (
 // A disk has a record of size bytes at each multiple of stride. Each of its reads takes readTime.
 type disk struct {
 	*Reader
-	size, stride   int
-	version, reads atomic.Int32 // the last byte of a record is the version when its read began
-	cached, broken atomic.Bool
+	size, stride          int
+	version, reads        atomic.Int32 // the last byte of a record is the version when its read began
+	cached, quick, broken atomic.Bool
 }
 
 func withDisk(t *testing.T, size, stride int, test func(*testing.T, *disk)) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &disk{size: size, stride: stride}
-		d.Reader = New(Env{Read: d.read, IsCached: func(message.PhysicalOffset, int) bool { return d.cached.Load() }, Memory: memory})
+		d.Reader = New(Env{
+			Read: d.read, Memory: memory,
+			IsCached: func(message.PhysicalOffset, int) bool { return d.cached.Load() },
+			IsQuick:  func(message.PhysicalOffset) bool { return d.quick.Load() },
+		})
 		defer d.Close()
 		test(t, d)
 	})
@@ -167,4 +172,21 @@ func TestCachedAndUnreadableRecordsAreLeftToTheCaller(t *testing.T) {
 			t.Error("a failed read has given a record")
 		}
 	})
+}
+
+func TestConsumersOfAQuickDiskGetOnlySpareProcessors(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	for _, c := range []struct {
+		lane        Lane
+		procs, want int
+	}{{Asked, 2, 0}, {Asked, 5, 3}, {Due, 2, 20}} {
+		runtime.GOMAXPROCS(c.procs)
+		withDisk(t, 200, 1<<20, func(t *testing.T, d *disk) {
+			d.quick.Store(true)
+			d.Start(c.lane, d.spans(0, 1, 20))
+			if synctest.Wait(); int(d.reads.Load()) != c.want {
+				t.Errorf("%+v: %d reads are in flight", c, d.reads.Load())
+			}
+		})
+	}
 }
