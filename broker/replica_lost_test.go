@@ -76,7 +76,7 @@ func TestFormerMasterTellsOfTheGroupsThatAFailOverHasLost(t *testing.T) {
 				m.wantStart("behind", 1)
 				m.wantStart("ahead", 2)
 				if i > 0 {
-					continue // its promotion is a fork, after which all groups begin early
+					continue // it is promoted, so all groups begin early until its master returns
 				}
 				_, end := m.b.ops.QueueRange("T", 0)
 				m.wantStart("new", int64(end))
@@ -100,6 +100,7 @@ func TestLostGroupSurvivesAFurtherFailOver(t *testing.T) {
 		first, second := g.start(nil, asAsyncMaster), g.start(nil, asSlave)
 		first.storeUpToFork()
 		second.awaitOffset(1)
+		time.Sleep(5 * time.Second) // until it knows up to where it has all groups
 		disk := second.stop()
 		h := PullHeader("T", 0, 1)
 		h.ConsumerGroup = "lost"
@@ -110,6 +111,7 @@ func TestLostGroupSurvivesAFurtherFailOver(t *testing.T) {
 		second.sendAll("c")
 		third := g.start(nil, asSlave)
 		third.awaitOffset(1)
+		time.Sleep(5 * time.Second)
 		disk = third.stop()
 		first = g.start(former, asSlave)
 		first.awaitLogOf(second)
@@ -121,5 +123,77 @@ func TestLostGroupSurvivesAFurtherFailOver(t *testing.T) {
 		third.sendAll("d")
 		g.start(former, asSlave).awaitLogOf(third)
 		third.wantStart("lost", 1)
+	})
+}
+
+// loseGroup lets the group "lost" begin at offset 2 while the slave is away, and stops both.
+func (g *replicaGroup) loseGroup() (former, successor *memfs.FS) {
+	master, slave := g.start(nil, asAsyncMaster), g.start(nil, asSlave)
+	master.storeUpToFork()
+	slave.awaitOffset(1)
+	time.Sleep(70 * time.Second) // the slave saves up to where it knows all groups
+	successor = slave.stop()
+	h := PullHeader("T", 0, 2)
+	h.ConsumerGroup = "lost"
+	master.Call(remoting.ReqPullMessage, h, nil)
+	return master.stop(), successor
+}
+
+func TestGroupsBeginEarlyUntilTheFormerMasterReturns(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		former, disk := g.loseGroup()
+		master := g.start(disk, asAsyncMaster)
+		master.sendAll("c", "d")
+		master = g.start(master.stopAfterItsForks(), asAsyncMaster+choosesItsStart)
+		master.wantStart("lost", 2)
+		master.wantStart("new", 2)
+
+		g.start(former, asSlave).awaitLogOf(master)
+		master.wantStart("lost", 2)
+		master.wantStart("new", 4)
+	})
+}
+
+func TestGroupsBeginEarlyUntilALostDiskIsGivenUp(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		_, disk := g.loseGroup()
+		second := g.start(disk, asAsyncMaster+choosesItsStart)
+		second.sendAll("c", "d")
+		third := g.start(nil, asSlave) // in place of the first, with an empty disk
+		third.awaitOffset(1)
+		time.Sleep(70 * time.Second)
+		second.wantStart("lost", 2)
+
+		// The next master hears of the second one, which has not heard of the first.
+		disk, former := third.stop(), second.stop()
+		third = g.start(g.start(disk, asAsyncMaster).stopAfterItsForks(), asAsyncMaster+choosesItsStart)
+		second = g.start(former, asSlave)
+		third.sendAll("e")
+		second.awaitLogOf(third)
+		third.wantStart("lost", 2)
+
+		for _, want := range []bool{true, false} {
+			if got, err := third.b.ops.ForgetPredecessors(t.Context()); got != want || err != nil {
+				t.Fatalf("the first master was awaited: %t, %v; want %t", got, err, want)
+			}
+		}
+		time.Sleep(time.Second)
+		if _, awaits := second.b.replica.Predecessors().OffsetsTo(); awaits {
+			t.Error("the slave has not learned that")
+		}
+		g.start(third.stop(), asAsyncMaster+choosesItsStart).wantStart("new", 5)
+	})
+}
+
+// The first master is promoted back before it has met the second one.
+func TestGroupsBeginEarlyUntilAMissedMasterReturns(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		firstDisk, secondDisk := g.loseGroup()
+		secondDisk = g.start(secondDisk, asAsyncMaster).stop()
+		first := g.start(g.start(firstDisk, asSlave).stop(), asAsyncMaster+choosesItsStart)
+		first.sendAll("c", "d")
+		first.wantStart("new", 2)
+		g.start(secondDisk, asSlave).awaitLogOf(first)
+		first.wantStart("new", 4)
 	})
 }

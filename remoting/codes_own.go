@@ -31,6 +31,7 @@ var ownRequestCodes = []CodeInfo{
 	{60501, "GANTRY_GET_GROUP_SUMMARIES", false},
 	{60502, "GANTRY_LIST_TOPICS_WITH_KEY", false},
 	{60600, "GANTRY_RETIRE_BROKER", false},
+	{60601, "GANTRY_FORGET_MASTER", false},
 	{60610, "GANTRY_SET_DRAIN", false},
 	{60611, "GANTRY_GET_DRAIN", false},
 	{60700, "GANTRY_RELEASE_POPS", false},

@@ -65,15 +65,15 @@ func (d Drain) Outline() string {
 	return b.String() + strings.Join(d.Unknown, "\n")
 }
 
-// masterToDrain returns the master of the broker of that name, and what a name server lists.
-func (a *Admin) masterToDrain(ctx context.Context, name string) (Broker, Listing, error) {
+// masterNamed returns the master of the broker of that name, and what a name server lists.
+func (a *Admin) masterNamed(ctx context.Context, name string) (Broker, Listing, error) {
 	l, err := a.listingAt(ctx, AnyNameServer, false)
 	all := l.Brokers
 	if err != nil {
 		return Broker{}, l, err
 	}
 	if i := slices.IndexFunc(all, func(b Broker) bool { return b.Addr == name }); i >= 0 {
-		return Broker{}, l, fmt.Errorf("%s is one replica of broker %s; a drain is for all its replicas, so give that name", name, all[i].Name)
+		return Broker{}, l, fmt.Errorf("%s is one replica of broker %s; the command is for all its replicas, so give that name", name, all[i].Name)
 	}
 	i := slices.IndexFunc(all, func(b Broker) bool { return b.Name == name })
 	switch {
@@ -87,7 +87,7 @@ func (a *Admin) masterToDrain(ctx context.Context, name string) (Broker, Listing
 
 // setDrain returns when the slaves that a send would wait for have the mode too.
 func (a *Admin) setDrain(ctx context.Context, name string, mode drainwire.Mode) error {
-	master, l, err := a.everywhere().masterToDrain(ctx, name)
+	master, l, err := a.everywhere().masterNamed(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ const proxiesTopic = "DefaultHeartBeatSyncerTopic"
 // lookAtDrain goes on with j, unless that is nil.
 func (a *Admin) lookAtDrain(ctx context.Context, name string, force bool, j *javaDrain) (Drain, error) {
 	a = a.everywhere()
-	master, l, err := a.masterToDrain(ctx, name)
+	master, l, err := a.masterNamed(ctx, name)
 	if err == nil && j == nil {
 		j, err = a.javaDrainOf(ctx, master)
 	}

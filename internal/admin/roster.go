@@ -274,3 +274,12 @@ func (a *Admin) Shrink(ctx context.Context, cluster string, keep []string, membe
 	}
 	return distinct(shrunk, cmp.Compare), errors.Join(errs...)
 }
+
+// ForgetMaster makes a broker stop waiting for the groups of its former masters, and reports whether it was waiting.
+func (a *Admin) ForgetMaster(ctx context.Context, name string) (wasAwaited bool, err error) {
+	master, _, err := a.everywhere().masterNamed(ctx, name)
+	if err != nil {
+		return false, err
+	}
+	return ownreq.ForgetMaster.Call(ctx, a.Invoke, master.Addr, ownreq.None{})
+}

@@ -87,6 +87,7 @@ var diagnoses = []diagnosis{
 	{SiteMajority, siteMajority},
 	{SiteMissing, perBroker(siteMissing)},
 	{DivergedMessages, perBroker(divergedMessages)},
+	{FormerMaster, perBroker(formerMaster)},
 	{BrokerRestarts, brokerRestarts},
 	{ServerDown, serverDown},
 	{WrongClock, perBroker(wrongClock)},

@@ -16,7 +16,7 @@ import (
 )
 
 // siteCauses are planted in this file.
-var siteCauses = []Cause{StandbyBehind, StandbyLearners, SiteMajority, SiteMissing, DivergedMessages}
+var siteCauses = []Cause{StandbyBehind, StandbyLearners, SiteMajority, SiteMissing, DivergedMessages, FormerMaster}
 
 // expectAtSites compares all findings and notes, each as "severity cause", and looks for parts in them.
 func expectAtSites(t *testing.T, s *admintest.Sites, want string, parts ...string) {
@@ -112,11 +112,12 @@ func TestLostSiteAndItsReturn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		expectAtSites(t, s, "warning standby-behind, warning site-majority, warning server-down", "10.1.0.1:10911 in site east is not connected")
+		expectAtSites(t, s, "warning standby-behind, warning site-majority, warning server-down, note former-master", "10.1.0.1:10911 in site east is not connected", "gantry cluster forget-master a")
 
 		heal()
 		servertest.Stop(t, old)
 		s.StartWith(east)
+		time.Sleep(15 * time.Second) // until the master has asked for the members
 		dir := strings.TrimSuffix(admin.ShellWord(filepath.FromSlash("/a/diverged/2000")), "'") // the rest is a time
 		expectAtSites(t, s, "warning diverged-messages", "gantry store export "+dir, "--from-physical 200 ")
 		if err := east.FS.Rename("/a/diverged", "/kept"); err != nil {

@@ -37,6 +37,7 @@ func (a *API) handleOwn(handle func(remoting.Handler, ...int32)) {
 	handle(ownreq.EraseTopic.Serve(a.eraseTopic))
 	handle(ownreq.CorrectStoreTimes.Serve(a.correctStoreTimes))
 	handle(ownreq.RetireBroker.Serve(a.retireMember))
+	handle(ownreq.ForgetMaster.Serve(a.forgetMaster))
 	handle(ownreq.SetDrain.Serve(a.setDrain))
 	handle(listing(a, ownreq.ListDelayed, a.Ops.ListDelayed))
 	handle(listing(a, ownreq.ListTransactions, a.Ops.ListTransactions))
@@ -120,6 +121,10 @@ func (a *API) retireMember(ctx context.Context, _ *remoting.Conn, r rosterwire.R
 		}
 	}
 	return none{}, remoting.Errorf(remoting.CodeQueryNotFound, "this broker knows no replica of %.100q at %.100q", r.Broker, r.Addr)
+}
+
+func (a *API) forgetMaster(ctx context.Context, _ *remoting.Conn, _ none) (wasAwaited bool, err error) {
+	return a.Ops.ForgetPredecessors(ctx)
 }
 
 func (a *API) setDrain(ctx context.Context, _ *remoting.Conn, mode drainwire.Mode) (none, error) {

@@ -49,3 +49,19 @@ func clusterRetire(f flags) action {
 		return s.Report(err, object{"shrunk": append([]string{}, shrunk...)}, "brokers with replicas to retire: %s\n", joined(shrunk))
 	}
 }
+
+const forgetMasterSummary = `Say that the disk of a broker's former master is gone
+A fail-over can lose a consumer group that had just begun. So until the former master returns with
+its disk, a new group that chooses the end of a queue begins shortly before the fail-over. This
+ends that. First seek the groups that were new then to a time before it, or they skip messages.`
+
+func clusterForgetMaster(flags) action {
+	return func(ctx context.Context, s *session) error {
+		name, wasAwaited := s.Args[0], false
+		err := s.checkInScope(ctx, name)
+		if err == nil {
+			wasAwaited, err = s.ForgetMaster(ctx, name)
+		}
+		return s.Report(err, object{"brokerName": name, "wasAwaited": wasAwaited}, "broker %s waits for no former master; new groups begin where they choose\n", name)
+	}
+}

@@ -105,6 +105,8 @@ func TestCommandsWorkAfterAPromotion(t *testing.T) {
 		time.Sleep(40 * time.Second)
 		s.Silence("east")
 		r.prints("site promote west --force", "these broadcast: radio\n")
+		r.both("cluster forget-master a --json", `"wasAwaited":true`, `"wasAwaited":false`)
+		r.refuses("cluster forget-master x", "not registered")
 		r.prints("user create u", "created")
 		r.noted("it copies the users when it reaches its master")
 		r.refuses("user create u", "exists already")

@@ -58,9 +58,9 @@ type Replica interface {
 	Pause(ctx context.Context, epoch int32, successor int64) (ready []int64, err error)
 	Paused() bool
 
-	// SetMembers gets the addresses of the group now and then, and in each round while a master MissesSlaves.
+	// SetMembers gets the newest id of each address of the group now and then, and in each round while a master MissesSlaves.
 	MissesSlaves() bool
-	SetMembers(addrs []string)
+	SetMembers(ids map[string]int64)
 	// SetLayout gets the sites of the group in each round, before the role.
 	SetLayout(sitewire.Layout)
 	Layout() sitewire.Layout

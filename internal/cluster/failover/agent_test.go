@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -69,12 +70,12 @@ func (w *world) Paused() bool                    { return false }
 func (w *world) Pause(context.Context, int32, int64) ([]int64, error) {
 	return nil, errors.ErrUnsupported
 }
-func (w *world) SetLayout(sitewire.Layout)      {}
-func (w *world) Layout() sitewire.Layout        { return sitewire.Layout{} }
-func (w *world) SetMembers(addrs []string)      { w.note("members", addrs) }
-func (w *world) SetChanged() <-chan struct{}    { return nil }
-func (w *world) Refused(_, _ int32, _ []int64)  { w.note("refused") }
-func (w *world) Agreed(_, _ int32, set []int64) { w.note("agreed", set) }
+func (w *world) SetLayout(sitewire.Layout)       {}
+func (w *world) Layout() sitewire.Layout         { return sitewire.Layout{} }
+func (w *world) SetMembers(ids map[string]int64) { w.note("members", slices.Sorted(maps.Keys(ids))) }
+func (w *world) SetChanged() <-chan struct{}     { return nil }
+func (w *world) Refused(_, _ int32, _ []int64)   { w.note("refused") }
+func (w *world) Agreed(_, _ int32, set []int64)  { w.note("agreed", set) }
 func (w *world) Propose() (_, _ int32, set []int64, ok bool) {
 	set, w.wanted = w.wanted, nil
 	return 0, 0, set, set != nil

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -31,11 +30,11 @@ func (a *Agent) listMembers(ctx context.Context) {
 	if _, err := call.Via(a.requests).Within(searchTimeout).Call(ctx, a.leader, req, &data); err != nil {
 		return
 	}
-	group, addrs := data.Groups[a.group.BrokerName], make(map[string]bool)
+	group, ids := data.Groups[a.group.BrokerName], make(map[string]int64)
 	for _, r := range slices.Concat(group.InSync, group.NotInSync) {
-		addrs[r.BrokerAddress] = true
+		ids[r.BrokerAddress] = max(ids[r.BrokerAddress], r.BrokerID)
 	}
-	if len(addrs) > 0 {
-		a.opts.Replica.SetMembers(base.SortedKeys(addrs))
+	if len(ids) > 0 {
+		a.opts.Replica.SetMembers(ids)
 	}
 }

@@ -257,7 +257,7 @@ func (n *Node) checkGap(ctx context.Context, slave remoteLog) error {
 	if err != nil {
 		return err
 	}
-	mayLag := n.protocol == controlled && !settings.AllAckInSyncStateSet.Of(n.env.Config().Settings) && n.version.isCopy() && !n.MayLack()
+	mayLag := n.protocol == controlled && !settings.AllAckInSyncStateSet.Of(n.env.Config().Settings) && n.version.content().isCopy() && !n.MayLack()
 	if mayLag || theirs.Lineage.lacksRunOf(n.version.current().Lineage) {
 		n.env.Logger.Warn("a slave's log begins after the end of this one, which has replaced it, so nothing is taken from it", "addr", slave.Addr, "slaveFirst", slave.first)
 		return nil

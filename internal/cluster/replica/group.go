@@ -124,13 +124,15 @@ func (g *group) forget(ctx context.Context, gone func(addr string) bool) {
 
 // SetMembers tells the node which brokers the controller lists for the group. The others have
 // been retired: a master no longer misses them, and their machines may no longer read the log.
-// One that still runs comes back with the next lookup.
-func (n *Node) SetMembers(addrs []string) {
+// One that still runs comes back with the next lookup. ids has the newest id of each address.
+func (n *Node) SetMembers(ids map[string]int64) {
+	addrs := base.SortedKeys(ids)
 	if rs := n.state.Load(); rs.Master {
 		rs.quorum.update(func() { rs.quorum.peakSlaves = min(rs.quorum.peakSlaves, len(addrs)-1) })
 	}
 	// A lookup may wait for name servers, and the caller must stay free for a change of role.
 	n.background.run(func(ctx context.Context) {
+		n.reviewPredecessors(slices.Sorted(maps.Values(ids)))
 		n.group.forget(ctx, func(addr string) bool { return !slices.Contains(addrs, addr) })
 	})
 }

@@ -167,7 +167,7 @@ func TestRetiredMemberIsNoLongerAdmitted(t *testing.T) {
 		n := fencedNode(env)
 		n.background = newTasks()
 		n.group.update(view{Members: map[int64]string{2: "192.0.2.2:1", 3: "192.0.2.3:1"}})
-		n.SetMembers([]string{env.Addr, "192.0.2.3:1"})
+		n.SetMembers(map[string]int64{env.Addr: 1, "192.0.2.3:1": 3})
 		synctest.Wait()
 		for ip, want := range map[string]bool{"192.0.2.2": false, "192.0.2.3": true} {
 			if _, got := openGroup(env).at(t.Context(), netip.MustParseAddr(ip), ""); got != want {

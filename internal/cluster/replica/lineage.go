@@ -61,7 +61,11 @@ func (l Lineage) lacksChangeOf(other Lineage) bool {
 // lacksRunOf reports whether these tables are known to have nothing of the last run of the other ones.
 func (l Lineage) lacksRunOf(other Lineage) bool {
 	last := other.last()
-	return len(l) > 0 && len(other) > 0 && !l.has(last) && !slices.ContainsFunc(l, func(s Step) bool { return s.Run == last.Run })
+	return len(l) > 0 && len(other) > 0 && !l.has(last) && !l.hasRun(last.Run)
+}
+
+func (l Lineage) hasRun(run string) bool {
+	return slices.ContainsFunc(l, func(s Step) bool { return s.Run == run })
 }
 
 // isOfOtherRun reports whether two tables are known to be from different masters.
@@ -96,7 +100,7 @@ func (n *Node) goesOnFrom(slave, master Lineage) bool {
 	if n.protocol == controlled {
 		slave = slave[max(len(slave)-1, 0):]
 	}
-	return slices.ContainsFunc(slave, func(s Step) bool { return s.Run == master.last().Run })
+	return slave.hasRun(master.last().Run)
 }
 
 var errMasterIsBehind = errors.New("this slave keeps its log and tables, and does not follow")

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -39,8 +38,6 @@ type Fork struct {
 	// IsOpen says that a master in another site may still serve the lost history to its own consumers. They
 	// come when that site returns, which may take days, so the fork does not age until then.
 	IsOpen bool `json:"open,omitempty"`
-	// OffsetsTo, unless it is 0, says that this master may lack the first offsets of groups which have begun after that position.
-	OffsetsTo offset `json:"offsetsTo,omitempty"`
 	// Hours is for how long masters have run since.
 	Hours int `json:"hours,omitempty"`
 }
@@ -63,18 +60,6 @@ func (f *Forks) Overlaps(i int, d time.Duration) bool {
 		return closed == nil || time.Since(*closed) < d
 	}
 	return i == len(f.List)-1 && time.Since(f.Began) < d
-}
-
-// OffsetsTo returns the lowest of the forks, or 0 if none has one.
-func (f *Forks) OffsetsTo() offset { return lowestOffsetsTo(f.List) }
-
-func lowestOffsetsTo(forks []Fork) (to offset) {
-	for _, f := range forks {
-		if f.OffsetsTo > 0 && (to == 0 || f.OffsetsTo < to) {
-			to = f.OffsetsTo
-		}
-	}
-	return to
 }
 
 // A Restart is where a master has begun after a clean stop. It is hardly ever a fork. But an older snapshot
@@ -110,7 +95,6 @@ func withFork(forks []Fork, f Fork) []Fork {
 	if kept >= maxForks {
 		kept, f.MayBeEarlier = 0, true
 	}
-	f.OffsetsTo = min(lowestOffsetsTo(append([]Fork{f}, forks[kept:]...)), f.At)
 	return append(slices.Clone(forks[:kept]), f)
 }
 
@@ -125,9 +109,7 @@ func (n *Node) beginForks(mayHaveLost, hasMissedMaster bool) {
 	}
 	f := Fork{At: end, MayBeEarlier: hasMissedMaster || n.stoppedAt < n.env.OpenedAt && !n.caughtUp.Load()}
 	f.IsOpen = hasMissedMaster && n.epochs.get().last().Number < n.Layout().PromotedIn
-	if hasMissedMaster || n.version.isCopy() {
-		f.OffsetsTo = cmp.Or(n.version.offsetsTo(), end)
-	}
+	n.version.fork(hasMissedMaster, end)
 	if err := n.version.setForks(withFork(n.version.current().Forks, f)); err != nil {
 		n.env.Logger.Warn("cannot save where the log may have lost its end", "err", err)
 	}
@@ -186,6 +168,7 @@ func (n *Node) wasRestoredTo(end offset) bool {
 // saved the tables, and must then know the forks of all that it has.
 func (n *Node) copyForks(master VersionResponse) error {
 	defer n.publishForks(time.Time{})
+	n.version.follow(master, endOf(n.env.Log))
 	return n.version.setForks(master.Forks)
 }
 

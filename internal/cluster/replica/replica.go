@@ -132,11 +132,12 @@ type Broker interface {
 	// cut. No offset stays ahead of the master's. A group also goes back to a message
 	// whose redelivery depends on a pop or retry record after cut, since that record is
 	// about to be removed. It includes OfferOffsets.
-	Rewind(ctx context.Context, master Peer, cut offset) error
+	Rewind(ctx context.Context, master Peer, cut offset, account *Account) error
 	// OfferOffsets tells the master of the groups that it lacks, before its tables replace the local
 	// ones. The two logs are equal before common. Unless the master is another than that of the local
 	// tables, it has deleted what it lacks, and is only told of the groups that were lost earlier.
-	OfferOffsets(ctx context.Context, master Peer, common offset, isNewMaster bool) error
+	// An account that is not nil is sent too.
+	OfferOffsets(ctx context.Context, master Peer, common offset, isNewMaster bool, account *Account) error
 	// LogCut is called after a truncation. It corrects the state that refers to the
 	// removed part of the log.
 	LogCut(ctx context.Context) error

@@ -229,10 +229,10 @@ func (n *Node) truncateDiverged(ctx context.Context, master *profile, theirEpoch
 	if err := n.checkMasterIsCurrent(theirs, tables, common); err != nil {
 		return theirs, err
 	}
-	if common < endOf(n.env.Log) {
-		err = n.env.Broker.Rewind(ctx, master.Peer, common)
+	if account := n.version.content().accountFor(tables); common < endOf(n.env.Log) {
+		err = n.env.Broker.Rewind(ctx, master.Peer, common, account)
 	} else {
-		err = n.env.Broker.OfferOffsets(ctx, master.Peer, common, n.version.current().Lineage.isOfOtherRun(tables.Lineage))
+		err = n.env.Broker.OfferOffsets(ctx, master.Peer, common, n.version.current().Lineage.isOfOtherRun(tables.Lineage), account)
 	}
 	if err != nil {
 		return theirs, err

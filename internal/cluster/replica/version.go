@@ -23,14 +23,20 @@ type versionContent struct {
 	// Demoted says that the broker has been a slave since Run began, or without ever saving a version.
 	Demoted bool   `json:"demoted,omitempty"`
 	Forks   []Fork `json:"forks,omitempty"`
-	// OffsetsTo is a position in the log. A slave has the first offsets of all groups that have begun before it. 0 is unknown.
-	OffsetsTo offset `json:"offsetsTo,omitempty"`
-	// Alone says that the file has only Forks and Demoted, because the broker has shared no version with another.
+	// OffsetsTo is a position in the log. A slave has the first offsets of all groups that have begun before it.
+	OffsetsTo    offset        `json:"offsetsTo,omitempty"`
+	Predecessors []Predecessor `json:"predecessors,omitempty"`
+	// Members are the ids that the controller has last listed while this broker was or had a master.
+	Members []int64 `json:"members,omitempty"`
+	// Alone says that the file has no version, because the broker has shared none with another.
 	Alone bool `json:"alone,omitempty"`
 }
 
 // isPromoted reports whether the broker would go on with Run as a master, without a new promotion.
 func (c versionContent) isPromoted() bool { return c.Run != "" && !c.Demoted }
+
+// isCopy reports whether the tables were copied from a master since this broker was one.
+func (c versionContent) isCopy() bool { return c.Run == "" && c.Version > 0 }
 
 // versionFile says how new this broker's tables are, so that a starting master can tell
 // whether a slave's are newer or older. A master advances the version with every change
@@ -38,10 +44,12 @@ func (c versionContent) isPromoted() bool { return c.Run != "" && !c.Demoted }
 // least the time in ms, so it orders tables whose Lineage does not.
 //
 // The version is 0 under a master that has no versions. A broker that has had neither a
-// master nor a slave that acknowledges versions saves nothing but its forks.
+// master nor a slave that acknowledges versions saves nothing but its forks and predecessors.
 type versionFile struct {
 	file    *statefile.File
 	process string // see Step
+
+	predecessors base.Atomic[*[]Predecessor] // those of now, for readers that must not wait for mu
 
 	mu              sync.Mutex // held while the file is written
 	now             versionContent
@@ -60,25 +68,24 @@ func (f *versionFile) load(env *Env) {
 	}
 	f.now, f.shared = c, !c.Alone
 	f.now.Alone = false
+	f.predecessors.Store(&c.Predecessors)
 }
 
-// current returns the version with its lineage and the forks.
-func (f *versionFile) current() VersionResponse {
+func (f *versionFile) content() versionContent {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return VersionResponse{Version: f.now.Version, Lineage: f.now.Lineage, Forks: f.now.Forks}
+	return f.now
+}
+
+// current returns the version with all that a slave copies with it.
+func (f *versionFile) current() VersionResponse {
+	c := f.content()
+	return VersionResponse{Version: c.Version, Lineage: c.Lineage, Forks: c.Forks, Predecessors: c.Predecessors}
 }
 
 // isAfter reports whether other tables are known to be older.
 func (f *versionFile) isAfter(other VersionResponse) bool {
 	return other.Version > 0 && compareTables(other, f.current()) < 0
-}
-
-// isCopy reports whether the tables were copied from a master since this broker was one.
-func (f *versionFile) isCopy() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.now.Run == "" && f.now.Version > 0
 }
 
 // isOwn reports whether this broker has copied no tables since it was the master.
@@ -147,8 +154,10 @@ func (f *versionFile) saveForksLocked() error {
 	switch {
 	case f.shared:
 		return f.writeLocked(f.now)
-	case len(f.now.Forks) > 0 || f.now.Demoted:
-		return f.writeLocked(versionContent{Forks: f.now.Forks, Demoted: f.now.Demoted, Alone: true})
+	case len(f.now.Forks) > 0 || len(f.now.Predecessors) > 0 || len(f.now.Members) > 1 || f.now.Demoted:
+		c := f.now
+		c.Version, c.Run, c.Lineage, c.Alone = 0, "", nil, true
+		return f.writeLocked(c)
 	}
 	if err := f.file.FS.Remove(f.file.Path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -221,20 +230,18 @@ func (f *versionFile) share() error {
 func (f *versionFile) set(copied VersionResponse) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.shared && f.now.Version == copied.Version && f.now.Run == "" && slices.Equal(f.now.Lineage, copied.Lineage) && slices.Equal(f.now.Forks, copied.Forks) {
+	if f.shared && f.now.Version == copied.Version && f.now.Run == "" &&
+		slices.Equal(f.now.Lineage, copied.Lineage) && slices.Equal(f.now.Forks, copied.Forks) && slices.Equal(f.now.Predecessors, copied.Predecessors) {
 		return nil
 	}
-	return f.saveLocked(versionContent{Version: copied.Version, Lineage: copied.Lineage[max(len(copied.Lineage)-maxSteps, 0):], Forks: copied.Forks, OffsetsTo: f.now.OffsetsTo})
+	return f.saveLocked(versionContent{
+		Version: copied.Version, Lineage: copied.Lineage[max(len(copied.Lineage)-maxSteps, 0):],
+		Forks: copied.Forks, Predecessors: copied.Predecessors, OffsetsTo: f.now.OffsetsTo, Members: f.now.Members,
+	})
 }
 
 // offsetsToInterval is how often a slave saves OffsetsTo by itself. An older one only gives new groups more messages.
 const offsetsToInterval = time.Minute
-
-func (f *versionFile) offsetsTo() offset {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.now.OffsetsTo
-}
 
 // noteCurrent records that a slave has saved a version which was the newest after its log had reached a position.
 func (f *versionFile) noteCurrent(at offset) {
@@ -251,6 +258,7 @@ func (f *versionFile) saveLocked(c versionContent) error {
 		return err
 	}
 	f.now, f.shared = c, true
+	f.predecessors.Store(&c.Predecessors)
 	return nil
 }
 

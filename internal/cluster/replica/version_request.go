@@ -28,9 +28,10 @@ type VersionRequest struct {
 type VersionResponse struct {
 	Period  string `json:"period,omitempty"`
 	Version int64  `json:"version"`
-	// Lineage and Forks are left out for a slave that has saved the version.
-	Lineage Lineage `json:"lineage,omitempty"`
-	Forks   []Fork  `json:"forks,omitempty"`
+	// These three are left out for a slave that has saved the version.
+	Lineage      Lineage       `json:"lineage,omitempty"`
+	Forks        []Fork        `json:"forks,omitempty"`
+	Predecessors []Predecessor `json:"predecessors,omitempty"`
 	// Unproven marks a classic master that confirms nothing without a slave, and has never had one
 	// that knows versions.
 	Unproven bool `json:"unproven,omitempty"`
@@ -50,7 +51,7 @@ func (n *Node) TablesVersion(ctx context.Context, req VersionRequest) (VersionRe
 	if err == nil && v.Version != req.Saved {
 		// The lineage may be ahead of the version. Its last change is in the tables all the same.
 		own := n.version.current()
-		v.Lineage, v.Forks = own.Lineage, own.Forks
+		v.Lineage, v.Forks, v.Predecessors = own.Lineage, own.Forks, own.Predecessors
 		v.Unproven = n.protocol == classic && n.env.Config().Replicas > 1 && !n.version.isShared()
 	}
 	return v, err

@@ -11,26 +11,24 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// A promoted replica may lack the first offset of a group. That group is a new one then, and if it chose the end of
-// the queue, it would skip all that was sent since it really began. Nothing tells it from other new groups. So while the
-// fork lasts, the end for a new group is where the queue ended when the replica last had all first offsets.
-
-// EndForNewGroup returns where a group begins that has no offset and chooses the end of a queue.
+// EndForNewGroup returns where a group begins that has no offset and chooses the end of a queue. That is earlier
+// if a fail-over may have lost its offset; see replica.Predecessor and NoteLost.
 func (g *Guard) EndForNewGroup(q metadata.GroupQueue, end message.QueueOffset) message.QueueOffset {
+	if to, mayLack := g.env.Predecessors.OffsetsTo(); mayLack { // first, because a predecessor ends after its groups have come
+		end = min(end, g.endAt(queueAt{q.Queue, to}))
+	}
 	if offset, isLost := g.lostOffset(q); isLost {
 		end = min(end, offset)
-	}
-	if to := g.env.Forks().OffsetsTo(); to > 0 {
-		end = min(end, g.endAt(queueAt{q.Queue, to}))
 	}
 	return end
 }
 
 // MayLackFirstOffsets reports whether a group without an offset may have begun before.
 func (g *Guard) MayLackFirstOffsets() bool {
+	_, hasPredecessors := g.env.Predecessors.OffsetsTo()
 	g.lock()
 	defer g.mu.Unlock()
-	return g.forks.OffsetsTo() > 0 || len(g.lost.offsets) > 0
+	return hasPredecessors || len(g.lost.offsets) > 0
 }
 
 // choiceTime is how long after learning that its group has no offset a consumer may ask for the end of the queue.

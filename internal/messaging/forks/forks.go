@@ -41,6 +41,8 @@ const overlap = 10 * time.Minute
 type Env struct {
 	// Forks is replica.Node.Forks.
 	Forks func() *replica.Forks
+	// Predecessors are those of the same node.
+	Predecessors replica.Predecessors
 	// Stored returns the consumer offset of a group.
 	Stored func(metadata.GroupQueue) (offset message.QueueOffset, ok bool)
 	// EndAt returns where a queue ended when the log ended at a position. It is not final while
@@ -108,7 +110,7 @@ func (g *Guard) Save() {
 	g.mu.Unlock()
 	g.save(&g.absent.table, "cannot save which groups have not pulled since the last start")
 	g.dropBegun()
-	g.saveLost()
+	g.SaveLost()
 }
 
 // Concerns reports whether a group's requests for a queue may have to be checked. It is cheap.

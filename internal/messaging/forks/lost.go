@@ -8,10 +8,10 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// A group whose first offset a fail-over has lost may stay away for longer than the fork lasts. But the former
-// master still has that offset, and offers it when it returns. The group is then lost, until it has begun again,
-// and no time ends that. The offset does not become the group's own, because an administrator may have deleted
-// the group meanwhile. It is only what the group gets if it chooses the end, which can skip nothing.
+// A fail-over may lose the first offset of a group. But the former master still has that offset, and offers it
+// when it returns. The group is then lost, until it has begun again, and no time ends that. The offset does not
+// become the group's own, because an administrator may have deleted the group meanwhile. It is only what the
+// group gets if it chooses the end, which can skip nothing.
 
 // NoteLost takes the offsets that a member has and this master lacks. Their logs are equal before a position.
 // The caller calls Save after the last ones.
@@ -65,7 +65,7 @@ func (g *Guard) DropLost(groups map[string]bool) {
 	g.lock()
 	g.lost.dropLocked(func(q metadata.GroupQueue) bool { return groups[q.Group] })
 	g.mu.Unlock()
-	g.saveLost()
+	g.SaveLost()
 }
 
 // dropBegun forgets the lost groups that have a durable offset again.
@@ -82,7 +82,8 @@ func (g *Guard) dropBegun() {
 	})
 }
 
-func (g *Guard) saveLost() { g.save(&g.lost, "cannot save which groups a fail-over has lost") }
+// SaveLost writes the lost groups if they have changed, and reports whether they are saved.
+func (g *Guard) SaveLost() bool { return g.save(&g.lost, "cannot save which groups a fail-over has lost") }
 
 // LostChanges counts the changes of the lost groups, from 1.
 func (g *Guard) LostChanges() uint64 { return g.changesOf(&g.lost) }

@@ -97,9 +97,9 @@ func (g *Guard) load(t *table, row *statefile.Row) {
 
 // save writes a table if it has changed. A full disk must not prevent a start or a stop, so a failure is
 // only logged, and the next call tries again.
-func (g *Guard) save(t *table, failure string) {
+func (g *Guard) save(t *table, failure string) (isSaved bool) {
 	if g.env.IsReadOnly {
-		return
+		return false
 	}
 	t.saving.Lock()
 	defer t.saving.Unlock()
@@ -113,7 +113,8 @@ func (g *Guard) save(t *table, failure string) {
 	}
 	if err != nil {
 		t.failures.Note(g.env.Log, slog.LevelWarn, "", failure, "err", err)
-		return
+		return false
 	}
 	t.saved = changes
+	return true
 }

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"context"
 	"log/slog"
 	"maps"
 	"math"
@@ -16,7 +17,7 @@ import (
 func newForkGuard(b *Broker) *forks.Guard {
 	o := b.env.Store.Options()
 	env := forks.Env{
-		Forks: b.env.Forks, FS: o.FS, Dir: b.env.Store.Dir(), IsReadOnly: o.ReadOnly, Log: b.env.Log,
+		Forks: b.env.Forks, Predecessors: b.env.Predecessors, FS: o.FS, Dir: b.env.Store.Dir(), IsReadOnly: o.ReadOnly, Log: b.env.Log,
 		HasBegun: func(q metadata.GroupQueue) bool {
 			return b.HasOffset(q.Group, q.Topic, q.ID) && !b.beginnings.isPending(q)
 		},
@@ -69,14 +70,20 @@ func (b *Broker) OffsetsToOffer(withOwn bool) metadata.OffsetTable {
 	return all
 }
 
-// NoteLostGroups takes OffsetsToOffer of a member whose log equals this master's before a position.
-func (b *Broker) NoteLostGroups(offered metadata.OffsetTable, common message.PhysicalOffset) {
-	maps.DeleteFunc(offered, func(key string, _ map[int32]int64) bool {
-		topic, _, _ := base.SplitOffsetKey(key)
-		_, exists := b.env.Topics.Get(topic)
-		return !exists
-	})
-	b.forks.NoteLost(offered, common)
+// HearPredecessor takes the account of a former master, after forks.Guard.NoteLost has taken all its offsets.
+func (b *Broker) HearPredecessor(a *replica.Account) {
+	if b.forks.SaveLost() {
+		b.env.Predecessors.Hear(a)
+	}
+}
+
+// ForgetPredecessors gives up the groups that only former masters know, and reports whether any was awaited.
+func (b *Broker) ForgetPredecessors(ctx context.Context) (wasAwaited bool, err error) {
+	err = b.administer(ctx, func() (err error) {
+		wasAwaited, err = b.env.Predecessors.Forget()
+		return err
+	}, func() {})
+	return wasAwaited, err
 }
 
 // isAhead is forks.Guard.Check for the groups that keep their offsets at the broker. The caller

@@ -94,6 +94,7 @@ type Env struct {
 	Slaves            func(context.Context) int
 	SiteState         func() replica.SiteState
 	Forks             func() *replica.Forks
+	Predecessors      replica.Predecessors
 
 	// CrashedAt, unless it is nil, is where a crash has left the log, perhaps before an earlier opening
 	// of the store. The consumer offsets are from before that crash.

@@ -21,52 +21,61 @@ type Offer struct {
 	Common message.PhysicalOffset `json:"common"`
 	// HasMore says that another Offer follows.
 	HasMore bool `json:"more,omitempty"`
+	// Account comes with the last Offer of a former master.
+	Account *replica.Account `json:"account,omitempty"`
 }
 
 // maxOffered is the number of queues in an Offer. With the longest names it stays below base.LargeRequest.
 const maxOffered = 64
 
 // OfferOffsets implements replica.Broker.
-func (r *Roles) OfferOffsets(ctx context.Context, master replica.Peer, common message.PhysicalOffset, isNewMaster bool) error {
-	own := r.Ops.OffsetsToOffer(isNewMaster)
-	if len(own) == 0 {
-		return nil
+func (r *Roles) OfferOffsets(ctx context.Context, master replica.Peer, common message.PhysicalOffset, isNewMaster bool, account *replica.Account) error {
+	own := r.Ops.OffsetsToOffer(isNewMaster || account != nil)
+	if len(own) > 0 {
+		theirs, err := fetchOffsets(ctx, master)
+		if err != nil {
+			return err
+		}
+		own = without(own, theirs)
 	}
-	theirs, err := fetchOffsets(ctx, master)
-	if err != nil {
-		return err
-	}
-	return r.offer(ctx, master, without(own, theirs), common)
+	return r.offer(ctx, master, Offer{Offsets: own, Common: common, Account: account})
 }
 
 var errTakesNoOffers = errors.New("it is an earlier release")
 
 // offer sends offsets that the master lacks. A master that cannot take them must still be followed.
-func (r *Roles) offer(ctx context.Context, master replica.Peer, offsets metadata.OffsetTable, common message.PhysicalOffset) error {
-	if len(offsets) == 0 {
+func (r *Roles) offer(ctx context.Context, master replica.Peer, whole Offer) error {
+	if len(whole.Offsets) == 0 && whole.Account == nil {
 		return nil
 	}
-	err := sendOffer(ctx, master, offsets, common)
+	err := sendOffer(ctx, master, whole)
 	switch code := call.Code(err); {
 	case err == nil:
 	case code == remoting.CodeServiceNotAvailable, code == call.NoResponse && !errors.Is(err, errTakesNoOffers):
 		return fmt.Errorf("offer the offsets that the master lacks: %w", err)
 	default:
-		names := base.SortedKeys(offsets)
+		names := base.SortedKeys(whole.Offsets)
 		r.Log.Warn("the master does not take the offsets that it lacks; unless these groups were deleted, seek them before you start them",
 			"offsets", names[:min(len(names), 100)], "count", len(names), "err", err)
 	}
 	return nil
 }
 
-func sendOffer(ctx context.Context, master replica.Peer, offsets metadata.OffsetTable, common message.PhysicalOffset) error {
+func sendOffer(ctx context.Context, master replica.Peer, whole Offer) error {
 	c, err := askChanges(ctx, master, ChangesRequest{OfMaster: true, Lost: new(uint64)})
 	if err != nil || c.LostChanges == 0 {
 		return cmp.Or(err, errTakesNoOffers)
 	}
-	parts := partsOf(without(offsets, c.Lost))
-	for i, part := range parts {
-		if _, err := askChanges(ctx, master, ChangesRequest{OfMaster: true, Offer: &Offer{part, common, i < len(parts)-1}}); err != nil {
+	var offers []Offer
+	for _, part := range partsOf(without(whole.Offsets, c.Lost)) {
+		offers = append(offers, Offer{Offsets: part, Common: whole.Common})
+	}
+	if whole.Account != nil {
+		offers = append(offers, Offer{Account: whole.Account})
+	}
+	for i, offer := range offers {
+		offer.HasMore = i < len(offers)-1
+		if _, err := askChanges(ctx, master, ChangesRequest{OfMaster: true, Offer: &offer}); err != nil {
 			return err
 		}
 	}
@@ -75,8 +84,11 @@ func sendOffer(ctx context.Context, master replica.Peer, offsets metadata.Offset
 
 // takeOffer is the master's side of offer.
 func (r *Roles) takeOffer(offer *Offer) {
-	if r.Ops.NoteLostGroups(offer.Offsets, offer.Common); !offer.HasMore {
+	if r.Ops.Forks().NoteLost(offer.Offsets, offer.Common); !offer.HasMore {
 		r.Ops.Forks().Save()
+	}
+	if offer.Account != nil {
+		r.Ops.HearPredecessor(offer.Account)
 	}
 }
 

@@ -19,7 +19,7 @@ func TestOffersWithTheLongestNamesFitIntoRequests(t *testing.T) {
 	count := 0
 	for _, part := range partsOf(table) {
 		count += len(part)
-		if size := len(must(json.Marshal(ChangesRequest{OfMaster: true, Offer: &Offer{part, math.MaxInt64, true}}))); size > base.LargeRequest {
+		if size := len(must(json.Marshal(ChangesRequest{OfMaster: true, Offer: &Offer{Offsets: part, Common: math.MaxInt64, HasMore: true}}))); size > base.LargeRequest {
 			t.Errorf("a request has %d bytes", size)
 		}
 	}

@@ -25,6 +25,9 @@ func (r *Reporter) AddOwnInfo(table map[string]string) {
 		table[ownfield.BackupDamaged], table[ownfield.BackupDamage] = decimal(backup.Damaged), backup.Damage
 		table[ownfield.BackupHeld] = strconv.FormatBool(backup.PruningHeld)
 	}
+	if _, awaits := r.Replica.Predecessors().OffsetsTo(); awaits {
+		table[ownfield.AwaitsMaster] = "true"
+	}
 	r.addDiverged(table)
 	archive := r.Ops.Archive().Status()
 	addIncidents(table, ownfield.ArchiveFailures, archive.Failures)

@@ -52,6 +52,9 @@ const (
 	OwnController = "gantryOwnController"
 	OwnRelay      = "gantryOwnRelay"
 
+	// AwaitsMaster is "true" while new groups begin early, because a former master has not offered its groups.
+	AwaitsMaster = "gantryAwaitsMaster"
+
 	Diverged = "gantryDiverged" // a sitewire.Diverged as JSON, if the broker has a siteName
 
 	Holds = "gantryHolds" // a JSON array of lifetime.Hold; left out if empty

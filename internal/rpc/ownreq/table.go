@@ -42,6 +42,7 @@ var (
 	EraseTopic        = define[remoting.TopicRequest, None](60304, "GANTRY_ERASE_TOPIC", DeleteTopic, Audited)
 	CorrectStoreTimes = define[remoting.CorrectStoreTimesRequest, remoting.CorrectStoreTimesResponse](60320, "GANTRY_CORRECT_STORE_TIMES", UpdateCluster, Audited)
 	RetireBroker      = define[rosterwire.Retirement, None](60600, "GANTRY_RETIRE_BROKER", UpdateCluster, Audited)
+	ForgetMaster      = define[None, bool](60601, "GANTRY_FORGET_MASTER", UpdateCluster, Audited)
 	SetDrain          = define[drainwire.Mode, None](60610, "GANTRY_SET_DRAIN", UpdateCluster, Audited)
 )
 

@@ -117,6 +117,7 @@ var faults = []fault{
 	{name: "elected", class: event, weight: 2, targets: aSlave, cause: (*nemesis).electBesideMaster, needs: controllers},
 	{name: "promoted-while-discarding", class: event, targets: aSlave, cause: (*nemesis).promoteWhileDiscarding, needs: asyncPair, virtual: true},
 	{name: "promoted-back", class: event, targets: aSlave, cause: (*nemesis).promoteBack, needs: asyncPair, virtual: true},
+	{name: "promoted-after-disk-loss", class: event, targets: aSlave, cause: (*nemesis).promoteAfterDiskLoss, needs: asyncPair, virtual: true},
 	{name: "promoted", class: event, weight: 2, targets: aSlave, cause: (*nemesis).promote, needs: shape(Pair)},
 	{name: "topic-made-again", class: event, weight: 3, cause: (*nemesis).remakeTopic, needs: spareTopicsWork},
 

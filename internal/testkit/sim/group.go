@@ -59,8 +59,9 @@ type group struct {
 	undone                 []string // the topics in which an accepted loss may have undone a purge
 	hasSkippedIndex        bool     // a member has run without an index, so the indexes may differ
 
-	hasNewLoss bool      // see findSurvivors
-	diskLostAt time.Time // when a member has last got an empty or an older disk
+	hasNewLoss  bool      // see findSurvivors
+	diskLostAt  time.Time // when a member has last got an empty or an older disk
+	olderDiskAt time.Time // when it was an older one
 
 	// The nemesis sets these, and clients read them. Only a virtual world has them, and it preempts no goroutine.
 	twins               []*host // the copies of its members, which may acknowledge as slaves

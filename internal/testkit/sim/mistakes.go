@@ -91,7 +91,8 @@ func (n *nemesis) putSnapshotBack(h *host) {
 	n.note("the snapshot is of", s.at.Format(model.Clock))
 	if !n.plan.isLone() {
 		isOnlyCopy := n.mayLoseWithMaster(h)
-		if n.replaceDisk(h, func() { s.putInto(h.virtual()) }); isOnlyCopy {
+		n.replaceDisk(h, func() { s.putInto(h.virtual()) })
+		if n.olderDiskAt = time.Now(); isOnlyCopy {
 			n.nameOwner()
 		}
 		return

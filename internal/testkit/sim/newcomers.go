@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/roles"
 	"github.com/gantrymq/gantry/internal/rpc/call"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
@@ -116,7 +117,8 @@ func (h *host) configFile(name string) string {
 }
 
 // checkNewcomers returns an error if the master lacks a newcomer or its offset. A lower offset only
-// repeats messages. One that a fail-over may have lost must be among the lost groups, while the former master has its disk.
+// repeats messages. One that a fail-over may have lost must be among the lost groups. If the former master's disk is
+// gone, new groups must begin early.
 func (g *group) checkNewcomers() error {
 	g.mu.Lock()
 	newcomers := slices.Clone(g.newcomers)
@@ -136,6 +138,10 @@ func (g *group) checkNewcomers() error {
 	if err := g.operator.ask(g.operator.master(), remoting.ReqGetTableChanges, nil, `{"lost":0}`, &changes); err != nil {
 		return err
 	}
+	info, err := g.ownRuntimeInfo(g.master)
+	if err != nil {
+		return err
+	}
 	for _, n := range newcomers {
 		key := newcomersTopic + "@" + n.group
 		_, exists := groups.Groups[n.group]
@@ -147,7 +153,8 @@ func (g *group) checkNewcomers() error {
 		switch {
 		case exists && hasOffset && offset <= n.offset:
 		case (isUnsafe || n.mayBeUncopied) && (isLost && lostOffset <= n.offset || hasOffset && offset <= n.offset):
-		case n.mayBeUncopied && hasLostDisk: // the excuse of that fail-over covers it
+		case (isUnsafe || n.mayBeUncopied) && hasLostDisk && info[ownfield.AwaitsMaster] != "":
+		case n.mayBeUncopied && g.olderDiskAt.After(n.answered): // the excuse of that disk covers it
 		case isUnsafe && hasLostDisk:
 			g.ledger.Use(model.UnsafeBegin)
 		default:
@@ -156,6 +163,18 @@ func (g *group) checkNewcomers() error {
 		}
 	}
 	return nil
+}
+
+// checkNoMasterIsAwaited returns an error if new groups begin early, although every member is back with its own disk.
+func (g *group) checkNoMasterIsAwaited() error {
+	if !g.diskLostAt.IsZero() {
+		return nil
+	}
+	info, err := g.ownRuntimeInfo(g.master)
+	if err == nil && info[ownfield.AwaitsMaster] != "" {
+		err = fmt.Errorf("%s waits for the groups of a former master: %s", g.master.name, g.master.configFile("tablesVersion.json"))
+	}
+	return err
 }
 
 func (g *group) offsetsAtMaster() (map[string]map[int32]int64, error) {

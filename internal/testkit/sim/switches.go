@@ -91,7 +91,18 @@ func (g *group) electID(leader *host, id int64) error {
 
 // promote is a takeover by hand. The master of a pair dies, its slave restarts as the master, and
 // the former master comes back as a slave.
-func (n *nemesis) promote(slave *host) {
+func (n *nemesis) promote(slave *host) { n.takeOver(slave, (*host).start) }
+
+// promoteAfterDiskLoss is promote for a master that comes back with an empty disk.
+func (n *nemesis) promoteAfterDiskLoss(slave *host) {
+	n.takeOver(slave, func(former *host) {
+		former.emptyDisk()
+		former.start()
+	})
+	n.recover()
+}
+
+func (n *nemesis) takeOver(slave *host, startFormer func(*host)) {
 	if n.isFragile {
 		n.recover()
 	}
@@ -104,7 +115,7 @@ func (n *nemesis) promote(slave *host) {
 		n.setMaster(slave)
 		slave.start()
 		n.pause(time.Second)
-		master.start()
+		startFormer(master)
 	}
 	if n.plan.has(Async) {
 		since, keptTo := n.copiedAt, slave.logEnd()-largestRecord
