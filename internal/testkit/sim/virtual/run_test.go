@@ -77,6 +77,9 @@ func create(name string) io.Writer {
 // A run that exceeds these waits for ever, or leaks. The files on the simulated disks do not count.
 const maxSimulated, maxMemory = time.Hour, 1 << 30
 
+// perProcess is allowed for each start of a server. The goroutines of a killed one stay, with all its memory.
+const perProcess = 24 << 20
+
 // keepHouse collects garbage while all else waits, and tells the watchdog that time passes.
 func keepHouse(w *World) {
 	var live uint64
@@ -90,7 +93,7 @@ func keepHouse(w *World) {
 			continue
 		}
 		fmt.Print(" ")
-		if time.Since(began) > maxSimulated || memory() > maxMemory && memory() > maxMemory+onDisks(w) {
+		if time.Since(began) > maxSimulated || memory() > maxMemory && memory() > maxMemory+onDisks(w)+uint64(w.processes)*perProcess {
 			if w.Log != nil {
 				must(pprof.Lookup("goroutine").WriteTo(w.Log, 1))
 			}
