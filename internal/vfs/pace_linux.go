@@ -14,7 +14,7 @@ const (
 	maxScore    = 128
 	// slowScore is how many slow reads make an unknown disk a slow one. The first reads of a file are slow on any.
 	slowScore = -16
-	// maxCompany is how many reads of the process may be waiting when one begins that counts. In a crowd all
+	// maxCompany is how many reads of the process may be waiting when one of a slow disk counts. In a crowd all
 	// reads are slow, and since a slow disk gets more reads at once, the crowd would never end.
 	maxCompany = 4
 )

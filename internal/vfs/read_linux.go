@@ -34,7 +34,7 @@ func (f *osFile) ReadAt(p []byte, off int64) (int, error) {
 func (f *osFile) preadPaced(p []byte, off int64, disk *pace) int {
 	began, company := time.Now(), maxWaitingReads-waitingReads.room.Load()
 	n, _ := pread(f.conn, p, off, true)
-	if company <= maxCompany {
+	if company <= maxCompany || disk.isQuick() {
 		disk.note(time.Since(began), n)
 	}
 	return n
