@@ -197,3 +197,24 @@ func TestGroupsBeginEarlyUntilAMissedMasterReturns(t *testing.T) {
 		first.wantStart("new", 4)
 	})
 }
+
+func TestMasterWithAnEmptyDiskKnowsWhereItsSlaveHadAllGroups(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		_, disk := g.loseGroup()
+		g.start(disk, asSlave)
+		master := g.start(nil, asAsyncMaster+choosesItsStart)
+		master.sendAll("c", "d")
+		master.wantStart("lost", 2)
+	})
+}
+
+func TestLostGroupBeginsInTheArchive(t *testing.T) {
+	withSharingSites(t, choosesItsStart, func(t *testing.T, s *sharingSites) {
+		s.east.leaveToArchive(s.west)
+		s.cut("east", "west")
+		s.promoteWest()
+		s.west.Send("T", 0, "new")
+		s.west.leaveToArchive()
+		s.west.wantStart("lost", 0)
+	})
+}

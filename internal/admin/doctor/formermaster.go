@@ -13,10 +13,10 @@ func formerMaster(e *exam, s *server) {
 	forget := e.line("cluster forget-master", s.Name)
 	e.add(Finding{
 		Severity: Note, Broker: s.Name,
-		Summary:  textf("New groups begin early on %s, because a former master has not returned with its disk.", s.Name),
+		Summary:  textf("New groups begin early on %s, because a replica that may have been the master has not returned with its disk.", s.Name),
 		Evidence: []Text{textf("If that disk is gone, seek the groups that were new at the fail-over to a time before it, and then run: %s", forget)},
 		Harm:     textf("A new group that chooses the end of a queue gets all messages since the fail-over, which may have lost its offset."),
-		Remedy:   textf("Start the former master on its own directory. That ends this note by itself."),
+		Remedy:   textf("Start each replica on its own directory. That ends this note, but to retire one does not."),
 		Commands: []string{forget},
 	})
 }

@@ -109,7 +109,7 @@ func (n *Node) beginForks(mayHaveLost, hasMissedMaster bool) {
 	}
 	f := Fork{At: end, MayBeEarlier: hasMissedMaster || n.stoppedAt < n.env.OpenedAt && !n.caughtUp.Load()}
 	f.IsOpen = hasMissedMaster && n.epochs.get().last().Number < n.Layout().PromotedIn
-	n.version.fork(hasMissedMaster, end)
+	n.version.fork(hasMissedMaster, n.epochs.get().last().Number, end)
 	if err := n.version.setForks(withFork(n.version.current().Forks, f)); err != nil {
 		n.env.Logger.Warn("cannot save where the log may have lost its end", "err", err)
 	}

@@ -17,6 +17,8 @@ import (
 type Predecessor struct {
 	// Run is that of a master which this one has followed.
 	Run string `json:"run,omitempty"`
+	// Epoch is the last one of the log when that master was replaced.
+	Epoch int32 `json:"epoch,omitempty"`
 	// Member is the id of a broker that may have been the master in an epoch which this one has missed.
 	Member int64 `json:"member,omitempty"`
 	// OffsetsTo is a position in the log. This master knows the groups that have begun before it.
@@ -32,9 +34,10 @@ func withPredecessors(list []Predecessor, to offset, added ...Predecessor) []Pre
 	list = slices.Clone(list)
 	for _, p := range added {
 		if i := slices.IndexFunc(list, p.isSameAs); i >= 0 {
-			list[i].OffsetsTo = min(list[i].OffsetsTo, to)
+			list[i].OffsetsTo, list[i].Epoch = min(list[i].OffsetsTo, to), max(list[i].Epoch, p.Epoch)
 		} else {
-			list = append(list, Predecessor{p.Run, p.Member, to})
+			p.OffsetsTo = to
+			list = append(list, p)
 		}
 	}
 	return list
@@ -54,7 +57,7 @@ func (f *versionFile) follow(master VersionResponse, end offset) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if run := master.Lineage.last().Run; run != "" && run != f.now.Lineage.last().Run {
-		all := withPredecessors(f.now.Predecessors, f.now.knownTo(end), Predecessor{Run: run})
+		all := withPredecessors(f.now.Predecessors, f.now.knownTo(end), Predecessor{Run: run, Epoch: master.Lineage.last().Epoch})
 		for _, p := range master.Predecessors {
 			if p.Run == "" || p.Run != f.now.Run {
 				all = withPredecessors(all, min(p.OffsetsTo, end), p)
@@ -64,13 +67,13 @@ func (f *versionFile) follow(master VersionResponse, end offset) {
 	}
 }
 
-// fork is called before a promotion that is a fork, at the end of the log. The next setForks saves the result.
-func (f *versionFile) fork(hasMissedMaster bool, end offset) {
+// fork is called before a promotion that is a fork, with the last epoch and the end of the log. The next setForks saves the result.
+func (f *versionFile) fork(hasMissedMaster bool, epoch int32, end offset) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var added []Predecessor
 	if f.now.isCopy() && len(f.now.Lineage) > 0 {
-		added = append(added, Predecessor{Run: f.now.Lineage.last().Run})
+		added = append(added, Predecessor{Run: f.now.Lineage.last().Run, Epoch: epoch})
 	}
 	if hasMissedMaster {
 		added = append(added, Predecessor{})
@@ -121,6 +124,8 @@ func (n *Node) changeAsMaster(rs *roleState, edit func(*versionContent)) {
 type Account struct {
 	// Runs are those of its Lineage, with its own as the last.
 	Runs []string `json:"runs"`
+	// Epoch is that of its last Step.
+	Epoch int32 `json:"epoch,omitempty"`
 	// Awaits are its own predecessors.
 	Awaits []Predecessor `json:"awaits,omitempty"`
 }
@@ -130,7 +135,7 @@ func (c versionContent) accountFor(successor VersionResponse) *Account {
 	if c.Run == "" || len(successor.Predecessors) == 0 {
 		return nil
 	}
-	a := &Account{Awaits: c.Predecessors}
+	a := &Account{Epoch: c.Lineage.last().Epoch, Awaits: c.Predecessors}
 	for _, s := range c.Lineage {
 		a.Runs = append(a.Runs, s.Run)
 	}
@@ -144,8 +149,8 @@ func (a *Account) covers(p Predecessor, master Lineage, mode protocol) bool {
 		return false
 	}
 	own := a.Runs[len(a.Runs)-1]
-	if p.Run != "" {
-		return p.Run == own || slices.Contains(a.Runs, p.Run) && !slices.ContainsFunc(a.Awaits, p.isSameAs)
+	if p.Run != "" { // a master that is elected again goes on with its run, of which its earlier successor knows no more
+		return p.Run == own || slices.Contains(a.Runs, p.Run) && a.Epoch >= p.Epoch && !slices.ContainsFunc(a.Awaits, p.isSameAs)
 	}
 	// Without a controller, a master that was missed shows itself by its run. It must have heard of all others.
 	isMissed := func(p Predecessor) bool { return !master.hasRun(p.Run) }

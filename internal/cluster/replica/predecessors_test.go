@@ -27,6 +27,9 @@ func TestAccountCoversOnlyWhatItsMasterKnows(t *testing.T) {
 			t.Errorf("%s: it covers %v, want %v", name, got, c.covered)
 		}
 	}
+	if earlier := (Account{Runs: []string{"a", "b"}, Epoch: 2}); earlier.covers(Predecessor{Run: "a", Epoch: 3}, master, controlled) {
+		t.Error("it covers a master that was elected again after it")
+	}
 }
 
 func TestPromotionAwaitsEachMasterThatWasFollowed(t *testing.T) {
@@ -38,16 +41,16 @@ func TestPromotionAwaitsEachMasterThatWasFollowed(t *testing.T) {
 		follows VersionResponse
 		want    []Predecessor
 	}{
-		"a slave":                      {copied, a, []Predecessor{{"a", 0, 100}}},
-		"one that has begun empty":     {versionContent{Version: 7, Lineage: a.Lineage}, a, []Predecessor{{"a", 0, 0}}},
-		"before it has the new tables": {copied, b, []Predecessor{{"b", 0, 100}, {"a", 0, 100}}},
-		"its master was waiting":       {own, waiting, []Predecessor{{"b", 0, 200}, {"z", 0, 50}}},
+		"a slave":                      {copied, a, []Predecessor{{Run: "a", OffsetsTo: 100}}},
+		"one that has begun empty":     {versionContent{Version: 7, Lineage: a.Lineage}, a, []Predecessor{{Run: "a", OffsetsTo: 0}}},
+		"before it has the new tables": {copied, b, []Predecessor{{Run: "b", OffsetsTo: 100}, {Run: "a", OffsetsTo: 100}}},
+		"its master was waiting":       {own, waiting, []Predecessor{{Run: "b", OffsetsTo: 200}, {Run: "z", OffsetsTo: 50}}},
 		"a master that has crashed":    {own, VersionResponse{}, nil},
 		"the slave of a Java master":   {versionContent{}, VersionResponse{}, nil},
 	} {
 		f := versionFile{now: c.before}
 		f.follow(c.follows, 200)
-		if f.fork(false, 300); !slices.Equal(f.now.Predecessors, c.want) {
+		if f.fork(false, 0, 300); !slices.Equal(f.now.Predecessors, c.want) {
 			t.Errorf("%s: got %v, want %v", name, f.now.Predecessors, c.want)
 		}
 	}
@@ -70,7 +73,7 @@ func TestMissedEpochIsAwaitedFromEachMember(t *testing.T) {
 	}
 	n.reviewPredecessors([]int64{1, 2, 3})
 	want()
-	n.version.fork(true, 300)
+	n.version.fork(true, 0, 300)
 	n.reviewPredecessors([]int64{1, 3, 4}) // 2 has lost its disk, and is 4 now
 	want(2, 3, 4)
 	q.acknowledgeTables(VersionRequest{ID: 3, Announce: true})

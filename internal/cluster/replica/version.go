@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -236,7 +237,7 @@ func (f *versionFile) set(copied VersionResponse) error {
 	}
 	return f.saveLocked(versionContent{
 		Version: copied.Version, Lineage: copied.Lineage[max(len(copied.Lineage)-maxSteps, 0):],
-		Forks: copied.Forks, Predecessors: copied.Predecessors, OffsetsTo: f.now.OffsetsTo, Members: f.now.Members,
+		Forks: copied.Forks, Predecessors: copied.Predecessors, OffsetsTo: cmp.Or(copied.OffsetsTo, f.now.OffsetsTo), Members: f.now.Members,
 	})
 }
 

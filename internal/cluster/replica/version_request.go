@@ -35,6 +35,8 @@ type VersionResponse struct {
 	// Unproven marks a classic master that confirms nothing without a slave, and has never had one
 	// that knows versions.
 	Unproven bool `json:"unproven,omitempty"`
+	// OffsetsTo is that of a slave's tables; see versionContent.
+	OffsetsTo offset `json:"offsetsTo,omitempty"`
 	// HasCaughtUp says whether a slave has caught up with a master since it started. It is nil if the slave does not tell.
 	HasCaughtUp *bool `json:"caughtUp,omitempty"`
 }
@@ -44,7 +46,7 @@ func (n *Node) TablesVersion(ctx context.Context, req VersionRequest) (VersionRe
 	rs := n.state.Load()
 	if !rs.Master {
 		v := n.version.current()
-		v.HasCaughtUp = new(n.caughtUp.Load())
+		v.OffsetsTo, v.HasCaughtUp = n.version.content().OffsetsTo, new(n.caughtUp.Load())
 		return v, nil
 	}
 	v, err := n.masterVersion(ctx, rs.quorum, req)

@@ -15,7 +15,11 @@ import (
 // if a fail-over may have lost its offset; see replica.Predecessor and NoteLost.
 func (g *Guard) EndForNewGroup(q metadata.GroupQueue, end message.QueueOffset) message.QueueOffset {
 	if to, mayLack := g.env.Predecessors.OffsetsTo(); mayLack { // first, because a predecessor ends after its groups have come
-		end = min(end, g.endAt(queueAt{q.Queue, to}))
+		early, hasExpired := g.env.FirstIfExpired(q.Topic, q.ID, to)
+		if !hasExpired {
+			early = g.endAt(queueAt{q.Queue, to})
+		}
+		end = min(end, early)
 	}
 	if offset, isLost := g.lostOffset(q); isLost {
 		end = min(end, offset)

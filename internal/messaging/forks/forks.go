@@ -48,6 +48,8 @@ type Env struct {
 	// EndAt returns where a queue ended when the log ended at a position. It is not final while
 	// the queue may lack records before that position.
 	EndAt func(topic string, queueID int32, at message.PhysicalOffset) (end message.QueueOffset, isFinal bool)
+	// FirstIfExpired returns the first offset of a queue, with its archive, if the log no longer has a position.
+	FirstIfExpired func(topic string, queueID int32, at message.PhysicalOffset) (first message.QueueOffset, hasExpired bool)
 	// HasBegun reports whether a group has a durable offset.
 	HasBegun func(metadata.GroupQueue) bool
 	// FS and Dir are those of the store.
@@ -82,9 +84,10 @@ type Guard struct {
 	served  map[metadata.GroupQueue]message.QueueOffset
 	lookups lookups
 
-	absent   absentees
-	lost     table
-	choosers map[chooser]map[string]time.Time // when each group was told that it has no offset
+	absent         absentees
+	lost           table
+	hasRefusedLost bool                             // lost has had no room for some
+	choosers       map[chooser]map[string]time.Time // when each group was told that it has no offset
 }
 
 // A queueAt is a queue at a fork.

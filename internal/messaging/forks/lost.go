@@ -35,6 +35,7 @@ func (g *Guard) addLost(offsets queueOffsets) (fits bool) {
 	g.lock()
 	defer g.mu.Unlock()
 	if sizeOf(g.lost.offsets)+sizeOf(offsets) > maxTableSize {
+		g.hasRefusedLost = true
 		return false
 	}
 	for q, offset := range offsets {
@@ -82,8 +83,13 @@ func (g *Guard) dropBegun() {
 	})
 }
 
-// SaveLost writes the lost groups if they have changed, and reports whether they are saved.
-func (g *Guard) SaveLost() bool { return g.save(&g.lost, "cannot save which groups a fail-over has lost") }
+// SaveLost writes the lost groups if they have changed, and reports whether all that were offered are saved.
+func (g *Guard) SaveLost() bool {
+	isSaved := g.save(&g.lost, "cannot save which groups a fail-over has lost")
+	g.lock()
+	defer g.mu.Unlock()
+	return isSaved && !g.hasRefusedLost
+}
 
 // LostChanges counts the changes of the lost groups, from 1.
 func (g *Guard) LostChanges() uint64 { return g.changesOf(&g.lost) }

@@ -25,6 +25,11 @@ func newForkGuard(b *Broker) *forks.Guard {
 			offset, ok := b.env.Offsets.Query(q.Group, q.Topic, q.ID)
 			return message.QueueOffset(offset), ok
 		},
+		FirstIfExpired: func(topic string, queueID int32, at message.PhysicalOffset) (message.QueueOffset, bool) {
+			first, _ := b.QueueRange(topic, queueID)
+			start, _ := b.env.Store.Range()
+			return first, at < start
+		},
 		EndAt: func(topic string, queueID int32, at message.PhysicalOffset) (message.QueueOffset, bool) {
 			isFinal := b.env.Store.Stats().DispatchedTo >= at
 			// A promotion asks for all queues, and as a rule no file need be read for that.

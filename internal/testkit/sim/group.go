@@ -62,6 +62,7 @@ type group struct {
 	hasNewLoss  bool      // see findSurvivors
 	diskLostAt  time.Time // when a member has last got an empty or an older disk
 	olderDiskAt time.Time // when it was an older one
+	hadBadDisk  bool      // that of a member has been full, slow or failing
 
 	// The nemesis sets these, and clients read them. Only a virtual world has them, and it preempts no goroutine.
 	twins               []*host // the copies of its members, which may acknowledge as slaves

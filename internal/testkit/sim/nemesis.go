@@ -118,6 +118,9 @@ func (n *nemesis) target(t Target) *host {
 func (n *nemesis) impair(h *host, r resource, begin func() (undo func())) {
 	if !h.impaired[r] {
 		h.impaired[r] = true
+		if r == disk && h.group != nil {
+			h.group.hadBadDisk = true
+		}
 		n.outages = append(n.outages, lasting{h, r, begin()})
 	}
 }

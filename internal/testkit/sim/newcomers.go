@@ -166,8 +166,9 @@ func (g *group) checkNewcomers() error {
 }
 
 // checkNoMasterIsAwaited returns an error if new groups begin early, although every member is back with its own disk.
+// A master that could not save a version may have replaced its tables by those of its slave, as after the loss of its disk.
 func (g *group) checkNoMasterIsAwaited() error {
-	if !g.diskLostAt.IsZero() {
+	if !g.diskLostAt.IsZero() || g.hadBadDisk {
 		return nil
 	}
 	info, err := g.ownRuntimeInfo(g.master)
