@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -27,6 +28,9 @@ func (n *Node) dropExpired(ctx context.Context, master *profile, theirs remoteLo
 		return nil
 	}
 	last, unreadable := lastRecord(n.env.Log, first, min(end, fork), func(r record) (bool, error) { return r.end() <= fork, nil })
+	if base.IsShortage(unreadable) { // it passes, and the next attempt can tell
+		return unreadable
+	}
 	if unreadable != nil {
 		return nil
 	}
