@@ -117,7 +117,7 @@ func TestLostSiteAndItsReturn(t *testing.T) {
 		heal()
 		servertest.Stop(t, old)
 		s.StartWith(east)
-		time.Sleep(15 * time.Second) // until the master has asked for the members
+		time.Sleep(15 * time.Second)                                                            // until the master has asked for the members
 		dir := strings.TrimSuffix(admin.ShellWord(filepath.FromSlash("/a/diverged/2000")), "'") // the rest is a time
 		expectAtSites(t, s, "warning diverged-messages", "gantry store export "+dir, "--from-physical 200 ")
 		if err := east.FS.Rename("/a/diverged", "/kept"); err != nil {
