@@ -168,14 +168,18 @@ func (g *group) checkNewcomers() error {
 // checkNoMasterIsAwaited returns an error if new groups begin early, although every member is back with its own disk.
 // A master that could not save a version may have replaced its tables by those of its slave, as after the loss of its disk.
 func (g *group) checkNoMasterIsAwaited() error {
-	if !g.diskLostAt.IsZero() || g.hadBadDisk {
+	if !g.diskLostAt.IsZero() {
 		return nil
 	}
 	info, err := g.ownRuntimeInfo(g.master)
-	if err == nil && info[ownfield.AwaitsMaster] != "" {
-		err = fmt.Errorf("%s waits for the groups of a former master: %s", g.master.name, g.master.configFile("tablesVersion.json"))
+	switch {
+	case err != nil || info[ownfield.AwaitsMaster] == "":
+		return err
+	case g.hadBadDisk:
+		g.ledger.Use(model.AwaitsItself)
+		return nil
 	}
-	return err
+	return fmt.Errorf("%s waits for the groups of a former master: %s", g.master.name, g.master.configFile("tablesVersion.json"))
 }
 
 func (g *group) offsetsAtMaster() (map[string]map[int32]int64, error) {
