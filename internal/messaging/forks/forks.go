@@ -50,7 +50,7 @@ type Env struct {
 	EndAt func(topic string, queueID int32, at message.PhysicalOffset) (end message.QueueOffset, isFinal bool)
 	// FirstIfExpired returns the first offset of a queue, with its archive, if the log no longer has a position.
 	FirstIfExpired func(topic string, queueID int32, at message.PhysicalOffset) (first message.QueueOffset, hasExpired bool)
-	// HasBegun reports whether a group has a durable offset.
+	// HasBegun reports whether a group has a durable offset. None at a slave is, because the next copy may drop it.
 	HasBegun func(metadata.GroupQueue) bool
 	// FS and Dir are those of the store.
 	FS         vfs.FS
@@ -87,6 +87,7 @@ type Guard struct {
 	absent         absentees
 	lost           table
 	hasRefusedLost bool                             // lost has had no room for some
+	begunAtSlave   map[metadata.GroupQueue]bool     // the lost groups that the master has not been offered
 	choosers       map[chooser]map[string]time.Time // when each group was told that it has no offset
 }
 
@@ -98,7 +99,7 @@ type queueAt struct {
 
 // New returns a Guard.
 func New(env Env) *Guard {
-	g := &Guard{env: env, choosers: map[chooser]map[string]time.Time{}}
+	g := &Guard{env: env, begunAtSlave: map[metadata.GroupQueue]bool{}, choosers: map[chooser]map[string]time.Time{}}
 	g.load(&g.absent.table, statefile.AbsentGroups)
 	g.load(&g.lost, statefile.LostGroups)
 	g.absent.listReadersLocked()

@@ -2,6 +2,7 @@ package forks
 
 import (
 	"maps"
+	"strings"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -83,9 +84,11 @@ func (g *Guard) dropBegun() {
 	})
 }
 
+const cannotSaveLost = "cannot save which groups a fail-over has lost"
+
 // SaveLost writes the lost groups if they have changed, and reports whether all that were offered are saved.
 func (g *Guard) SaveLost() bool {
-	isSaved := g.save(&g.lost, "cannot save which groups a fail-over has lost")
+	isSaved := g.save(&g.lost, cannotSaveLost)
 	g.lock()
 	defer g.mu.Unlock()
 	return isSaved && !g.hasRefusedLost
@@ -97,10 +100,65 @@ func (g *Guard) LostChanges() uint64 { return g.changesOf(&g.lost) }
 // Lost returns LostChanges and, unless that count is known, the offsets of the lost groups.
 func (g *Guard) Lost(known uint64) (metadata.OffsetTable, uint64) { return g.contentOf(&g.lost, known) }
 
-// TakeLost replaces the lost groups by those of another member.
+// TakeLost replaces the lost groups by those of another member. It keeps those that NoteOffered has not been told of.
 func (g *Guard) TakeLost(content metadata.OffsetTable) {
 	offsets := byQueue(content)
 	g.lock()
 	defer g.mu.Unlock()
+	for q, offset := range g.unofferedLocked() {
+		if _, ok := offsets[q]; !ok {
+			offsets[q] = offset
+		}
+	}
 	g.lost.setLocked(offsets)
+}
+
+// NoteBegunAtSlave takes a first offset that this slave has stored because it reached no master. Its next copy of
+// the master's offsets drops that one, so the group counts as lost from the start.
+func (g *Guard) NoteBegunAtSlave(q metadata.GroupQueue, offset message.QueueOffset) {
+	q.Group, q.Topic = strings.Clone(q.Group), strings.Clone(q.Topic) // they may be parts of a request
+	g.lock()
+	defer g.mu.Unlock()
+	if earlier, ok := g.lost.offsets[q]; !ok || offset < earlier {
+		g.lost.offsets[q] = offset
+		g.lost.changes++
+	}
+	g.begunAtSlave[q] = true
+}
+
+// Unoffered returns the lost groups of NoteBegunAtSlave. After a restart there are none, because a slave offers
+// all its lost groups whenever it connects.
+func (g *Guard) Unoffered() metadata.OffsetTable {
+	g.lock()
+	defer g.mu.Unlock()
+	return byKey(g.unofferedLocked())
+}
+
+func (g *Guard) unofferedLocked() queueOffsets {
+	offsets := make(queueOffsets)
+	for q := range g.begunAtSlave {
+		if offset, ok := g.lost.offsets[q]; ok {
+			offsets[q] = offset
+		} else {
+			delete(g.begunAtSlave, q)
+		}
+	}
+	return offsets
+}
+
+// NoteOffered is called when the master has got a result of Unoffered.
+func (g *Guard) NoteOffered(content metadata.OffsetTable) {
+	g.lock()
+	defer g.mu.Unlock()
+	for q := range byQueue(content) {
+		delete(g.begunAtSlave, q)
+	}
+}
+
+// SaveUnoffered reports whether all lost groups of NoteBegunAtSlave are on the disk, or have been offered.
+func (g *Guard) SaveUnoffered() bool {
+	g.lock()
+	hasAny := len(g.unofferedLocked()) > 0
+	g.mu.Unlock()
+	return !hasAny || g.save(&g.lost, cannotSaveLost)
 }

@@ -58,6 +58,18 @@ func byQueue(content metadata.OffsetTable) queueOffsets {
 	return offsets
 }
 
+func byKey(offsets queueOffsets) metadata.OffsetTable {
+	content := make(metadata.OffsetTable)
+	for q, offset := range offsets {
+		key := q.Topic + "@" + q.Group
+		if content[key] == nil {
+			content[key] = make(map[int32]int64)
+		}
+		content[key][q.ID] = int64(offset)
+	}
+	return content
+}
+
 // changesOf counts the changes of a table, from 1.
 func (g *Guard) changesOf(t *table) uint64 {
 	g.lock()
@@ -74,15 +86,7 @@ func (g *Guard) contentOf(t *table, known uint64) (content metadata.OffsetTable,
 	}
 	offsets := maps.Clone(t.offsets)
 	g.mu.Unlock()
-	content = make(metadata.OffsetTable)
-	for q, offset := range offsets {
-		key := q.Topic + "@" + q.Group
-		if content[key] == nil {
-			content[key] = make(map[int32]int64)
-		}
-		content[key][q.ID] = int64(offset)
-	}
-	return content, changes
+	return byKey(offsets), changes
 }
 
 // load is called before g is shared.

@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/message"
 )
 
 // UnsafeBeginning is the warning for a first offset that a fail-over can still lose.
@@ -46,8 +47,8 @@ type beginnings struct {
 	stopped bool
 
 	// Only the running round uses these.
-	late                     *replica.Change // the slaves have not saved it in time
-	tables, reserve, version diskStep
+	late                           *replica.Change // the slaves have not saved it in time
+	tables, reserve, lost, version diskStep
 }
 
 // A diskStep is a part of a round that may hang.
@@ -62,6 +63,7 @@ type round struct {
 
 var (
 	errSaveIsLate    = errors.New("a save has not ended within syncFlushTimeout")
+	errLostIsUnsaved = errors.New("this slave cannot save the first offsets for its master")
 	errSlavesAreLate = errors.New("the slaves still lack an earlier offset")
 )
 
@@ -80,6 +82,9 @@ func (s *beginnings) add(q metadata.GroupQueue, offset int64) bool {
 		return false
 	}
 	s.b.undo.NoteBeginning(q, offset)
+	if !s.b.IsMaster() && s.b.isOffered(q.Group, q.Topic) {
+		s.b.forks.NoteBegunAtSlave(q, message.QueueOffset(offset))
+	}
 	s.markLocked(q)
 	return true
 }
@@ -274,13 +279,20 @@ func (s *beginnings) save(r *round) error {
 		b.undo.SaveBeginnings()
 		return cmp.Or(b.env.Groups.Save(), b.env.Offsets.Save())
 	})
-	if err == nil {
+	if err != nil {
+		if reserveErr := s.inTime(&s.reserve, func() error { return b.env.Offsets.SaveFirst(r.queues, b.env.Groups) }); reserveErr != nil {
+			return fmt.Errorf("%w; %w", err, reserveErr)
+		}
+	}
+	if b.IsMaster() {
 		return nil
 	}
-	if reserveErr := s.inTime(&s.reserve, func() error { return b.env.Offsets.SaveFirst(r.queues, b.env.Groups) }); reserveErr != nil {
-		return fmt.Errorf("%w; %w", err, reserveErr)
-	}
-	return nil
+	return s.inTime(&s.lost, func() error {
+		if !b.forks.SaveUnoffered() {
+			return errLostIsUnsaved
+		}
+		return nil
+	})
 }
 
 // replicate makes the slaves copy the offsets, and waits for those that a send would wait for.

@@ -19,7 +19,7 @@ func newForkGuard(b *Broker) *forks.Guard {
 	env := forks.Env{
 		Forks: b.env.Forks, Predecessors: b.env.Predecessors, FS: o.FS, Dir: b.env.Store.Dir(), IsReadOnly: o.ReadOnly, Log: b.env.Log,
 		HasBegun: func(q metadata.GroupQueue) bool {
-			return b.HasOffset(q.Group, q.Topic, q.ID) && !b.beginnings.isPending(q)
+			return b.IsMaster() && b.HasOffset(q.Group, q.Topic, q.ID) && !b.beginnings.isPending(q)
 		},
 		Stored: func(q metadata.GroupQueue) (message.QueueOffset, bool) {
 			offset, ok := b.env.Offsets.Query(q.Group, q.Topic, q.ID)
@@ -59,15 +59,20 @@ func (b *Broker) pulledOffsets() metadata.OffsetTable {
 	return all
 }
 
-// OffsetsToOffer returns the offsets of the lost groups, and withOwn also those of all applications. It leaves
-// out LMQs, which a new group always begins at their first message.
+// isOffered reports whether a master has to learn of an offset that it lacks. That is not so for LMQs,
+// which a new group always begins at their first message.
+func (b *Broker) isOffered(group, topic string) bool {
+	return metadata.IsApplicationGroup(group) && !b.hasParent(topic) && !b.isLight(topic)
+}
+
+// OffsetsToOffer returns the offsets of the lost groups, and withOwn also those for which isOffered holds.
 func (b *Broker) OffsetsToOffer(withOwn bool) metadata.OffsetTable {
 	all, _ := b.forks.Lost(0)
 	if !withOwn {
 		return all
 	}
-	for key, queues := range b.pulledOffsets() {
-		if topic, _, _ := base.SplitOffsetKey(key); !b.isLight(topic) {
+	for key, queues := range b.env.Offsets.Table().OffsetTable {
+		if topic, group, _ := base.SplitOffsetKey(key); b.isOffered(group, topic) {
 			maps.Copy(queues, all[key])
 			all[key] = queues
 		}

@@ -319,12 +319,12 @@ var kinds = []kind{{
 			x.c.Lost, x.c.LostChanges = x.Ops.Forks().Lost(*x.req.Lost)
 		}
 	},
-	take: func(_ context.Context, x *taking) error {
+	take: func(ctx context.Context, x *taking) error {
 		if x.theirs.LostChanges = x.c.LostChanges; x.c.Lost != nil || x.c.LostChanges == 0 {
 			x.Ops.Forks().TakeLost(x.c.Lost)
 			x.ownLost = x.Ops.Forks().LostChanges()
 		}
-		return nil
+		return x.offerOwnBeginnings(ctx)
 	},
 }, {
 	// FetchProgress takes the offsets, because they must wait for the log.

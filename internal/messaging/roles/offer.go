@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
@@ -39,6 +40,22 @@ func (r *Roles) OfferOffsets(ctx context.Context, master replica.Peer, common me
 		own = without(own, theirs)
 	}
 	return r.offer(ctx, master, Offer{Offsets: own, Common: common, Account: account})
+}
+
+// offerOwnBeginnings offers the groups that have begun at this slave. It can copy from a master to which
+// it cannot forward their pulls, so the offer with which it has connected is not enough.
+func (m *exactMirror) offerOwnBeginnings(ctx context.Context) error {
+	own := m.Ops.Forks().Unoffered()
+	if !m.ofMaster || len(own) == 0 {
+		return nil
+	}
+	_, end := m.Store.Range()
+	if err := m.offer(ctx, m.source, Offer{Offsets: own, Common: end}); err != nil {
+		return err
+	}
+	m.Ops.Forks().NoteOffered(own)
+	m.ownLost = 0 // the next copy shows which of them the master has taken
+	return nil
 }
 
 var errTakesNoOffers = errors.New("it is an earlier release")
@@ -92,17 +109,19 @@ func (r *Roles) takeOffer(offer *Offer) {
 	}
 }
 
-// without removes from a table the queues that another has.
+// without returns the queues of a table that another lacks.
 func without(table, other metadata.OffsetTable) metadata.OffsetTable {
+	rest := make(metadata.OffsetTable)
 	for key, queues := range table {
+		queues = maps.Clone(queues)
 		for id := range other[key] {
 			delete(queues, id)
 		}
-		if len(queues) == 0 {
-			delete(table, key)
+		if len(queues) > 0 {
+			rest[key] = queues
 		}
 	}
-	return table
+	return rest
 }
 
 // partsOf splits a table into parts of at most maxOffered queues.
