@@ -73,6 +73,18 @@ func (s *subject) check(got entry) error {
 	return fmt.Errorf("change lost: %s is %v after %s", s.name, got, describeAll(s.changes, change.String))
 }
 
+// mayHaveContinued reports whether a topic has the offsets of a deleted one after a creation that has failed. A slave
+// that is promoted during a creation may have the topic and not yet know that it begins at 0, so it continues them.
+func (s *subject) mayHaveContinued(got entry) bool {
+	n := len(s.changes)
+	if n < 3 || s.isUnknown || s.changes[n-1].done || s.changes[n-2].after != (entry{}) {
+		return false
+	}
+	continued := s.changes[n-1].after
+	continued.offsets = s.changes[n-3].after.offsets
+	return got == continued
+}
+
 // acceptLoss notes that the changes from a time on may be undone. One that has failed may have taken effect at any time.
 func (s *subject) acceptLoss(since time.Time) {
 	first := slices.IndexFunc(s.changes, func(c change) bool { return c.answered.UnixMilli() >= since.UnixMilli() || !c.done })

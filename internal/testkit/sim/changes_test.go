@@ -43,3 +43,18 @@ func TestLossUndoesOnlyLaterChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAFailedCreationMayContinueOffsets(t *testing.T) {
+	old, again := entry{number: 3, offsets: [queues]int64{1}}, entry{number: 4}
+	continued := entry{number: 4, offsets: old.offsets}
+	for _, c := range []struct {
+		done bool
+		got  entry
+		want bool
+	}{{false, continued, true}, {true, continued, false}, {false, old, false}} {
+		s := subject{changes: []change{{after: old, done: true}, {done: true}, {after: again, done: c.done}}}
+		if s.mayHaveContinued(c.got) != c.want {
+			t.Errorf("%+v: got the opposite", c)
+		}
+	}
+}

@@ -171,6 +171,20 @@ func (g *group) readEnds(b *host, t *tables) error {
 	})
 }
 
+// checkIsEmpty returns an error if a topic that has continued the offsets of a deleted one has a message.
+func (g *group) checkIsEmpty(b *host, topic string, e entry) error {
+	for q, end := range e.offsets {
+		var first remoting.OffsetResponse
+		if err := g.operator.ask(b.Addr, remoting.ReqGetMinOffset, &remoting.QueueRequest{Topic: topic, QueueID: int32(q)}, "", &first); err != nil {
+			return err
+		}
+		if first.Offset != end {
+			return fmt.Errorf("change lost: queue %d of %s has the deleted messages from %d to %d", q, topic, first.Offset, end)
+		}
+	}
+	return nil
+}
+
 // checkTables returns nil if the master has every change that is done, and all brokers have
 // the same tables. The administrator must have stopped.
 func (g *group) checkTables() error {
@@ -184,7 +198,11 @@ func (g *group) checkTables() error {
 	}
 	var errs []error
 	for _, s := range g.subjects {
-		errs = append(errs, s.check(s.kind.read(want, s.name)))
+		if got := s.kind.read(want, s.name); s.kind == topicKind && s.mayHaveContinued(got) {
+			errs = append(errs, g.checkIsEmpty(master, s.name, got))
+		} else {
+			errs = append(errs, s.check(got))
+		}
 	}
 	for _, b := range g.slavesOf(master) {
 		got, err := g.readTables(b)
