@@ -249,6 +249,15 @@ func TestMasterLearnsOfAGroupThatHasBegunAtItsSlave(t *testing.T) {
 			slave.follow(2, master)
 			return slave
 		},
+		"on a full disk": func(_ *replicaGroup, master, slave *groupMember) *groupMember {
+			slave.loseMaster(2)
+			disk := slave.b.opts.FS.(*memfs.FS)
+			disk.SetCapacity(disk.Used())
+			pull(slave, "false")
+			disk.SetCapacity(0)
+			slave.follow(2, master)
+			return slave
+		},
 		"while it copies": func(_ *replicaGroup, _, slave *groupMember) *groupMember {
 			pull(slave, "true")
 			return slave

@@ -87,7 +87,7 @@ type Guard struct {
 	absent         absentees
 	lost           table
 	hasRefusedLost bool                             // lost has had no room for some
-	begunAtSlave   map[metadata.GroupQueue]bool     // the lost groups that the master has not been offered
+	unoffered      map[metadata.GroupQueue]bool     // the lost groups that the master has not been offered
 	choosers       map[chooser]map[string]time.Time // when each group was told that it has no offset
 }
 
@@ -99,9 +99,12 @@ type queueAt struct {
 
 // New returns a Guard.
 func New(env Env) *Guard {
-	g := &Guard{env: env, begunAtSlave: map[metadata.GroupQueue]bool{}, choosers: map[chooser]map[string]time.Time{}}
+	g := &Guard{env: env, unoffered: map[metadata.GroupQueue]bool{}, choosers: map[chooser]map[string]time.Time{}}
 	g.load(&g.absent.table, statefile.AbsentGroups)
 	g.load(&g.lost, statefile.LostGroups)
+	for q := range g.lost.offsets {
+		g.unoffered[q] = true
+	}
 	g.absent.listReadersLocked()
 	return g
 }

@@ -84,11 +84,9 @@ func (g *Guard) dropBegun() {
 	})
 }
 
-const cannotSaveLost = "cannot save which groups a fail-over has lost"
-
 // SaveLost writes the lost groups if they have changed, and reports whether all that were offered are saved.
 func (g *Guard) SaveLost() bool {
-	isSaved := g.save(&g.lost, cannotSaveLost)
+	isSaved := g.save(&g.lost, "cannot save which groups a fail-over has lost")
 	g.lock()
 	defer g.mu.Unlock()
 	return isSaved && !g.hasRefusedLost
@@ -123,11 +121,10 @@ func (g *Guard) NoteBegunAtSlave(q metadata.GroupQueue, offset message.QueueOffs
 		g.lost.offsets[q] = offset
 		g.lost.changes++
 	}
-	g.begunAtSlave[q] = true
+	g.unoffered[q] = true
 }
 
-// Unoffered returns the lost groups of NoteBegunAtSlave. After a restart there are none, because a slave offers
-// all its lost groups whenever it connects.
+// Unoffered returns the lost groups that no master may know: those of NoteBegunAtSlave, and all from before the start.
 func (g *Guard) Unoffered() metadata.OffsetTable {
 	g.lock()
 	defer g.mu.Unlock()
@@ -136,11 +133,11 @@ func (g *Guard) Unoffered() metadata.OffsetTable {
 
 func (g *Guard) unofferedLocked() queueOffsets {
 	offsets := make(queueOffsets)
-	for q := range g.begunAtSlave {
+	for q := range g.unoffered {
 		if offset, ok := g.lost.offsets[q]; ok {
 			offsets[q] = offset
 		} else {
-			delete(g.begunAtSlave, q)
+			delete(g.unoffered, q)
 		}
 	}
 	return offsets
@@ -151,14 +148,6 @@ func (g *Guard) NoteOffered(content metadata.OffsetTable) {
 	g.lock()
 	defer g.mu.Unlock()
 	for q := range byQueue(content) {
-		delete(g.begunAtSlave, q)
+		delete(g.unoffered, q)
 	}
-}
-
-// SaveUnoffered reports whether all lost groups of NoteBegunAtSlave are on the disk, or have been offered.
-func (g *Guard) SaveUnoffered() bool {
-	g.lock()
-	hasAny := len(g.unofferedLocked()) > 0
-	g.mu.Unlock()
-	return !hasAny || g.save(&g.lost, cannotSaveLost)
 }

@@ -47,8 +47,8 @@ type beginnings struct {
 	stopped bool
 
 	// Only the running round uses these.
-	late                           *replica.Change // the slaves have not saved it in time
-	tables, reserve, lost, version diskStep
+	late                     *replica.Change // the slaves have not saved it in time
+	tables, reserve, version diskStep
 }
 
 // A diskStep is a part of a round that may hang.
@@ -63,7 +63,6 @@ type round struct {
 
 var (
 	errSaveIsLate    = errors.New("a save has not ended within syncFlushTimeout")
-	errLostIsUnsaved = errors.New("this slave cannot save the first offsets for its master")
 	errSlavesAreLate = errors.New("the slaves still lack an earlier offset")
 )
 
@@ -276,23 +275,19 @@ func (s *beginnings) inTime(step *diskStep, run func() error) error {
 func (s *beginnings) save(r *round) error {
 	b := s.b
 	err := s.inTime(&s.tables, func() error {
+		if !b.IsMaster() { // first, because a pull that finds its offset after a crash notes no lost group
+			b.forks.SaveLost()
+		}
 		b.undo.SaveBeginnings()
 		return cmp.Or(b.env.Groups.Save(), b.env.Offsets.Save())
 	})
-	if err != nil {
-		if reserveErr := s.inTime(&s.reserve, func() error { return b.env.Offsets.SaveFirst(r.queues, b.env.Groups) }); reserveErr != nil {
-			return fmt.Errorf("%w; %w", err, reserveErr)
-		}
-	}
-	if b.IsMaster() {
+	if err == nil {
 		return nil
 	}
-	return s.inTime(&s.lost, func() error {
-		if !b.forks.SaveUnoffered() {
-			return errLostIsUnsaved
-		}
-		return nil
-	})
+	if reserveErr := s.inTime(&s.reserve, func() error { return b.env.Offsets.SaveFirst(r.queues, b.env.Groups) }); reserveErr != nil {
+		return fmt.Errorf("%w; %w", err, reserveErr)
+	}
+	return nil
 }
 
 // replicate makes the slaves copy the offsets, and waits for those that a send would wait for.

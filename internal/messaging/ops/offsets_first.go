@@ -145,6 +145,9 @@ func (b *Broker) reviewGuesses(group string) {
 			b.env.Offsets.Forget(group, g.Topic, g.ID)
 		}
 	}
+	if !b.IsMaster() {
+		b.forks.DropLost(map[string]bool{group: true})
+	}
 }
 
 // PopMayWait reports whether a pop may have to wait for its group's first offsets. A negative id

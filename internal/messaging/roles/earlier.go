@@ -89,6 +89,7 @@ func (r *Roles) Mirror(master replica.Peer) replica.Mirror {
 	r.Ops.Lifetime().KeepRetriesForMaster(nil)
 	r.Ops.Archive().NoteMaster(true)
 	r.Ops.Forks().TakeAbsent(nil)
+	r.Ops.Forks().NoteOffered(r.Ops.Forks().Unoffered()) // OfferOffsets has warned of them
 	r.Ops.Forks().TakeLost(nil)
 	return &mirror{Roles: r, master: master, deleted: make(map[string]message.PhysicalOffset)}
 }

@@ -68,7 +68,7 @@ func (r *Roles) offer(ctx context.Context, master replica.Peer, whole Offer) err
 	err := sendOffer(ctx, master, whole)
 	switch code := call.Code(err); {
 	case err == nil:
-	case code == remoting.CodeServiceNotAvailable, code == call.NoResponse && !errors.Is(err, errTakesNoOffers):
+	case code == remoting.CodeServiceNotAvailable, code == remoting.CodeSystemBusy, code == call.NoResponse && !errors.Is(err, errTakesNoOffers):
 		return fmt.Errorf("offer the offsets that the master lacks: %w", err)
 	default:
 		names := base.SortedKeys(whole.Offsets)
