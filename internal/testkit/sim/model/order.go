@@ -1,7 +1,6 @@
 package model
 
 import (
-	"cmp"
 	"slices"
 	"time"
 )
@@ -127,8 +126,14 @@ func (l *Ledger) mustComeLocked(group string, m *Message) bool {
 
 // checkOrderedLocked checks the deliveries of one ordered pop.
 func (l *Ledger) checkOrderedLocked(all []*delivery) error {
-	for i, d := range all {
-		if err := cmp.Or(l.checkNotHeldLocked(d), l.checkEarlierLocked(all, i)); err != nil {
+	originals := slices.DeleteFunc(slices.Clone(all), (*delivery).isLateCopy)
+	for i := range originals {
+		if err := l.checkEarlierLocked(originals, i); err != nil {
+			return err
+		}
+	}
+	for _, d := range all {
+		if err := l.checkNotHeldLocked(d); err != nil {
 			return err
 		}
 	}
@@ -136,6 +141,12 @@ func (l *Ledger) checkOrderedLocked(all []*delivery) error {
 		l.popped[d.stream()] = append(l.popped[d.stream()], d)
 	}
 	return nil
+}
+
+// isLateCopy reports whether the group has acknowledged a message, and now gets it from a later offset. A server
+// repeats a send whose outcome is unknown, and the first attempt may be stored after the producer's next messages.
+func (d *delivery) isLateCopy() bool {
+	return d.message.Acknowledged && d.offset > d.message.Offset && slices.Contains(d.message.ackedBy, d.Group)
 }
 
 // checkEarlierLocked checks the producer's messages before the i-th delivery of a pop. Each needs an

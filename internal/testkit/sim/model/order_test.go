@@ -44,6 +44,13 @@ func (h *history) repeatWithAnother(queue int) {
 	h.ack("x", "c")
 }
 
+// popAfterAck acknowledges a, and then gets b and a, the latter from an offset.
+func (h *history) popAfterAck(offset int64) {
+	h.pop("x", "", "a")
+	h.ack("x", "a")
+	h.note(h.Delivered(&Response{Group: ordered.Group, Member: "x", From: "master", Asked: time.Now(), InOrder: true, Found: []Found{{"b", 1}, {"a", offset}}}))
+}
+
 func (h *history) lock(member, from string) {
 	h.note(h.Locked(ordered, member, from, time.Now()))
 	time.Sleep(time.Second)
@@ -60,6 +67,8 @@ func TestOrderedGroups(t *testing.T) {
 	runCases(t, func(h *history) { h.SetMaster("master", true) }, []ledgerCase{
 		{"one after the other", "", all, func(h *history) { h.pop("x", "", "a"); h.ack("x", "a"); h.pop("y", "", "b") }},
 		{"a repeat in the wrong order", Order, all, func(h *history) { h.pop("x", "1", "a b"); h.pop("x", "1", "b a") }},
+		{"a second copy comes late", "", all, func(h *history) { h.popAfterAck(2) }},
+		{"but not the first", Order, all, func(h *history) { h.popAfterAck(0) }},
 		{"a later one without an ack", Order, all, func(h *history) { h.pop("x", "", "a"); time.Sleep(time.Minute); h.pop("x", "", "b") }},
 		{"also after a fail-over", Order, all, func(h *history) { h.pop("x", "", "a"); h.failOver(); h.pop("y", "", "b") }},
 		{"the earlier one is purged", "", all, func(h *history) { h.pop("x", "", "a"); h.Purging("T", All); h.pop("y", "", "b") }},
