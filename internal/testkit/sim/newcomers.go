@@ -166,7 +166,8 @@ func (g *group) checkNewcomers() error {
 }
 
 // checkNoMasterIsAwaited returns an error if new groups begin early, although every member is back with its own disk.
-// A master that could not save a version may have replaced its tables by those of its slave, as after the loss of its disk.
+// But a starting master replaces its tables by newer ones of its slave, and then lacks its own groups as after the loss of
+// its disk. That happens if it could not save a version, or is promoted back before it has offered those groups.
 func (g *group) checkNoMasterIsAwaited() error {
 	if !g.diskLostAt.IsZero() {
 		return nil
@@ -175,7 +176,7 @@ func (g *group) checkNoMasterIsAwaited() error {
 	switch {
 	case err != nil || info[ownfield.AwaitsMaster] == "":
 		return err
-	case g.hadBadDisk:
+	case g.mayAwaitOwn:
 		g.ledger.Use(model.AwaitsItself)
 		return nil
 	}
