@@ -103,7 +103,7 @@ func (g *group) replaceForeignBackup() bool {
 	if !isRefused {
 		return false
 	}
-	if newest, err := g.openBackup(g.backup).Newest(context.Background()); err != nil || !g.mayHaveLostEndOf(newest) {
+	if newest, err := g.openBackup(g.backup).Newest(context.Background()); err != nil || !g.mayHaveLostEndOf(newest, newest) {
 		return false
 	}
 	g.use(model.BackupBreak)

@@ -17,6 +17,7 @@ type lostEnd struct {
 	location string
 	from     int64 // the position of the last message that must have survived
 	lastCopy int64 // the number of the newest copy when the loss was accepted
+	epoch    int32 // of that copy
 }
 
 // A removedLog is the part of a member's log that a forced cleaning has removed.
@@ -28,13 +29,17 @@ func (g *group) noteLostEnd(from int64) {
 		return
 	}
 	if newest, err := g.openBackup(g.backup).Newest(context.Background()); err == nil { // an empty back-up cannot break
-		g.lostEnds = append(g.lostEnds, lostEnd{g.backup, from, newest.Number})
+		g.lostEnds = append(g.lostEnds, lostEnd{g.backup, from, newest.Number, newest.Epoch})
 	}
 }
 
 // mayHaveLostEndOf reports whether an accepted loss may have taken records that a copy in the present location has.
-func (g *group) mayHaveLostEndOf(c *backup.Point) bool {
-	return slices.ContainsFunc(g.lostEnds, func(l lostEnd) bool { return l.location == g.backup && c.Number <= l.lastCopy && c.LogEnd > l.from })
+// A master that is cut off goes on copying until its successor has made the next copy.
+func (g *group) mayHaveLostEndOf(c, next *backup.Point) bool {
+	return slices.ContainsFunc(g.lostEnds, func(l lostEnd) bool {
+		isOfDeposed := c.Epoch == l.epoch && next.Epoch > l.epoch
+		return l.location == g.backup && (c.Number <= l.lastCopy || isOfDeposed) && c.LogEnd > l.from
+	})
 }
 
 // mayBeginLogAt reports whether a join or a forced cleaning may have let a member's log begin at a position.
@@ -47,7 +52,7 @@ func (g *group) checkBreak(before, after *backup.Point) error {
 	switch {
 	case after.Break == "" && before.LogEnd == 0 && after.Restored != "": // an empty member has started before the restored one
 		return nil
-	case after.Break == backup.Fork && g.mayHaveLostEndOf(before), after.Break == backup.Gap && g.mayBeginLogAt(after.LogStart):
+	case after.Break == backup.Fork && g.mayHaveLostEndOf(before, after), after.Break == backup.Gap && g.mayBeginLogAt(after.LogStart):
 		g.use(model.BackupBreak)
 		return nil
 	}
