@@ -119,9 +119,17 @@ func (n *nemesis) takeOver(slave *host, startFormer func(*host)) {
 	}
 	if n.plan.has(Async) {
 		since, keptTo := n.copiedAt, slave.logEnd()-largestRecord
-		// A slave that has discarded its log has neither a timer from there nor, yet, the master's copy of it.
+		// A slave that has discarded its log has neither a timer or an open transaction from there nor, yet, the master's copy of it.
 		if start, end := slave.logStart(), slave.logEnd(); end <= master.logStart() {
-			n.ledger.ExcuseAwaited(model.AsyncFailOver, func(m *model.Message) bool { return m.Delay > 0 && (end == 0 || m.At < start) })
+			n.ledger.ExcuseAwaited(model.AsyncFailOver, func(m *model.Message) bool {
+				isHalf := m.Topic == transacted.Topic || m.Topic == polledTransacted.Topic || m.Topic == relayedTransacted.Topic
+				return (m.Delay > 0 || isHalf) && (end == 0 || m.At < start)
+			})
+			if end == 0 { // its log begins anew, so other messages get the positions of the purged ones
+				n.group.mu.Lock()
+				n.purged = nil
+				n.group.mu.Unlock()
+			}
 		}
 		goBack([]*group{n.group}, model.AsyncFailOver, since, keptTo, func() {
 			takeOver()
