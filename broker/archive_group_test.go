@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/undo"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -27,6 +30,39 @@ func (m *groupMember) expireTo(to int64) {
 		_, err := m.b.store.Clean(m.t.Context(), store.CleanOptions{AnyHour: true})
 		return err == nil && int64(m.b.store.Stats().MinOffset) >= to
 	})
+}
+
+func TestArchiveOfRetriesLacksOnlyTheUnconsumedOnesThatWereLeftOut(t *testing.T) {
+	const retries = "%RETRY%CG"
+	for consumed := range int64(3) {
+		runWithGroup(t, fmt.Sprint(consumed), func(t *testing.T, g *replicaGroup) {
+			disk := memfs.New()
+			a := g.startWithArchive(disk, "/a", "")
+			a.createWith("T", "+reserve.time=100")
+			a.CreateTopic(retries, 1)
+			a.UpdateGroup("CG", func(*remoting.GroupConfig) {})
+			a.Send(retries, 0, "first")
+			a.Send(retries, 0, "second")
+			a.Commit("CG", retries, 0, consumed)
+			a.fill(2)
+			b := g.startWithArchive(disk, "/b", asSlave+" syncFromLastFile=true")
+			b.until("the log", func() bool { return b.logEnd() == a.logEnd() })
+			time.Sleep(5 * time.Second)
+			stopBroker(t, a.b)
+			stopBroker(t, b.b)
+
+			b = g.startWithArchive(disk, "/b", "")
+			b.Commit("CG", "T", 0, 0) // the group reads an archived topic from now on
+			b.Send(retries, 0, "third")
+			b.fill(2)
+			time.Sleep(time.Minute)
+			topics := b.b.ops.Archive().Status().Topics
+			i := slices.IndexFunc(topics, func(s archived.TopicStatus) bool { return s.Topic == retries })
+			if i < 0 || topics[i].Missing != 2-consumed || topics[i].Archived+topics[i].Pending != 3-consumed {
+				t.Errorf("the archive has %+v, want %d retries missing", topics, 2-consumed)
+			}
+		})
+	}
 }
 
 func TestSlaveArchivesWhatItsMasterLacks(t *testing.T) {

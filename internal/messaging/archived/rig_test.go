@@ -155,6 +155,7 @@ func (r *rig) open() {
 		ChangesReplicated: func(context.Context) bool { return !r.slavesBehind.Load() && !r.slavesSilent.Load() },
 		MarkChanges:       func() func(context.Context) bool { return func(context.Context) bool { return !r.slavesSilent.Load() } },
 		LeftOut:           func(string, int32) base.Range[message.QueueOffset] { return base.Range[message.QueueOffset]{} },
+		ConsumedRetries:   func(string, int32) message.QueueOffset { return 0 },
 		KeptFrom:          func(string, int32) message.QueueOffset { return math.MaxInt64 }, Expired: func([]store.Expiry) {}, Readable: func(string, int32) {},
 	}
 	if r.bucket == nil {

@@ -57,6 +57,8 @@ type Env struct {
 	KeptFrom func(topic string, queueID int32) message.QueueOffset
 	// LeftOut returns the offsets of a queue that this member has never had, and that have not ended.
 	LeftOut func(topic string, queueID int32) base.Range[message.QueueOffset]
+	// ConsumedRetries is lifetime.Keeper.ConsumedRetries.
+	ConsumedRetries func(topic string, queueID int32) message.QueueOffset
 	// Expired is told of archived messages that have ended.
 	Expired func([]store.Expiry)
 	// Readable says that a read of the queue which had to wait may be repeated. It must not wait.

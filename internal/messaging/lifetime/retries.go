@@ -80,15 +80,34 @@ func (k *Keeper) RetryHolds() (holds []Hold) {
 // HasRetriesOfArchived reports whether a group that reads an archived topic has a retry topic.
 func (k *Keeper) HasRetriesOfArchived() bool { return len(k.retryTopics()) > 0 }
 
+// ConsumedRetries returns the offset before which no group needs a queue of retries of archived messages.
+// It returns 0 for any other queue.
+func (k *Keeper) ConsumedRetries(topic string, queueID int32) message.QueueOffset {
+	var needed []message.QueueOffset
+	for _, t := range k.retryTopics() {
+		if t.name == topic {
+			needed = append(needed, k.firstNeeded(t, queueID))
+		}
+	}
+	if needed == nil {
+		return 0
+	}
+	return slices.Min(needed)
+}
+
+// firstNeeded returns the first retry in a queue that its group may need. Any may be in flight, unless the broker knows better.
+func (k *Keeper) firstNeeded(t retryTopic, queueID int32) message.QueueOffset {
+	if !k.env.KnowsInFlight() {
+		return 0
+	}
+	return k.Unconsumed(t.group, t.name, queueID)
+}
+
 // retryHold returns the hold for the oldest retry of a topic that is neither consumed nor archived.
 func (k *Keeper) retryHold(t retryTopic) Hold {
 	oldest := Hold{Kind: Archive, Topic: t.name, Group: t.group, From: Nothing}
 	for _, q := range k.env.Store.TopicQueues(t.name) {
-		var needed message.QueueOffset // any retry may be in flight, unless the broker knows better
-		if k.env.KnowsInFlight() {
-			needed = k.Unconsumed(t.group, t.name, q.QueueID)
-		}
-		from, _ := FirstRecord(k.env.Store, q, needed) // it is Unknown after an error
+		from, _ := FirstRecord(k.env.Store, q, k.firstNeeded(t, q.QueueID)) // it is Unknown after an error
 		from = max(from, k.env.UncopiedFrom(t.name, q.QueueID))
 		if told := k.retriesOfMaster.Load(); told != nil && !k.env.IsMaster() {
 			from = max(from, *told)

@@ -38,6 +38,7 @@ func newArchive(b *Broker) *archived.Store {
 		Memory:      min(max(cmp.Or(env.Memory.Size(), math.MaxInt64)/2, minArchiveCache), maxArchiveCache),
 		CheckShared: b.checkArchiveIsShared, IsMaster: b.IsMaster, Administer: b.Administer, KeptFrom: b.keeper.KeptOffset, Expired: b.reportUnread,
 		LeftOut:          b.keeper.LeftOutOf,
+		ConsumedRetries:  b.keeper.ConsumedRetries,
 		Replicated:       b.keeper.Replicated,
 		AdministerTopics: b.administerTopics,
 		HasReplicas:      func() bool { return env.HasReplicas != nil && env.HasReplicas() },
