@@ -54,15 +54,20 @@ func (b *Broker) pulledOffsets() metadata.OffsetTable {
 	all := b.env.Offsets.Table().OffsetTable
 	maps.DeleteFunc(all, func(key string, _ map[int32]int64) bool {
 		topic, group, _ := base.SplitOffsetKey(key)
-		return !metadata.IsApplicationGroup(group) || b.hasParent(topic) // lite topics are popped
+		return !b.mayBePulled(group, topic)
 	})
 	return all
+}
+
+// mayBePulled reports whether an application may pull a topic with this group. Lite topics are popped.
+func (b *Broker) mayBePulled(group, topic string) bool {
+	return metadata.IsApplicationGroup(group) && !b.hasParent(topic)
 }
 
 // isOffered reports whether a master has to learn of an offset that it lacks. That is not so for LMQs,
 // which a new group always begins at their first message.
 func (b *Broker) isOffered(group, topic string) bool {
-	return metadata.IsApplicationGroup(group) && !b.hasParent(topic) && !b.isLight(topic)
+	return b.mayBePulled(group, topic) && !b.isLight(topic)
 }
 
 // OffsetsToOffer returns the offsets of the lost groups, and withOwn also those for which isOffered holds.
