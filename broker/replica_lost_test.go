@@ -134,10 +134,14 @@ func (g *replicaGroup) loseGroup() (former, successor *memfs.FS) {
 	slave.awaitOffset(1)
 	time.Sleep(70 * time.Second) // the slave saves up to where it knows all groups
 	successor = slave.stop()
+	master.beginLostGroup()
+	return master.stop(), successor
+}
+
+func (m *groupMember) beginLostGroup() {
 	h := PullHeader("T", 0, 2)
 	h.ConsumerGroup = "lost"
-	master.Call(remoting.ReqPullMessage, h, nil)
-	return master.stop(), successor
+	m.Call(remoting.ReqPullMessage, h, nil)
 }
 
 func TestGroupsBeginEarlyUntilTheFormerMasterReturns(t *testing.T) {
@@ -153,6 +157,68 @@ func TestGroupsBeginEarlyUntilTheFormerMasterReturns(t *testing.T) {
 		master.wantStart("lost", 2)
 		master.wantStart("new", 4)
 	})
+}
+
+// No table changes between the snapshot and the slave's last copy.
+func TestOlderSnapshotOfTheFormerMasterDoesNotEndTheWait(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		master, slave := g.start(nil, asAsyncMaster), g.start(nil, asSlave)
+		master.storeUpToFork()
+		slave.awaitOffset(1)
+		time.Sleep(5 * time.Second)
+		older := master.snapshot()
+		time.Sleep(70 * time.Second)
+		disk := slave.stop()
+		master.beginLostGroup()
+		master.stop()
+
+		master = g.start(disk, asAsyncMaster+choosesItsStart)
+		master.sendAll("c", "d")
+		g.start(older, asSlave).awaitLogOf(master)
+		master.wantStart("lost", 2)
+	})
+}
+
+// The first master takes the newer tables of the second one, to which it has offered nothing.
+func TestMasterThatIsPromotedBackKeepsItsOwnGroups(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		firstDisk, secondDisk := g.loseGroup()
+		secondDisk = g.start(secondDisk, asAsyncMaster).stop()
+		firstDisk = g.start(firstDisk, asSlave).stop()
+		second := g.start(secondDisk, asSlave)
+		first := g.start(firstDisk, asAsyncMaster+choosesItsStart)
+		first.sendAll("c", "d")
+		second.awaitLogOf(first)
+		first.wantStart("lost", 2)
+		first.wantStart("new", 4)
+	})
+}
+
+func TestMasterThatTakesItsSlavesTablesWaitsOnlyIfItsDiskHasGoneBack(t *testing.T) {
+	for name, want := range map[string]int64{"unsaved version": 4, "snapshot": 2} {
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			master, slave := g.start(nil, asAsyncMaster), g.start(nil, asSlave)
+			master.storeUpToFork()
+			slave.awaitOffset(1)
+			time.Sleep(5 * time.Second)
+			disk, live := master.snapshot(), master.b.opts.FS.(*memfs.FS)
+			if name == "unsaved version" {
+				live.SetCapacity(live.Used())
+			}
+			change, err := master.b.replica.BeginChange()
+			master.must(err)
+			if err := change.PublishOffsets(); (err == nil) != (name == "snapshot") {
+				t.Fatalf("saving the version: %v", err)
+			}
+			time.Sleep(5 * time.Second)
+			live.SetCapacity(0)
+			master.stop()
+
+			master = g.start(disk, asAsyncMaster+choosesItsStart)
+			master.sendAll("c", "d")
+			master.wantStart("new", want)
+		})
+	}
 }
 
 func TestGroupsBeginEarlyUntilALostDiskIsGivenUp(t *testing.T) {

@@ -242,7 +242,7 @@ func (n *Node) catchUpFrom(ctx context.Context, slave *profile, self int64) erro
 			return err
 		}
 	}
-	return n.catchUpTables(ctx, theirs, tables, theirs.end > end, empty)
+	return n.catchUpTables(ctx, theirs, tables, end, empty)
 }
 
 // checkGap returns an error for a slave whose log begins after the end of the local one, unless

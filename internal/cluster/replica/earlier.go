@@ -39,7 +39,7 @@ func ignoreUnknown(err error) error {
 // beginPolling is beginTableCopy for a master whose tables have no versions.
 func (n *Node) beginPolling(ctx context.Context, master Peer) (tableCopy, error) {
 	m := n.env.Broker.Mirror(master)
-	if err := n.version.set(VersionResponse{}); err != nil {
+	if err := n.version.set(VersionResponse{}, nil); err != nil {
 		return tableCopy{}, err
 	}
 	_ = m.CopyConfig(ctx)

@@ -19,6 +19,8 @@ type Predecessor struct {
 	Run string `json:"run,omitempty"`
 	// Epoch is the last one of the log when that master was replaced.
 	Epoch int32 `json:"epoch,omitempty"`
+	// Saves is the last count that this one has had from that master; see versionContent.
+	Saves int64 `json:"saves,omitempty"`
 	// Member is the id of a broker that may have been the master in an epoch which this one has missed.
 	Member int64 `json:"member,omitempty"`
 	// OffsetsTo is a position in the log. This master knows the groups that have begun before it.
@@ -34,7 +36,7 @@ func withPredecessors(list []Predecessor, to offset, added ...Predecessor) []Pre
 	list = slices.Clone(list)
 	for _, p := range added {
 		if i := slices.IndexFunc(list, p.isSameAs); i >= 0 {
-			list[i].OffsetsTo, list[i].Epoch = min(list[i].OffsetsTo, to), max(list[i].Epoch, p.Epoch)
+			list[i].OffsetsTo, list[i].Epoch, list[i].Saves = min(list[i].OffsetsTo, to), max(list[i].Epoch, p.Epoch), max(list[i].Saves, p.Saves)
 		} else {
 			p.OffsetsTo = to
 			list = append(list, p)
@@ -57,9 +59,9 @@ func (f *versionFile) follow(master VersionResponse, end offset) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if run := master.Lineage.last().Run; run != "" && run != f.now.Lineage.last().Run {
-		all := withPredecessors(f.now.Predecessors, f.now.knownTo(end), Predecessor{Run: run, Epoch: master.Lineage.last().Epoch})
+		all := withPredecessors(f.now.Predecessors, f.now.knownTo(end), Predecessor{Run: run, Epoch: master.Lineage.last().Epoch, Saves: master.Saves})
 		for _, p := range master.Predecessors {
-			if p.Run == "" || p.Run != f.now.Run {
+			if p.Run == "" || p.Run != f.now.Run || p.Saves > f.now.Saves {
 				all = withPredecessors(all, min(p.OffsetsTo, end), p)
 			}
 		}
@@ -73,7 +75,9 @@ func (f *versionFile) fork(hasMissedMaster bool, epoch int32, end offset) {
 	defer f.mu.Unlock()
 	var added []Predecessor
 	if f.now.isCopy() && len(f.now.Lineage) > 0 {
-		added = append(added, Predecessor{Run: f.now.Lineage.last().Run, Epoch: epoch})
+		if last := (Predecessor{Run: f.now.Lineage.last().Run, Epoch: epoch, Saves: f.now.Saves}); !f.now.Account.coversRun(last) {
+			added = append(added, last)
+		}
 	}
 	if hasMissedMaster {
 		added = append(added, Predecessor{})
@@ -118,43 +122,6 @@ func (n *Node) changeAsMaster(rs *roleState, edit func(*versionContent)) {
 			rs.quorum.publish(n.nextVersion())
 		})
 	}
-}
-
-// An Account comes with the offsets of a former master that still has its own tables. It says whose groups those are.
-type Account struct {
-	// Runs are those of its Lineage, with its own as the last.
-	Runs []string `json:"runs"`
-	// Epoch is that of its last Step.
-	Epoch int32 `json:"epoch,omitempty"`
-	// Awaits are its own predecessors.
-	Awaits []Predecessor `json:"awaits,omitempty"`
-}
-
-// accountFor returns nil unless the content is that of a former master whose successor has predecessors.
-func (c versionContent) accountFor(successor VersionResponse) *Account {
-	if c.Run == "" || len(successor.Predecessors) == 0 {
-		return nil
-	}
-	a := &Account{Epoch: c.Lineage.last().Epoch, Awaits: c.Predecessors}
-	for _, s := range c.Lineage {
-		a.Runs = append(a.Runs, s.Run)
-	}
-	a.Runs = slices.Compact(a.Runs)
-	return a
-}
-
-// covers reports whether the account has all groups of a predecessor of the master with this lineage.
-func (a *Account) covers(p Predecessor, master Lineage, mode protocol) bool {
-	if len(a.Runs) == 0 {
-		return false
-	}
-	own := a.Runs[len(a.Runs)-1]
-	if p.Run != "" { // a master that is elected again goes on with its run, of which its earlier successor knows no more
-		return p.Run == own || slices.Contains(a.Runs, p.Run) && a.Epoch >= p.Epoch && !slices.ContainsFunc(a.Awaits, p.isSameAs)
-	}
-	// Without a controller, a master that was missed shows itself by its run. It must have heard of all others.
-	isMissed := func(p Predecessor) bool { return !master.hasRun(p.Run) }
-	return mode == classic && !master.hasRun(own) && !slices.ContainsFunc(a.Awaits, isMissed)
 }
 
 // reviewPredecessors gets the ids of the members that the controller lists.
@@ -227,7 +194,10 @@ func (ps Predecessors) Hear(a *Account) {
 	}
 	if rs := n.state.Load(); rs.Master {
 		n.changeAsMaster(rs, func(c *versionContent) {
-			c.Predecessors = slices.DeleteFunc(c.Predecessors, func(p Predecessor) bool { return a.covers(p, c.Lineage, n.protocol) })
+			c.Predecessors = a.uncovered(c.Predecessors, c.Lineage, n.protocol)
+			if run := a.ownRun(); run != "" && slices.ContainsFunc(c.Predecessors, Predecessor{Run: run}.isSameAs) {
+				n.env.Logger.Warn("a former master has returned with an older snapshot of its disk, so new groups still begin early; give that disk up with gantry cluster forget-master")
+			}
 		})
 	}
 }

@@ -22,12 +22,12 @@ func TestAccountCoversOnlyWhatItsMasterKnows(t *testing.T) {
 		"nor of another that was missed": {Account{Runs: []string{"a", "b", "d"}, Awaits: []Predecessor{{Run: "b"}}}, classic, []Predecessor{a}},
 		"it has missed a master itself":  {Account{Runs: []string{"a", "b"}, Awaits: []Predecessor{missed}}, classic, []Predecessor{a}},
 	} {
-		got := slices.DeleteFunc([]Predecessor{a, missed}, func(p Predecessor) bool { return !c.account.covers(p, master, c.mode) })
+		got := slices.DeleteFunc([]Predecessor{a, missed}, func(p Predecessor) bool { return len(c.account.uncovered([]Predecessor{p}, master, c.mode)) > 0 })
 		if !slices.Equal(got, c.covered) {
 			t.Errorf("%s: it covers %v, want %v", name, got, c.covered)
 		}
 	}
-	if earlier := (Account{Runs: []string{"a", "b"}, Epoch: 2}); earlier.covers(Predecessor{Run: "a", Epoch: 3}, master, controlled) {
+	if earlier := (Account{Runs: []string{"a", "b"}, Epoch: 2}); earlier.coversRun(Predecessor{Run: "a", Epoch: 3}) {
 		t.Error("it covers a master that was elected again after it")
 	}
 }
@@ -45,6 +45,7 @@ func TestPromotionAwaitsEachMasterThatWasFollowed(t *testing.T) {
 		"one that has begun empty":     {versionContent{Version: 7, Lineage: a.Lineage}, a, []Predecessor{{Run: "a", OffsetsTo: 0}}},
 		"before it has the new tables": {copied, b, []Predecessor{{Run: "b", OffsetsTo: 100}, {Run: "a", OffsetsTo: 100}}},
 		"its master was waiting":       {own, waiting, []Predecessor{{Run: "b", OffsetsTo: 200}, {Run: "z", OffsetsTo: 50}}},
+		"its disk has gone back":       {own, VersionResponse{Lineage: b.Lineage, Predecessors: []Predecessor{{Run: "a", Saves: 9, OffsetsTo: 50}}}, []Predecessor{{Run: "b", OffsetsTo: 200}, {Run: "a", Saves: 9, OffsetsTo: 50}}},
 		"a master that has crashed":    {own, VersionResponse{}, nil},
 		"the slave of a Java master":   {versionContent{}, VersionResponse{}, nil},
 	} {

@@ -152,6 +152,9 @@ type Broker interface {
 	ExactMirror(master Peer) ExactMirror
 	// CatchUpRestoredMark makes an empty store count as restored from a back-up if a slave's does.
 	CatchUpRestoredMark(ctx context.Context, slave Peer) error
+	// KeepOffsets saves the offsets that a slave lacks as lost groups. The two logs are equal before common.
+	// It reports false if there is an error, or if they are too many.
+	KeepOffsets(ctx context.Context, slave Peer, common offset) (fits bool, err error)
 	// TakeTables replaces all tables by those of a slave, whose log begins at first, and
 	// saves them.
 	TakeTables(ctx context.Context, slave Peer, first offset) error

@@ -21,12 +21,18 @@ type versionContent struct {
 	Version int64   `json:"version"`
 	Run     string  `json:"run,omitempty"` // this broker's own, if it has copied no tables since it was promoted
 	Lineage Lineage `json:"lineage,omitempty"`
+	// Saves counts how often the last master of the Lineage has saved this file for its slaves. They learn of a
+	// count after it is durable, so a lower one at that master proves that its disk has gone back. Earlier releases have 0.
+	Saves int64 `json:"saves,omitempty"`
 	// Demoted says that the broker has been a slave since Run began, or without ever saving a version.
 	Demoted bool   `json:"demoted,omitempty"`
 	Forks   []Fork `json:"forks,omitempty"`
 	// OffsetsTo is a position in the log. A slave has the first offsets of all groups that have begun before it.
 	OffsetsTo    offset        `json:"offsetsTo,omitempty"`
 	Predecessors []Predecessor `json:"predecessors,omitempty"`
+	// Account is that of this broker's last run, if the tables of a slave have replaced those of that run. Its groups
+	// are then among the lost ones.
+	Account *Account `json:"account,omitempty"`
 	// Members are the ids that the controller has last listed while this broker was or had a master.
 	Members []int64 `json:"members,omitempty"`
 	// Alone says that the file has no version, because the broker has shared none with another.
@@ -58,6 +64,7 @@ type versionFile struct {
 	hasUnsavedForks bool
 	written         time.Time
 	writtenTo       offset // the OffsetsTo of the file
+	writtenSaves    int64  // and its Saves
 }
 
 func (f *versionFile) load(env *Env) {
@@ -81,7 +88,7 @@ func (f *versionFile) content() versionContent {
 // current returns the version with all that a slave copies with it.
 func (f *versionFile) current() VersionResponse {
 	c := f.content()
-	return VersionResponse{Version: c.Version, Lineage: c.Lineage, Forks: c.Forks, Predecessors: c.Predecessors}
+	return VersionResponse{Version: c.Version, Saves: c.Saves, Lineage: c.Lineage, Forks: c.Forks, Predecessors: c.Predecessors}
 }
 
 // isAfter reports whether other tables are known to be older.
@@ -200,7 +207,7 @@ func (f *versionFile) advanceLocked(epoch int32, isChange bool) (int64, error) {
 	f.now.Version = max(f.now.Version+1, time.Now().UnixMilli())
 	next := f.now
 	if !next.isPromoted() {
-		next.Run, next.Demoted, next.OffsetsTo = rand.Text(), false, 0
+		next.Run, next.Demoted, next.OffsetsTo, next.Saves, next.Account = rand.Text(), false, 0, 0, nil
 		next.Lineage = next.Lineage.with(Step{Run: next.Run, Epoch: epoch, Version: next.Version})
 	}
 	if isChange {
@@ -214,7 +221,20 @@ func (f *versionFile) advanceLocked(epoch int32, isChange bool) (int64, error) {
 		}
 		return next.Version, nil
 	}
+	next.Saves++
 	return next.Version, f.saveLocked(next)
+}
+
+// countSave raises a master's Saves if nothing else has for offsetsToInterval. Versions are rare, and without
+// this a snapshot of last night would pass for the disk of today.
+func (f *versionFile) countSave() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if next := f.now; f.shared && next.isPromoted() && time.Since(f.written) >= offsetsToInterval {
+		next.Saves++
+		f.written = time.Now() // a disk that fails is not tried at every request
+		_ = f.saveLocked(next)
+	}
 }
 
 // share writes the file for a master's first slave.
@@ -224,11 +244,13 @@ func (f *versionFile) share() error {
 	if f.shared {
 		return nil
 	}
-	return f.saveLocked(f.now)
+	next := f.now
+	next.Saves++
+	return f.saveLocked(next)
 }
 
-// set records the version of tables that were copied and saved.
-func (f *versionFile) set(copied VersionResponse) error {
+// set records the version of tables that were copied and saved. kept is their versionContent.Account.
+func (f *versionFile) set(copied VersionResponse, kept *Account) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.shared && f.now.Version == copied.Version && f.now.Run == "" &&
@@ -236,8 +258,9 @@ func (f *versionFile) set(copied VersionResponse) error {
 		return nil
 	}
 	return f.saveLocked(versionContent{
-		Version: copied.Version, Lineage: copied.Lineage[max(len(copied.Lineage)-maxSteps, 0):],
-		Forks: copied.Forks, Predecessors: copied.Predecessors, OffsetsTo: cmp.Or(copied.OffsetsTo, f.now.OffsetsTo), Members: f.now.Members,
+		Version: copied.Version, Saves: copied.Saves, Lineage: copied.Lineage[max(len(copied.Lineage)-maxSteps, 0):],
+		Forks: copied.Forks, Predecessors: copied.Predecessors, OffsetsTo: cmp.Or(copied.OffsetsTo, f.now.OffsetsTo),
+		Account: kept, Members: f.now.Members,
 	})
 }
 
@@ -245,11 +268,12 @@ func (f *versionFile) set(copied VersionResponse) error {
 const offsetsToInterval = time.Minute
 
 // noteCurrent records that a slave has saved a version which was the newest after its log had reached a position.
-func (f *versionFile) noteCurrent(at offset) {
+// saves is the master's count.
+func (f *versionFile) noteCurrent(at offset, saves int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.now.OffsetsTo = at
-	if at != f.writtenTo && (f.writtenTo == 0 || time.Since(f.written) >= offsetsToInterval) {
+	f.now.OffsetsTo, f.now.Saves = at, saves
+	if saves != f.writtenSaves || at != f.writtenTo && (f.writtenTo == 0 || time.Since(f.written) >= offsetsToInterval) {
 		_ = f.writeLocked(f.now) // the next call tries again
 	}
 }
@@ -268,7 +292,7 @@ func (f *versionFile) writeLocked(c versionContent) error {
 	if err := f.file.Save(data); err != nil {
 		return err
 	}
-	f.hasUnsavedForks, f.written, f.writtenTo = false, time.Now(), c.OffsetsTo
+	f.hasUnsavedForks, f.written, f.writtenTo, f.writtenSaves = false, time.Now(), c.OffsetsTo, c.Saves
 	return nil
 }
 

@@ -74,7 +74,7 @@ func (n *Node) followVersions(ctx context.Context, master Peer, m ExactMirror, r
 			err = n.copyVersion(ctx, master, m, theirs, &req)
 		}
 		if err == nil && req.Saved == theirs.Version {
-			n.version.noteCurrent(vouched)
+			n.version.noteCurrent(vouched, theirs.Saves)
 		}
 		if err == nil || ctx.Err() != nil {
 			continue
@@ -102,7 +102,7 @@ func (n *Node) copyVersion(ctx context.Context, master Peer, m ExactMirror, thei
 	if complete, err := m.Save(ctx); !complete || err != nil {
 		return err
 	}
-	if err := n.version.set(theirs); err != nil {
+	if err := n.version.set(theirs, nil); err != nil {
 		return err
 	}
 	n.publishForks(time.Time{})
@@ -110,23 +110,33 @@ func (n *Node) copyVersion(ctx context.Context, master Peer, m ExactMirror, thei
 	return nil
 }
 
-// catchUpTables takes from a slave what a starting master lacks outside the log. lost says
-// that the end of the log was just fetched from that slave, and wasEmpty that all of it was.
+// catchUpTables takes from a slave what a starting master lacks outside the log. What the log has
+// after end was just fetched from that slave, and wasEmpty says that this is all of it.
 //
 // A slave with a newer version and the whole log has everything, and its tables replace the local
 // ones. So do those of a slave with a shorter log, if only this broker has missed changes; the
 // slave's offsets then repeat messages. The version is saved last, so a crash repeats that. A
 // slave with an older version has missed a change. Its offsets may be from before a reset or a
 // deletion, and would make consumers skip messages.
-func (n *Node) catchUpTables(ctx context.Context, slave remoteLog, theirs VersionResponse, lost, wasEmpty bool) error {
-	own := n.version.current()
+func (n *Node) catchUpTables(ctx context.Context, slave remoteLog, theirs VersionResponse, end offset, wasEmpty bool) error {
+	own, lost := n.version.current(), slave.end > end
 	unknown := own.Version == 0 && n.version.isShared() // the last master had no versions
 	missed := n.goesOnFrom(theirs.Lineage, own.Lineage) && own.Lineage.lacksChangeOf(theirs.Lineage) && !theirs.Lineage.lacksChangeOf(own.Lineage)
 	if missed || compareTables(theirs, own) > 0 && !unknown && slave.end >= endOf(n.env.Log) {
+		kept, err := n.keepOwnGroups(ctx, slave.Peer, theirs, min(end, slave.end))
+		if err != nil {
+			return err
+		}
 		if err := n.env.Broker.TakeTables(ctx, slave.Peer, slave.first); err != nil {
 			return err
 		}
-		return n.version.set(theirs)
+		theirs.Predecessors = kept.uncovered(theirs.Predecessors, theirs.Lineage, n.protocol)
+		for _, p := range own.Predecessors {
+			if p.Run != "" && !theirs.Lineage.hasRun(p.Run) { // that slave may never have heard of it
+				theirs.Predecessors = withPredecessors(theirs.Predecessors, p.OffsetsTo, p)
+			}
+		}
+		return n.version.set(theirs, kept)
 	}
 	var err error
 	if theirs.Version > 0 {

@@ -28,6 +28,7 @@ type VersionRequest struct {
 type VersionResponse struct {
 	Period  string `json:"period,omitempty"`
 	Version int64  `json:"version"`
+	Saves   int64  `json:"saves,omitempty"` // see versionContent
 	// These three are left out for a slave that has saved the version.
 	Lineage      Lineage       `json:"lineage,omitempty"`
 	Forks        []Fork        `json:"forks,omitempty"`
@@ -50,13 +51,16 @@ func (n *Node) TablesVersion(ctx context.Context, req VersionRequest) (VersionRe
 		return v, nil
 	}
 	v, err := n.masterVersion(ctx, rs.quorum, req)
-	if err == nil && v.Version != req.Saved {
+	if err != nil {
+		return v, err
+	}
+	own := n.version.current()
+	if v.Saves = own.Saves; v.Version != req.Saved {
 		// The lineage may be ahead of the version. Its last change is in the tables all the same.
-		own := n.version.current()
 		v.Lineage, v.Forks, v.Predecessors = own.Lineage, own.Forks, own.Predecessors
 		v.Unproven = n.protocol == classic && n.env.Config().Replicas > 1 && !n.version.isShared()
 	}
-	return v, err
+	return v, nil
 }
 
 func (n *Node) masterVersion(ctx context.Context, q *Quorum, req VersionRequest) (VersionResponse, error) {
@@ -67,6 +71,7 @@ func (n *Node) masterVersion(ctx context.Context, q *Quorum, req VersionRequest)
 		n.env.Logger.Warn("cannot save the version of the tables", "err", err) // a master with a full disk still needs its slaves
 	}
 	q.acknowledgeTables(req)
+	n.version.countSave()
 	return q.awaitVersion(ctx, req.Saved, time.Duration(min(req.HoldMillis, maxHold.Milliseconds()))*time.Millisecond)
 }
 

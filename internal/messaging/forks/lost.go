@@ -1,6 +1,7 @@
 package forks
 
 import (
+	"errors"
 	"maps"
 	"strings"
 
@@ -18,33 +19,62 @@ import (
 // The caller calls Save after the last ones.
 func (g *Guard) NoteLost(offered metadata.OffsetTable, common message.PhysicalOffset) {
 	offsets := byQueue(offered)
+	maps.DeleteFunc(offsets, func(q metadata.GroupQueue, _ message.QueueOffset) bool {
+		_, hasStored := g.env.Stored(q)
+		return hasStored
+	})
+	g.addLost(offsets, common)
+}
+
+// KeepAsLost saves offsets of this broker that a copy of a slave's is about to drop. TakeLost keeps them.
+// It reports false if there is an error, or if they are too many.
+func (g *Guard) KeepAsLost(own metadata.OffsetTable, common message.PhysicalOffset) (fits bool, err error) {
+	offsets := byQueue(own)
+	if !g.addLost(offsets, common) {
+		return false, nil
+	}
+	g.lock()
+	for q := range offsets {
+		g.unoffered[q] = true
+	}
+	g.mu.Unlock()
+	if !g.save(&g.lost, cannotSaveLost) {
+		return false, errors.New(cannotSaveLost)
+	}
+	return true, nil
+}
+
+// addLost adds offsets, each at most the end of its queue at a position.
+func (g *Guard) addLost(offsets queueOffsets, common message.PhysicalOffset) (fits bool) {
 	for q, offset := range offsets {
-		if _, hasStored := g.env.Stored(q); hasStored || offset < 0 {
+		if offset < 0 {
 			delete(offsets, q)
 		} else {
 			end, _ := g.env.EndAt(q.Topic, q.ID, common)
 			offsets[q] = min(offset, end)
 		}
 	}
-	if !g.addLost(offsets) {
-		g.env.Log.Warn("a replica has too many offsets that this master lacks; seek these groups before you start them", "offsets", base.SortedKeys(offered))
+	if fits = g.addIfFits(offsets); !fits {
+		g.env.Log.Warn("a replica has too many offsets that this master lacks; seek these groups before you start them", "offsets", base.SortedKeys(byKey(offsets)))
 	}
+	return fits
 }
 
-// addLost keeps the offsets that it has, because a member that repeats its offer has lowered its own since.
-func (g *Guard) addLost(offsets queueOffsets) (fits bool) {
+// addIfFits keeps the offsets that it has, because a member that repeats its offer has lowered its own since.
+func (g *Guard) addIfFits(offsets queueOffsets) (fits bool) {
+	added := maps.Clone(offsets)
 	g.lock()
 	defer g.mu.Unlock()
-	if sizeOf(g.lost.offsets)+sizeOf(offsets) > maxTableSize {
+	maps.DeleteFunc(added, func(q metadata.GroupQueue, _ message.QueueOffset) bool {
+		_, isKnown := g.lost.offsets[q]
+		return isKnown
+	})
+	if sizeOf(g.lost.offsets)+sizeOf(added) > maxTableSize {
 		g.hasRefusedLost = true
 		return false
 	}
-	for q, offset := range offsets {
-		if _, ok := g.lost.offsets[q]; !ok {
-			g.lost.offsets[q] = offset
-			g.lost.changes++
-		}
-	}
+	maps.Copy(g.lost.offsets, added)
+	g.lost.changes += uint64(len(added))
 	return true
 }
 
@@ -84,9 +114,11 @@ func (g *Guard) dropBegun() {
 	})
 }
 
+const cannotSaveLost = "cannot save which groups a fail-over has lost"
+
 // SaveLost writes the lost groups if they have changed, and reports whether all that were offered are saved.
 func (g *Guard) SaveLost() bool {
-	isSaved := g.save(&g.lost, "cannot save which groups a fail-over has lost")
+	isSaved := g.save(&g.lost, cannotSaveLost)
 	g.lock()
 	defer g.mu.Unlock()
 	return isSaved && !g.hasRefusedLost
@@ -124,7 +156,7 @@ func (g *Guard) NoteBegunAtSlave(q metadata.GroupQueue, offset message.QueueOffs
 	g.unoffered[q] = true
 }
 
-// Unoffered returns the lost groups that no master may know: those of NoteBegunAtSlave, and all from before the start.
+// Unoffered returns the lost groups that no master may know: those of NoteBegunAtSlave and KeepAsLost, and all from before the start.
 func (g *Guard) Unoffered() metadata.OffsetTable {
 	g.lock()
 	defer g.mu.Unlock()

@@ -42,6 +42,15 @@ func (r *Roles) OfferOffsets(ctx context.Context, master replica.Peer, common me
 	return r.offer(ctx, master, Offer{Offsets: own, Common: common, Account: account})
 }
 
+// KeepOffsets implements replica.Broker.
+func (r *Roles) KeepOffsets(ctx context.Context, slave replica.Peer, common message.PhysicalOffset) (fits bool, err error) {
+	theirs, err := fetchOffsets(ctx, slave)
+	if err != nil {
+		return false, err
+	}
+	return r.Ops.Forks().KeepAsLost(without(r.Ops.OffsetsToOffer(true), theirs), common)
+}
+
 // offerOwnBeginnings offers the groups that have begun at this slave. It can copy from a master to which
 // it cannot forward their pulls, so the offer with which it has connected is not enough.
 func (m *exactMirror) offerOwnBeginnings(ctx context.Context) error {
