@@ -62,7 +62,6 @@ type group struct {
 	hasNewLoss  bool      // see findSurvivors
 	diskLostAt  time.Time // when a member has last got an empty or an older disk
 	olderDiskAt time.Time // when it was an older one
-	mayAwaitOwn bool      // a disk has been full, slow or failing, or a master was promoted back at once
 
 	// The nemesis sets these, and clients read them. Only a virtual world has them, and it preempts no goroutine.
 	twins               []*host // the copies of its members, which may acknowledge as slaves

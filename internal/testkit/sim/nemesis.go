@@ -118,9 +118,6 @@ func (n *nemesis) target(t Target) *host {
 func (n *nemesis) impair(h *host, r resource, begin func() (undo func())) {
 	if !h.impaired[r] {
 		h.impaired[r] = true
-		if r == disk && h.group != nil {
-			h.group.mayAwaitOwn = true
-		}
 		n.outages = append(n.outages, lasting{h, r, begin()})
 	}
 }

@@ -166,18 +166,19 @@ func (g *group) checkNewcomers() error {
 }
 
 // checkNoMasterIsAwaited returns an error if new groups begin early, although every member is back with its own disk.
-// But a starting master replaces its tables by newer ones of its slave, and then lacks its own groups as after the loss of
-// its disk. That happens if it could not save a version, or is promoted back before it has offered those groups.
 func (g *group) checkNoMasterIsAwaited() error {
 	if !g.diskLostAt.IsZero() {
 		return nil
 	}
 	info, err := g.ownRuntimeInfo(g.master)
+	g.mu.Lock()
+	hasUnsavedWait := g.reports.hasUnsavedWait
+	g.mu.Unlock()
 	switch {
 	case err != nil || info[ownfield.AwaitsMaster] == "":
 		return err
-	case g.mayAwaitOwn:
-		g.ledger.Use(model.AwaitsItself)
+	case hasUnsavedWait:
+		g.ledger.Use(model.UnsavedWait)
 		return nil
 	}
 	return fmt.Errorf("%s waits for the groups of a former master: %s", g.master.name, g.master.configFile("tablesVersion.json"))

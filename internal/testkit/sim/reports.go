@@ -28,6 +28,8 @@ type reports struct {
 	unsafeBeginnings map[string]time.Time
 	// countsSlaves says that a slave's disk was filled. Until then only a master's reports count.
 	countsSlaves bool
+	// hasUnsavedWait says that a master could not save its promotion, or what a former master has told it.
+	hasUnsavedWait bool
 	// foreignBackup is the last location that a master has refused, because it has another log.
 	foreignBackup string
 	// forkedEarly has the directories in diverged/ whose log differs from the master's from its first file on.
@@ -73,6 +75,8 @@ func (g *group) reported(text string, attrs attributes) {
 		if strings.Contains(attrs["err"].String(), "holds another commit log") {
 			g.reports.foreignBackup = attrs["backup"].String()
 		}
+	case "cannot save the version of the tables", "cannot save which groups a fail-over has lost":
+		g.reports.hasUnsavedWait = true
 	case ops.UnsafeBeginning:
 		g.noteUnsafeBeginningLocked(attrs["group"].String())
 	case "topic deleted": // its offsets begin again

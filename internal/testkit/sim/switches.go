@@ -168,7 +168,7 @@ func (n *nemesis) promoteBack(slave *host) {
 	former.start()
 	n.eventually(running, func() error { return n.operator.ask(former.Addr, remoting.ReqGetBrokerHAStatus, nil, "", nil) })
 	thaw()
-	n.isFragile, n.mayAwaitOwn = false, true
+	n.isFragile = false
 	n.promote(former)
 	n.recover()
 }

@@ -41,7 +41,7 @@ const (
 	TrueFinding   Excuse = "true-finding"
 	UnknownFork   Excuse = "unknown-fork"
 	UnsafeBegin   Excuse = "unsafe-begin"
-	AwaitsItself  Excuse = "awaits-itself"
+	UnsavedWait   Excuse = "unsaved-wait"
 )
 
 // Excuses has the place in the manual, below docs/, whose rule allows each excuse.
@@ -69,7 +69,7 @@ var Excuses = map[Excuse]string{
 	TrueFinding:    "operating/doctor.md",
 	UnknownFork:    "reference/replication.md#a-slave-has-set-messages-aside",
 	UnsafeBegin:    "reference/losses.md#consuming",
-	AwaitsItself:   "reference/replication.md#consumers-that-are-ahead",
+	UnsavedWait:    "reference/replication.md#consumers-that-are-ahead",
 	OtherMaster:    "reference/pop.md#after-a-fail-over",
 	ClockJump:      "reference/pop.md#after-a-fail-over",
 	LostPing:       "reference/pop.md#a-response-that-is-lost",
