@@ -31,12 +31,15 @@ func (s *Store) traceByKey(c delay.Search) delay.Trace {
 		found = append(found, h.PhysicalOffset)
 		return err
 	})
+	if err != nil { // the index lacks messages for a while after it could not create a file
+		return s.traceByTime(c)
+	}
 	for _, at := range slices.Backward(found) {
 		if rec, err := s.RecordAt(at); err == nil && c.IsCopy(rec) {
 			return delay.Delivered
 		}
 	}
-	if err != nil || len(found) == traceSearch {
+	if len(found) == traceSearch {
 		return delay.Unclear
 	}
 	return delay.NoTrace

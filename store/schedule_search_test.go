@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/testkit/tier"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -247,6 +248,29 @@ func TestDelayedMessagesComeOnceAfterCrash(t *testing.T) {
 			mustClose(t, s)
 		})
 	}
+}
+
+func TestDelayedMessagesComeOnceWhileTheIndexLacksThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := faultfs.New(memfs.New())
+		disk.Inject(faultfs.Rule{Ops: faultfs.OpCreate, Name: testDir + "/index/*", Err: faultfs.ErrNoSpace})
+		opts := bubbleOptions(memfs.New()).with(func(o *Options) { o.FS = disk })
+		s := mustOpen(t, opts.with(func(o *Options) { o.NoDelivery = true }))
+		sent := func(key string) *message.Message { return testMessage(key, "DELAY", "1", "UNIQ_KEY", key) }
+		for _, key := range []string{"a", "b", "c"} {
+			mustPut(t, s, sent(key))
+		}
+		time.Sleep(10 * time.Second)
+		must(t, errors.Join(s.putDelayed(t.Context(), sent("a")), s.putDelayed(t.Context(), sent("b"))))
+		_ = s.Close() // it reports the index
+
+		s = mustOpen(t, opts)
+		time.Sleep(time.Minute)
+		if got := strings.Join(bodies(t, s, "TopicTest", 0, 0), ""); got != "abc" || s.index.Degraded() == nil {
+			t.Errorf("got %s, want abc; the error of the index is %v", got, s.index.Degraded())
+		}
+		_ = s.Close()
+	})
 }
 
 // TestDelayedMessageComesOnceAfterClockSetBack: the store time of its copy is before the
