@@ -55,7 +55,7 @@ func (t *table) hasOutcome(ctx context.Context, m *message.Ext, topic string, qu
 		return nil
 	}
 	err := t.env.Store.QueryRecords(ctx, topic, key, store.QueryOptions{UniqueKey: topic != message.OpHalfTopic, WithPurged: true}, look)
-	if errors.Is(err, store.ErrUnsupported) { // there is no index
+	if err != nil && !errors.Is(err, errFound) && ctx.Err() == nil { // there is no index, or it lacks messages
 		err = t.scanSince(min(m.BornTimestamp, t.env.Store.SearchTimes()(m.PhysicalOffset, m.StoreTimestamp)), topic, queueID, look)
 	}
 	switch {

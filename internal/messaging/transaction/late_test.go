@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -69,6 +70,19 @@ func TestLateCommit(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestLateCommitIsNotRepeatedWhileTheIndexLacksMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := faultfs.New(memfs.New())
+		rule := disk.Inject(faultfs.Rule{Ops: faultfs.OpCreate, Name: "/*/index/*", Err: faultfs.ErrNoSpace})
+		defer rule.Remove()
+		r := startRig(t, askedOnce, func(o *options) { o.FS = disk })
+		first, last := r.giveUp("m")
+		r.commitTx(first)
+		r.commitTx(last)
+		r.wantVisible("T", "m")
+	})
 }
 
 // TestLateCommitsAtOnce: of commits that come at the same time, for different
