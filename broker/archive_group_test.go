@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/archived"
+	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/undo"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
@@ -33,7 +34,7 @@ func (m *groupMember) expireTo(to int64) {
 }
 
 func TestArchiveOfRetriesLacksOnlyTheUnconsumedOnesThatWereLeftOut(t *testing.T) {
-	const retries = "%RETRY%CG"
+	const retries = "%RETRY%CG_T"
 	for consumed := range int64(3) {
 		runWithGroup(t, fmt.Sprint(consumed), func(t *testing.T, g *replicaGroup) {
 			disk := memfs.New()
@@ -55,6 +56,10 @@ func TestArchiveOfRetriesLacksOnlyTheUnconsumedOnesThatWereLeftOut(t *testing.T)
 			b.Commit("CG", "T", 0, 0) // the group reads an archived topic from now on
 			b.Send(retries, 0, "third")
 			b.fill(2)
+			for range 100 { // some come between the topic's new reserve.time and its archive
+				_, _ = b.b.ops.Pop(t.Context(), ops.PopRequest{Group: "CG", Topic: "T", QueueID: -1, MaxMessages: 1, Invisible: time.Hour})
+				time.Sleep(100 * time.Millisecond)
+			}
 			time.Sleep(time.Minute)
 			topics := b.b.ops.Archive().Status().Topics
 			i := slices.IndexFunc(topics, func(s archived.TopicStatus) bool { return s.Topic == retries })

@@ -54,13 +54,11 @@ func (q *queue) leftOut() base.Range[message.QueueOffset] {
 	return q.s.env.LeftOut(q.name, q.id)
 }
 
-// firstUnsettled returns the first offset that the log lacks, and that a slave may still have. Retries that were
-// left out do not count once they are consumed: nobody has asked for their archive, and a hole would be a false alarm.
-func (q *queue) firstUnsettled() (message.QueueOffset, bool) {
-	if s := q.leftOut(); s.From < s.To {
-		if from := max(s.From, q.s.env.ConsumedRetries(q.name, q.id)); from < s.To {
-			return from, true
-		}
+// firstUnsettled returns the first offset that the log lacks, and that a slave may still have.
+// Left-out offsets count only from needed on.
+func (q *queue) firstUnsettled(needed message.QueueOffset) (message.QueueOffset, bool) {
+	if s := q.leftOut(); max(s.From, needed) < s.To {
+		return max(s.From, needed), true
 	}
 	for _, d := range q.evictions() {
 		if !d.Settled {

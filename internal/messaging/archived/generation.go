@@ -233,7 +233,9 @@ func (q *queue) beginIn(ctx context.Context, g archive.Generation) error {
 	case hasJava && !q.s.HasPurged(q.name): // reachLog copies the compaction log
 		mark.Began = 0
 	default:
-		if from, ok := q.firstUnsettled(); ok { // the slaves are asked for what a full disk has taken
+		// The slaves are asked for what a full disk has taken, or what this member has left out. But nobody has ordered
+		// the archive of a retry topic, so a hole where its retries are consumed would be a false alarm.
+		if from, ok := q.firstUnsettled(q.s.env.ConsumedRetries(q.name, q.id)); ok {
 			mark.Began = min(from, firstInLog)
 		}
 		mark.First = mark.Began

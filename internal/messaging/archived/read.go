@@ -26,7 +26,7 @@ func (s *Store) queueOf(topic string, queueID int32) *queue {
 	}
 	q := t.queue(queueID)
 	if !t.hasArchive() && !t.compacts {
-		if _, ok := q.firstUnsettled(); !ok {
+		if _, ok := q.firstUnsettled(0); !ok {
 			return nil
 		}
 	}
@@ -55,7 +55,7 @@ func (q *queue) firstOffset(v *view, firstInLog message.QueueOffset) message.Que
 	case len(v.history) > 0:
 		return min(max(v.history[0].From, v.firstRecord), firstInLog)
 	case !q.hasArchive():
-		if from, ok := q.firstUnsettled(); ok {
+		if from, ok := q.firstUnsettled(0); ok {
 			return min(from, firstInLog)
 		}
 	case q.generation.ID != "" && q.copies:

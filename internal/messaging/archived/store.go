@@ -57,7 +57,7 @@ type Env struct {
 	KeptFrom func(topic string, queueID int32) message.QueueOffset
 	// LeftOut returns the offsets of a queue that this member has never had, and that have not ended.
 	LeftOut func(topic string, queueID int32) base.Range[message.QueueOffset]
-	// ConsumedRetries is lifetime.Keeper.ConsumedRetries.
+	// ConsumedRetries is lifetime.Keeper.ConsumedRetries. A reader must not call it, because it waits for running pops.
 	ConsumedRetries func(topic string, queueID int32) message.QueueOffset
 	// Expired is told of archived messages that have ended.
 	Expired func([]store.Expiry)
