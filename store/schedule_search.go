@@ -32,14 +32,16 @@ func (s *Store) traceByKey(c delay.Search) delay.Trace {
 		return err
 	})
 	if err != nil { // the index lacks messages for a while after it could not create a file
-		return s.traceByTime(c)
+		if trace := s.traceByTime(c); trace != delay.Unclear {
+			return trace
+		}
 	}
 	for _, at := range slices.Backward(found) {
 		if rec, err := s.RecordAt(at); err == nil && c.IsCopy(rec) {
 			return delay.Delivered
 		}
 	}
-	if len(found) == traceSearch {
+	if err != nil || len(found) == traceSearch {
 		return delay.Unclear
 	}
 	return delay.NoTrace

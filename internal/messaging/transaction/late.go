@@ -41,7 +41,7 @@ func (t *table) rollBackLate(ctx context.Context, m *message.Ext) error {
 }
 
 // hasOutcome searches a topic for the commit or rollback of the half message m, and reports whether
-// match accepted a record. It looks key up in the index; without an index it scans one queue from
+// match accepted a record. It looks key up in the index; if that cannot tell, it scans one queue from
 // the time of m on. If the search fails on an open store, the result is false, because a duplicate
 // is better than a lost commit.
 func (t *table) hasOutcome(ctx context.Context, m *message.Ext, topic string, queueID int32, key string, match func(rec []byte) bool) (bool, error) {
