@@ -16,7 +16,7 @@ func formerMaster(e *exam, s *server) {
 		Summary:  textf("New groups begin early on %s, because a replica that may have been the master has not returned with its disk.", s.Name),
 		Evidence: []Text{textf("If that disk is gone, seek the groups that were new at the fail-over to a time before it, and then run: %s", forget)},
 		Harm:     textf("A new group that chooses the end of a queue gets all messages since the fail-over, which may have lost its offset."),
-		Remedy:   textf("Start each replica on its own directory. That ends this note, but to retire one does not."),
+		Remedy:   textf("Start each replica on its own directory. That ends this note, but an older snapshot or a retirement does not."),
 		Commands: []string{forget},
 	})
 }

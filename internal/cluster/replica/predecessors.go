@@ -196,7 +196,8 @@ func (ps Predecessors) Hear(a *Account) {
 		n.changeAsMaster(rs, func(c *versionContent) {
 			c.Predecessors = a.uncovered(c.Predecessors, c.Lineage, n.protocol)
 			if run := a.ownRun(); run != "" && slices.ContainsFunc(c.Predecessors, Predecessor{Run: run}.isSameAs) {
-				n.env.Logger.Warn("a former master has returned with an older snapshot of its disk, so new groups still begin early; give that disk up with gantry cluster forget-master")
+				n.env.Logger.Warn("a former master has returned with an older snapshot of its disk, so new groups still begin early; " +
+					"seek the groups that were new at the fail-over to a time before it, and then run gantry cluster forget-master")
 			}
 		})
 	}

@@ -63,8 +63,9 @@ type versionFile struct {
 	shared          bool // the file has the version
 	hasUnsavedForks bool
 	written         time.Time
-	writtenTo       offset // the OffsetsTo of the file
-	writtenSaves    int64  // and its Saves
+	writtenTo       offset    // the OffsetsTo of the file
+	writtenSaves    int64     // and its Saves
+	counted         time.Time // the last attempt of countSave
 }
 
 func (f *versionFile) load(env *Env) {
@@ -225,14 +226,14 @@ func (f *versionFile) advanceLocked(epoch int32, isChange bool) (int64, error) {
 	return next.Version, f.saveLocked(next)
 }
 
-// countSave raises a master's Saves if nothing else has for offsetsToInterval. Versions are rare, and without
+// countSave raises a master's Saves once in offsetsToInterval. Versions are rare, and without
 // this a snapshot of last night would pass for the disk of today.
 func (f *versionFile) countSave() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if next := f.now; f.shared && next.isPromoted() && time.Since(f.written) >= offsetsToInterval {
+	if next := f.now; f.shared && next.isPromoted() && time.Since(f.counted) >= offsetsToInterval {
 		next.Saves++
-		f.written = time.Now() // a disk that fails is not tried at every request
+		f.counted = time.Now() // a disk that fails is not tried at every request
 		_ = f.saveLocked(next)
 	}
 }
