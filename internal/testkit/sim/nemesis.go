@@ -84,6 +84,7 @@ func (n *nemesis) play() {
 		}
 		for _, g := range n.groups {
 			g.findSavedBeginnings()
+			g.findEndedWait()
 		}
 		f.cause(n, n.target(s.Target))
 		if f.class == outage {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -109,6 +110,39 @@ func (g *group) findSavedBeginnings() {
 	}
 }
 
+// findEndedWait ends the excuse of an unsaved wait, once every member has saved that the master waits for nobody.
+// It comes before each step.
+func (g *group) findEndedWait() {
+	if !g.hasUnsavedWait() {
+		return
+	}
+	versions := map[int64]bool{}
+	for _, h := range g.brokers {
+		var saved struct {
+			Version      int64
+			Run          string
+			Predecessors []any
+		}
+		isHealthy := !h.impaired[disk] && !h.impaired[process]
+		if !isHealthy || json.Unmarshal([]byte(h.configFile("tablesVersion.json")), &saved) != nil || len(saved.Predecessors) > 0 || (saved.Run != "") != (h == g.master) {
+			return
+		}
+		versions[saved.Version] = true
+	}
+	if len(versions) == 1 {
+		time.Sleep(100 * time.Millisecond) // for the sync of a file that was renamed just now
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.reports.hasUnsavedWait = false
+	}
+}
+
+func (g *group) hasUnsavedWait() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.reports.hasUnsavedWait
+}
+
 // configFile returns the content of a file in config/. A missing file has none.
 func (h *host) configFile(name string) string {
 	fsys, dir := h.machine.Disk()
@@ -171,13 +205,10 @@ func (g *group) checkNoMasterIsAwaited() error {
 		return nil
 	}
 	info, err := g.ownRuntimeInfo(g.master)
-	g.mu.Lock()
-	hasUnsavedWait := g.reports.hasUnsavedWait
-	g.mu.Unlock()
 	switch {
 	case err != nil || info[ownfield.AwaitsMaster] == "":
 		return err
-	case hasUnsavedWait:
+	case g.hasUnsavedWait():
 		g.ledger.Use(model.UnsavedWait)
 		return nil
 	}
