@@ -23,16 +23,18 @@ func (n *nemesis) switchBySignal(master *host) {
 
 // switchBesideHungSlave stops the master just after one of its slaves has hung. That slave must
 // leave the in-sync set during the hand-over, so that the master's last sends still succeed.
+// That needs the leading controller, so it does not hold if that one hangs with the slave.
 func (n *nemesis) switchBesideHungSlave(slave *host) {
 	// A slave gets a second at least, and with a shorter slaveTimeout nothing is left after that.
 	n.setAtRunTime(n.master, "slaveTimeout=2500")
 	time.Sleep(requestTimeout) // for the responses to earlier sends
 	n.count(slave)
+	isLeader := n.glance() == slave
 	defer slave.machine.Freeze()()
 	before := n.unreplicated.Load()
 	n.pause(500 * time.Millisecond)
 	n.master.stop()
-	if failed := n.unreplicated.Load() - before; failed > 0 {
+	if failed := n.unreplicated.Load() - before; failed > 0 && !isLeader {
 		n.must(stopping, fmt.Errorf("while %s has handed over, %d sends have waited for %s until they failed", n.master.name, failed, slave.name))
 	}
 	n.master.start()
