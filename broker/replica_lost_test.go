@@ -159,6 +159,25 @@ func TestGroupsBeginEarlyUntilTheFormerMasterReturns(t *testing.T) {
 	})
 }
 
+func TestPullConsumerOfALostGroupGoesBackToTheFork(t *testing.T) {
+	for name, returns := range map[string]bool{"before the former master returns": false, "after that": true} {
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			former, disk := g.loseGroup()
+			master := g.start(disk, asAsyncMaster)
+			master.sendAll("c", "d", "e")
+			if returns {
+				g.start(former, asSlave).awaitLogOf(master)
+			}
+			if res, err := master.pullAt("lost", 4); err != nil || res.Next != 2 {
+				t.Errorf("it goes on at %d, %v; want 2", res.Next, err)
+			}
+			if res, err := master.pullAt("new", 4); returns && (err != nil || res.Next != 5) {
+				t.Errorf("a new group goes on at %d, %v; want 5", res.Next, err)
+			}
+		})
+	}
+}
+
 // No table changes between the snapshot and the slave's last copy.
 func TestOlderSnapshotOfTheFormerMasterDoesNotEndTheWait(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {

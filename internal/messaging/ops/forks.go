@@ -112,7 +112,8 @@ func (b *Broker) isAhead(r forks.Request) (to message.QueueOffset, isAhead bool)
 		r.MaySeek = g.PullsActively()
 		r.IsRunning = r.IsRunning || r.IsCommit // the relay and slaves pass a one-way commit on as an ordinary one
 	}
-	choosesBeginning := r.MaySeek && !r.IsCommit && !b.HasOffset(r.Group, r.Topic, r.ID)
+	// A new pull consumer may begin anywhere. But one whose first offset is lost looks the same, and may be ahead.
+	choosesBeginning := r.MaySeek && !r.IsCommit && !b.HasOffset(r.Group, r.Topic, r.ID) && !b.forks.MayHaveBegun(r.GroupQueue)
 	if choosesBeginning || isConnected && g.Broadcasts() {
 		return 0, false
 	}
