@@ -8,6 +8,7 @@ import (
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
@@ -171,11 +172,32 @@ func TestPullConsumerOfALostGroupGoesBackToTheFork(t *testing.T) {
 			if res, err := master.pullAt("lost", 4); err != nil || res.Next != 2 {
 				t.Errorf("it goes on at %d, %v; want 2", res.Next, err)
 			}
-			if res, err := master.pullAt("new", 4); returns && (err != nil || res.Next != 5) {
+			if !returns { // any group may be a lost one, and may seek once it has been at the fork
+				_, err := master.pullAt("new", 2)
+				master.must(err)
+			}
+			if res, err := master.pullAt("new", 4); err != nil || res.Next != 5 {
 				t.Errorf("a new group goes on at %d, %v; want 5", res.Next, err)
 			}
 		})
 	}
+}
+
+func TestRunningConsumerOfALostGroupIsSetBackAfterTheForkHasEnded(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		former, disk := g.loseGroup()
+		master := g.start(disk, asAsyncMaster)
+		master.sendAll("c", "d", "e")
+		master = g.start(master.stopAfterItsForks(), asAsyncMaster)
+		g.start(former, asSlave).awaitLogOf(master)
+		time.Sleep(tier.Pick(time.Second, 61*time.Minute)) // after an hour, the restart is over too
+		h := PullHeader("T", 0, 4)
+		h.ConsumerGroup, h.SysFlag, h.CommitOffset = "lost", h.SysFlag|remoting.PullCommitOffset, 4
+		resp := master.Call(remoting.ReqPullMessage, h, nil)
+		if next := Decode(t, resp, new(remoting.PullMessageResponse)).NextBeginOffset; resp.Code != remoting.CodePullOffsetMoved || next != 2 {
+			t.Errorf("it gets code %d, and goes on at %d; want to be moved to 2", resp.Code, next)
+		}
+	})
 }
 
 // No table changes between the snapshot and the slave's last copy.

@@ -35,11 +35,14 @@ func (g *Guard) MayLackFirstOffsets() bool {
 	return hasPredecessors || len(g.lost.offsets) > 0
 }
 
-// MayHaveBegun reports whether a fail-over may have lost the first offset of a group in a queue.
-func (g *Guard) MayHaveBegun(q metadata.GroupQueue) bool {
+// MayBeLost reports whether a group has no offset in a queue, and a fail-over may have lost one.
+func (g *Guard) MayBeLost(q metadata.GroupQueue) bool {
 	_, hasPredecessors := g.env.Predecessors.OffsetsTo() // first, as in EndForNewGroup
-	_, isLost := g.lostOffset(q)
-	return hasPredecessors || isLost
+	if _, isLost := g.lostOffset(q); !hasPredecessors && !isLost {
+		return false
+	}
+	_, hasStored := g.env.Stored(q)
+	return !hasStored
 }
 
 // choiceTime is how long after learning that its group has no offset a consumer may ask for the end of the queue.

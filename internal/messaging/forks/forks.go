@@ -19,6 +19,7 @@ package forks
 import (
 	"log/slog"
 	"maps"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -122,7 +123,7 @@ func (g *Guard) Save() {
 
 // Concerns reports whether a group's requests for a queue may have to be checked. It is cheap.
 func (g *Guard) Concerns(q metadata.GroupQueue) bool {
-	return !g.env.Forks().IsEmpty() || g.absent.mayHave(q)
+	return !g.env.Forks().IsEmpty() || g.absent.mayHave(q) || g.MayBeLost(q)
 }
 
 // lock takes g.mu, and forgets what was given out before the forks have changed.
@@ -144,6 +145,13 @@ func (g *Guard) Check(r Request) (to message.QueueOffset, isAhead bool) {
 	fork, kind := g.forkOf(r.GroupQueue, stored)
 	if end, isAbsent := g.absentEnd(r.GroupQueue, stored); isAbsent && hasStored && r.IsRunning && (kind == passed || end < fork) {
 		fork, kind = end, max(kind, restart)
+	}
+	// A lost group has no stored offset that could bound a fork, or outlast it. Its beginning stands in.
+	if (kind == mayBeEarlier || kind <= restart && r.IsRunning) && g.MayBeLost(r.GroupQueue) {
+		if kind == passed {
+			fork, kind = math.MaxInt64, restart
+		}
+		fork = g.EndForNewGroup(r.GroupQueue, fork)
 	}
 	if kind == passed || kind == restart && !r.IsRunning {
 		return 0, false
@@ -255,7 +263,7 @@ func (g *Guard) serveLocked(q metadata.GroupQueue, next message.QueueOffset) {
 // LookedUp notes that a client was told an offset, such as the end of a queue or that for a time. A new
 // group begins there, and mqadmin commits that offset to seek a group that is offline.
 func (g *Guard) LookedUp(client netip.AddrPort, topic string, queueID int32, offset message.QueueOffset) {
-	if !g.env.Forks().IsEmpty() || g.absent.mayHaveAny() {
+	if !g.env.Forks().IsEmpty() || g.absent.mayHaveAny() || g.MayLackFirstOffsets() {
 		g.lock()
 		defer g.mu.Unlock()
 		q := base.Queue{Topic: topic, ID: queueID}

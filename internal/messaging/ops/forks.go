@@ -113,7 +113,7 @@ func (b *Broker) isAhead(r forks.Request) (to message.QueueOffset, isAhead bool)
 		r.IsRunning = r.IsRunning || r.IsCommit // the relay and slaves pass a one-way commit on as an ordinary one
 	}
 	// A new pull consumer may begin anywhere. But one whose first offset is lost looks the same, and may be ahead.
-	choosesBeginning := r.MaySeek && !r.IsCommit && !b.HasOffset(r.Group, r.Topic, r.ID) && !b.forks.MayHaveBegun(r.GroupQueue)
+	choosesBeginning := r.MaySeek && !r.IsCommit && !b.HasOffset(r.Group, r.Topic, r.ID) && !b.forks.MayBeLost(r.GroupQueue)
 	if choosesBeginning || isConnected && g.Broadcasts() {
 		return 0, false
 	}
