@@ -169,7 +169,9 @@ func (s *Store) refreshOwnership(ctx context.Context, st *ownership) error {
 		// The broker of that claim may still run, and notices this one only when its claim is gone. If the withdrawal fails,
 		// copies go on, but the grace period does not begin.
 		if err := register.Withdraw(ctx, id); err != nil {
-			s.fail("", err)
+			if ctx.Err() != context.Canceled { // a stop is no failure of the archive
+				s.fail("", err)
+			}
 			return nil
 		}
 	}

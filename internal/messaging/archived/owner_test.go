@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -156,6 +157,23 @@ func TestRestartsAndMovesNeedNoOperator(t *testing.T) {
 }
 
 // keeping.md, row 4
+func TestOnlyAFailedWithdrawalOfAClaimIsAnError(t *testing.T) {
+	for fault, isError := range map[objectstest.Fault]bool{objectstest.Hang: false, objectstest.Fail: true} {
+		withRig(t, forADay, func(r *rig) {
+			r.send(0, 1)
+			r.pass(passInterval)
+			r.stop()
+			r.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Delete, Name: "=owner", Fault: fault})
+			r.open()
+			r.pass(passInterval)
+			r.stop()
+			if failures := r.Status().Failures; (len(failures) > 0) != isError {
+				t.Errorf("fault %v: the failures are %v", fault, failures)
+			}
+		})
+	}
+}
+
 func TestSnapshotServesNoCompactedQueueWithKeysMissing(t *testing.T) {
 	t.Parallel()
 	for _, restarts := range []bool{false, true} {
