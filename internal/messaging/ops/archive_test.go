@@ -50,6 +50,14 @@ func startArchiveRig(t *testing.T, bucket *objectstest.Faulty, change ...func(*o
 	return r
 }
 
+// crash first lets the broker become idle. Its disk is copied before it stops, so it could otherwise write to the
+// archive after the power cut, and the next start would take that for the work of a copy.
+func (r *archiveRig) crash(policy memfs.Policy) {
+	r.t.Helper()
+	synctest.Wait()
+	r.rig.crash(policy)
+}
+
 // sendNumbers sends messages whose bodies and keys are the numbers from one to before another, 10 ms apart.
 func (r *archiveRig) sendNumbers(from, to int) {
 	for i := from; i < to; i++ {
