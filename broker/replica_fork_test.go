@@ -480,13 +480,20 @@ func TestSeekAfterForkCounts(t *testing.T) {
 	}
 }
 
-func TestGroupWhoseFirstOffsetIsLostGoesBackToTheFork(t *testing.T) {
-	withGroup(t, func(t *testing.T, g *replicaGroup) {
-		m, _ := lossyFailOvers["a pair"](g)
-		m.b.offsets.DeleteGroup("CG")
-		m.sendAll("c", "d", "e")
-		wantTexts(t, consumeFrom(m.Peer, 4), "c", "d", "e")
-	})
+// The slave has last heard of its master's groups before "a", and that counts until the master is given up.
+func TestGroupWhoseFirstOffsetIsLostGoesBackToItsBeginningOrTheFork(t *testing.T) {
+	for isGivenUp, want := range map[bool][]string{false: {"a", "b", "c", "d", "e"}, true: {"c", "d", "e"}} {
+		runWithGroup(t, "from "+want[0], func(t *testing.T, g *replicaGroup) {
+			m, _ := lossyFailOvers["a pair"](g)
+			m.b.offsets.DeleteGroup("CG")
+			m.sendAll("c", "d", "e")
+			if isGivenUp {
+				_, err := m.b.ops.ForgetPredecessors(t.Context())
+				m.must(err)
+			}
+			wantTexts(t, consumeFrom(m.Peer, 4), want...)
+		})
+	}
 }
 
 // With this ratio a new group gets no old messages, as when the first ones have expired.

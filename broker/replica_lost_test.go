@@ -184,20 +184,67 @@ func TestPullConsumerOfALostGroupGoesBackToTheFork(t *testing.T) {
 }
 
 func TestRunningConsumerOfALostGroupIsSetBackAfterTheForkHasEnded(t *testing.T) {
-	withGroup(t, func(t *testing.T, g *replicaGroup) {
-		former, disk := g.loseGroup()
-		master := g.start(disk, asAsyncMaster)
-		master.sendAll("c", "d", "e")
-		master = g.start(master.stopAfterItsForks(), asAsyncMaster)
-		g.start(former, asSlave).awaitLogOf(master)
-		time.Sleep(tier.Pick(time.Second, 61*time.Minute)) // after an hour, the restart is over too
-		h := PullHeader("T", 0, 4)
-		h.ConsumerGroup, h.SysFlag, h.CommitOffset = "lost", h.SysFlag|remoting.PullCommitOffset, 4
-		resp := master.Call(remoting.ReqPullMessage, h, nil)
-		if next := Decode(t, resp, new(remoting.PullMessageResponse)).NextBeginOffset; resp.Code != remoting.CodePullOffsetMoved || next != 2 {
-			t.Errorf("it gets code %d, and goes on at %d; want to be moved to 2", resp.Code, next)
+	commit := func(m *groupMember, offset int64) {
+		m.newPeer("consumer").Heartbeat("lost", "T")
+		m.Post(remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: "lost", Topic: "T", CommitOffset: offset}, nil)
+		time.Sleep(10 * time.Millisecond)
+		if stored, ok := m.b.offsets.Query("lost", "T", 0); !ok || stored != 2 {
+			m.t.Fatalf("the commit has stored %d, %v; want 2", stored, ok)
 		}
-	})
+	}
+	wantMoved := func(m *groupMember, flags int32) {
+		m.t.Helper()
+		h := PullHeader("T", 0, 4)
+		h.ConsumerGroup, h.SysFlag, h.CommitOffset = "lost", flags, 4
+		resp := m.Call(remoting.ReqPullMessage, h, nil)
+		if next := Decode(m.t, resp, new(remoting.PullMessageResponse)).NextBeginOffset; resp.Code != remoting.CodePullOffsetMoved || next != 2 {
+			m.t.Errorf("it gets code %d, and goes on at %d; want to be moved to 2", resp.Code, next)
+		}
+	}
+	const commits = remoting.PullSubscription | remoting.PullCommitOffset
+	for name, goOn := range map[string]func(*replicaGroup, *groupMember){
+		"it pulls": func(_ *replicaGroup, m *groupMember) {
+			time.Sleep(tier.Pick(time.Second, 61*time.Minute)) // after an hour, the restart is over too
+			wantMoved(m, commits)
+		},
+		"it commits first": func(_ *replicaGroup, m *groupMember) {
+			commit(m, 4)
+			wantMoved(m, commits)
+		},
+		"its commit lags": func(_ *replicaGroup, m *groupMember) {
+			commit(m, 2)
+			wantMoved(m, commits)
+		},
+		"the master crashes after its commit": func(g *replicaGroup, m *groupMember) {
+			commit(m, 4)
+			disk := m.snapshot()
+			m.stop()
+			wantMoved(g.start(disk, "brokerName=alone"), commits)
+		},
+		"its pulls never commit": func(_ *replicaGroup, m *groupMember) {
+			m.newPeer("consumer").Heartbeat("lost", "T")
+			wantMoved(m, 0)
+		},
+		"there is a later fork": func(g *replicaGroup, m *groupMember) {
+			time.Sleep(time.Minute)
+			disk := m.snapshot()
+			m.stop()
+			wantMoved(g.start(disk, "brokerName=alone"), commits)
+		},
+	} {
+		for when, returns := range map[string]bool{"before the former master returns": false, "after that": true} {
+			runWithGroup(t, name+" "+when, func(t *testing.T, g *replicaGroup) {
+				former, disk := g.loseGroup()
+				master := g.start(disk, asAsyncMaster)
+				master.sendAll("c", "d", "e")
+				master = g.start(master.stopAfterItsForks(), asAsyncMaster)
+				if returns {
+					g.start(former, asSlave).awaitLogOf(master)
+				}
+				goOn(g, master)
+			})
+		}
+	}
 }
 
 // No table changes between the snapshot and the slave's last copy.

@@ -110,6 +110,28 @@ func (g *Guard) setAbsent(ends queueOffsets) {
 	g.absent.listReadersLocked()
 }
 
+// addAbsent makes a group absent from a queue, unless it has just returned or the table is full.
+func (g *Guard) addAbsent(q metadata.GroupQueue, end message.QueueOffset) {
+	g.lock()
+	defer g.mu.Unlock()
+	a := &g.absent
+	_, hasReturned := a.returned[q]
+	if was, ok := a.offsets[q]; ok && was == end || hasReturned || len(a.offsets) >= maxTableSize/queueSize {
+		return
+	}
+	q.Group, q.Topic = strings.Clone(q.Group), strings.Clone(q.Topic) // they may be parts of a request
+	a.offsets[q] = end
+	a.noteChangeLocked()
+	if !a.mayHave(q) {
+		a.listReadersLocked()
+	}
+}
+
+// SaveAbsent writes the absent groups if they have changed.
+func (g *Guard) SaveAbsent() {
+	g.save(&g.absent.table, "cannot save which groups have not pulled since the last start")
+}
+
 // Returned notes that the master has accepted a pull of a running consumer. Like Served, it does not ask the store.
 func (g *Guard) Returned(q metadata.GroupQueue) {
 	g.lock()
@@ -118,7 +140,7 @@ func (g *Guard) Returned(q metadata.GroupQueue) {
 		q.Group, q.Topic = strings.Clone(q.Group), strings.Clone(q.Topic)
 		g.absent.returned[q] = returnee{end, time.Now()}
 		delete(g.absent.offsets, q)
-		g.absent.changes++
+		g.absent.noteChangeLocked()
 	}
 }
 

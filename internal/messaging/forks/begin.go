@@ -30,9 +30,7 @@ func (g *Guard) EndForNewGroup(q metadata.GroupQueue, end message.QueueOffset) m
 // MayLackFirstOffsets reports whether a group without an offset may have begun before.
 func (g *Guard) MayLackFirstOffsets() bool {
 	_, hasPredecessors := g.env.Predecessors.OffsetsTo()
-	g.lock()
-	defer g.mu.Unlock()
-	return hasPredecessors || len(g.lost.offsets) > 0
+	return hasPredecessors || g.lost.hasAny.Load()
 }
 
 // MayBeLost reports whether a group has no offset in a queue, and a fail-over may have lost one.

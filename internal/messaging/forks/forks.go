@@ -116,7 +116,7 @@ func (g *Guard) Save() {
 	g.expireChoosersLocked()
 	g.absent.expireLocked()
 	g.mu.Unlock()
-	g.save(&g.absent.table, "cannot save which groups have not pulled since the last start")
+	g.SaveAbsent()
 	g.dropBegun()
 	g.SaveLost()
 }
@@ -143,15 +143,18 @@ func (g *Guard) lock() {
 func (g *Guard) Check(r Request) (to message.QueueOffset, isAhead bool) {
 	stored, hasStored := g.env.Stored(r.GroupQueue)
 	fork, kind := g.forkOf(r.GroupQueue, stored)
-	if end, isAbsent := g.absentEnd(r.GroupQueue, stored); isAbsent && hasStored && r.IsRunning && (kind == passed || end < fork) {
-		fork, kind = end, max(kind, restart)
-	}
-	// A lost group has no stored offset that could bound a fork, or outlast it. Its beginning stands in.
-	if (kind == mayBeEarlier || kind <= restart && r.IsRunning) && g.MayBeLost(r.GroupQueue) {
-		if kind == passed {
-			fork, kind = math.MaxInt64, restart
+	// A lost group had no offset at the fork, so it was not noted as absent. It is now, from where it would begin.
+	// That lasts until it has pulled: its consumer may commit first, and the group then looks like any other.
+	mayBeLost := g.MayBeLost(r.GroupQueue)
+	if mayBeLost {
+		beginning := g.EndForNewGroup(r.GroupQueue, math.MaxInt64)
+		g.addAbsent(r.GroupQueue, beginning)
+		if kind == mayBeEarlier {
+			fork = min(fork, beginning)
 		}
-		fork = g.EndForNewGroup(r.GroupQueue, fork)
+	}
+	if end, isAbsent := g.absentEnd(r.GroupQueue, stored); isAbsent && (hasStored || mayBeLost) && r.IsRunning && (kind == passed || end < fork) {
+		fork, kind = end, max(kind, restart)
 	}
 	if kind == passed || kind == restart && !r.IsRunning {
 		return 0, false

@@ -73,8 +73,10 @@ func (g *Guard) addIfFits(offsets queueOffsets) (fits bool) {
 		g.hasRefusedLost = true
 		return false
 	}
-	maps.Copy(g.lost.offsets, added)
-	g.lost.changes += uint64(len(added))
+	if len(added) > 0 {
+		maps.Copy(g.lost.offsets, added)
+		g.lost.noteChangeLocked()
+	}
 	return true
 }
 
@@ -86,6 +88,9 @@ func sizeOf(offsets queueOffsets) (size int) {
 }
 
 func (g *Guard) lostOffset(q metadata.GroupQueue) (offset message.QueueOffset, ok bool) {
+	if !g.lost.hasAny.Load() {
+		return 0, false
+	}
 	g.lock()
 	defer g.mu.Unlock()
 	offset, ok = g.lost.offsets[q]
@@ -151,7 +156,7 @@ func (g *Guard) NoteBegunAtSlave(q metadata.GroupQueue, offset message.QueueOffs
 	defer g.mu.Unlock()
 	if earlier, ok := g.lost.offsets[q]; !ok || offset < earlier {
 		g.lost.offsets[q] = offset
-		g.lost.changes++
+		g.lost.noteChangeLocked()
 	}
 	g.unoffered[q] = true
 }

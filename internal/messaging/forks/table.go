@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"log/slog"
 	"maps"
+	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -26,16 +27,23 @@ type table struct {
 	// Guard.mu guards these two.
 	offsets queueOffsets
 	changes uint64
+	// hasAny says that offsets is not empty, so that pulls take no lock as a rule.
+	hasAny atomic.Bool
 
 	saving   base.Mutex // guards the rest; before Guard.mu
 	saved    uint64
 	failures base.RefusalLog
 }
 
+func (t *table) noteChangeLocked() {
+	t.changes++
+	t.hasAny.Store(len(t.offsets) > 0)
+}
+
 func (t *table) setLocked(offsets queueOffsets) {
 	if !maps.Equal(offsets, t.offsets) {
 		t.offsets = offsets
-		t.changes++
+		t.noteChangeLocked()
 	}
 }
 
@@ -43,7 +51,7 @@ func (t *table) dropLocked(match func(metadata.GroupQueue) bool) {
 	before := len(t.offsets)
 	maps.DeleteFunc(t.offsets, func(q metadata.GroupQueue, _ message.QueueOffset) bool { return match(q) })
 	if len(t.offsets) < before {
-		t.changes++
+		t.noteChangeLocked()
 	}
 }
 
@@ -97,6 +105,7 @@ func (g *Guard) load(t *table, row *statefile.Row) {
 	if t.offsets = byQueue(content); !t.file.Damaged {
 		t.saved = 1
 	}
+	t.hasAny.Store(len(t.offsets) > 0)
 }
 
 // save writes a table if it has changed. A full disk must not prevent a start or a stop, so a failure is

@@ -112,8 +112,7 @@ func (b *Broker) isAhead(r forks.Request) (to message.QueueOffset, isAhead bool)
 		r.MaySeek = g.PullsActively()
 		r.IsRunning = r.IsRunning || r.IsCommit // the relay and slaves pass a one-way commit on as an ordinary one
 	}
-	// A new pull consumer may begin anywhere. But one whose first offset is lost looks the same, and may be ahead.
-	choosesBeginning := r.MaySeek && !r.IsCommit && !b.HasOffset(r.Group, r.Topic, r.ID) && !b.forks.MayBeLost(r.GroupQueue)
+	choosesBeginning := r.MaySeek && !r.IsCommit && b.isNewTo(r.GroupQueue)
 	if choosesBeginning || isConnected && g.Broadcasts() {
 		return 0, false
 	}
@@ -170,8 +169,14 @@ func (p *pull) isAhead() (to message.QueueOffset, isAhead bool) {
 // isRunning is forks.Request.IsRunning.
 func (p *pull) isRunning() bool {
 	// Gantry's push consumer never commits by a pull, and Java's not while its offset is 0. Both rely on the
-	// subscription of their heartbeat. Without a stored offset they may be choosing where to begin.
-	return p.req.Commit || p.req.IsLitePull || !p.req.OwnSubscription && p.b.HasOffset(p.req.Group, p.req.Topic, p.req.QueueID)
+	// subscription of their heartbeat.
+	return p.req.Commit || p.req.IsLitePull || !p.req.OwnSubscription && !p.b.isNewTo(p.queue())
+}
+
+// isNewTo reports whether a group has never had an offset in a queue, so that it may choose where to begin.
+// One whose first offset is lost looks the same, and may be ahead.
+func (b *Broker) isNewTo(q metadata.GroupQueue) bool {
+	return !b.HasOffset(q.Group, q.Topic, q.ID) && !b.forks.MayBeLost(q)
 }
 
 // setBack completes the result of a pull that is ahead. A slave does not know what its master has
