@@ -34,7 +34,9 @@ func (n *nemesis) switchBesideHungSlave(slave *host) {
 	before := n.unreplicated.Load()
 	n.pause(500 * time.Millisecond)
 	n.master.stop()
-	if failed := n.unreplicated.Load() - before; failed > 0 && !isLeader {
+	if failed := n.unreplicated.Load() - before; failed > 0 && isLeader {
+		n.ledger.Use(model.HungLeader)
+	} else if failed > 0 {
 		n.must(stopping, fmt.Errorf("while %s has handed over, %d sends have waited for %s until they failed", n.master.name, failed, slave.name))
 	}
 	n.master.start()

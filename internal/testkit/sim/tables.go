@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/roles"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
+	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -199,6 +200,9 @@ func (g *group) checkTables() error {
 	var errs []error
 	for _, s := range g.subjects {
 		if got := s.kind.read(want, s.name); s.kind == topicKind && s.mayHaveContinued(got) {
+			if s.check(got) != nil {
+				g.ledger.Use(model.HalfCreated)
+			}
 			errs = append(errs, g.checkIsEmpty(master, s.name, got))
 		} else {
 			errs = append(errs, s.check(got))

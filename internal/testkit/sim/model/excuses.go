@@ -42,6 +42,9 @@ const (
 	UnknownFork   Excuse = "unknown-fork"
 	UnsafeBegin   Excuse = "unsafe-begin"
 	UnsavedWait   Excuse = "unsaved-wait"
+	LateCopy      Excuse = "late-copy"
+	HungLeader    Excuse = "hung-leader"
+	HalfCreated   Excuse = "half-created"
 )
 
 // Excuses has the place in the manual, below docs/, whose rule allows each excuse.
@@ -73,6 +76,9 @@ var Excuses = map[Excuse]string{
 	OtherMaster:    "reference/pop.md#after-a-fail-over",
 	ClockJump:      "reference/pop.md#after-a-fail-over",
 	LostPing:       "reference/pop.md#a-response-that-is-lost",
+	LateCopy:       "reference/grpc.md#when-a-broker-fails",
+	HungLeader:     "reference/controller.md#running-controllers",
+	HalfCreated:    "reference/admin.md#deleted-topics",
 }
 
 // Excused counts the acknowledged messages that a member or a reader must have, and those among them

@@ -127,6 +127,9 @@ func (l *Ledger) mustComeLocked(group string, m *Message) bool {
 // checkOrderedLocked checks the deliveries of one ordered pop.
 func (l *Ledger) checkOrderedLocked(all []*delivery) error {
 	originals := slices.DeleteFunc(slices.Clone(all), (*delivery).isLateCopy)
+	if len(originals) < len(all) {
+		l.used[LateCopy] = true
+	}
 	for i := range originals {
 		if err := l.checkEarlierLocked(originals, i); err != nil {
 			return err
