@@ -192,44 +192,71 @@ func TestRunningConsumerOfALostGroupIsSetBackAfterTheForkHasEnded(t *testing.T) 
 			m.t.Fatalf("the commit has stored %d, %v; want 2", stored, ok)
 		}
 	}
-	wantMoved := func(m *groupMember, flags int32) {
+	wantMoved := func(m *groupMember, flags int32, want int64) {
 		m.t.Helper()
 		h := PullHeader("T", 0, 4)
 		h.ConsumerGroup, h.SysFlag, h.CommitOffset = "lost", flags, 4
 		resp := m.Call(remoting.ReqPullMessage, h, nil)
-		if next := Decode(m.t, resp, new(remoting.PullMessageResponse)).NextBeginOffset; resp.Code != remoting.CodePullOffsetMoved || next != 2 {
-			m.t.Errorf("it gets code %d, and goes on at %d; want to be moved to 2", resp.Code, next)
+		if next := Decode(m.t, resp, new(remoting.PullMessageResponse)).NextBeginOffset; resp.Code != remoting.CodePullOffsetMoved || next != want {
+			m.t.Errorf("it gets code %d, and goes on at %d; want to be moved to %d", resp.Code, next, want)
 		}
 	}
 	const commits = remoting.PullSubscription | remoting.PullCommitOffset
 	for name, goOn := range map[string]func(*replicaGroup, *groupMember){
 		"it pulls": func(_ *replicaGroup, m *groupMember) {
 			time.Sleep(tier.Pick(time.Second, 61*time.Minute)) // after an hour, the restart is over too
-			wantMoved(m, commits)
+			wantMoved(m, commits, 2)
 		},
 		"it commits first": func(_ *replicaGroup, m *groupMember) {
 			commit(m, 4)
-			wantMoved(m, commits)
+			wantMoved(m, commits, 2)
 		},
 		"its commit lags": func(_ *replicaGroup, m *groupMember) {
 			commit(m, 2)
-			wantMoved(m, commits)
+			wantMoved(m, commits, 2)
 		},
 		"the master crashes after its commit": func(g *replicaGroup, m *groupMember) {
 			commit(m, 4)
 			disk := m.snapshot()
 			m.stop()
-			wantMoved(g.start(disk, "brokerName=alone"), commits)
+			wantMoved(g.start(disk, "brokerName=alone"), commits, 2)
 		},
 		"its pulls never commit": func(_ *replicaGroup, m *groupMember) {
 			m.newPeer("consumer").Heartbeat("lost", "T")
-			wantMoved(m, 0)
+			wantMoved(m, 0, 2)
+		},
+		"its slave takes over after its commit": func(g *replicaGroup, m *groupMember) {
+			slave := g.start(nil, asSlave)
+			slave.awaitLogOf(m)
+			time.Sleep(time.Minute)
+			commit(m, 4)
+			time.Sleep(200 * time.Millisecond)
+			disk := slave.snapshot()
+			slave.stop()
+			m.stop()
+			m = g.start(disk, "brokerName=alone")
+			if _, ok := m.b.offsets.Query("lost", "T", 0); !ok {
+				m.t.Fatal("the slave has not saved the offset")
+			}
+			wantMoved(m, commits, 2)
+		},
+		"a heartbeat stores its offset": func(_ *replicaGroup, m *groupMember) {
+			m.UpdateGroup("lost", func(c *remoting.GroupConfig) { c.Attributes = map[string]string{"+subscription.conflict": "wait"} })
+			m.CreateTopic("U", 1)
+			m.newPeer("other").Heartbeat("lost", "U")
+			consumer := m.newPeer("consumer")
+			consumer.Heartbeat("lost", "T", "U")
+			if _, ok := m.b.offsets.Query("lost", "T", 0); !ok {
+				m.t.Fatal("the heartbeat has stored no offset")
+			}
+			m.Peer = consumer
+			wantMoved(m, commits, 0) // a new group gets a queue that begins at 0 whole
 		},
 		"there is a later fork": func(g *replicaGroup, m *groupMember) {
 			time.Sleep(time.Minute)
 			disk := m.snapshot()
 			m.stop()
-			wantMoved(g.start(disk, "brokerName=alone"), commits)
+			wantMoved(g.start(disk, "brokerName=alone"), commits, 2)
 		},
 	} {
 		for when, returns := range map[string]bool{"before the former master returns": false, "after that": true} {

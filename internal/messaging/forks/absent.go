@@ -1,9 +1,12 @@
 package forks
 
 import (
+	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -16,15 +19,19 @@ import (
 // suspended or cut off for longer. So a group is absent from a queue until it has pulled there after the
 // fork. The master saves where the queue ended, its slaves copy that, and no time ends it.
 
-// absentees has the absent groups. Guard.mu guards returned and listed.
+// absentees has the absent groups. Guard.mu guards returned, listed and size.
 type absentees struct {
 	// The table has the offset after which a running consumer of the group may be ahead.
 	table
 	// readers has at least the groups and topics of the table and of returned, so that the pulls of others take no lock.
 	readers base.Atomic[*map[reader]bool]
+	// isListStale says that readers lacks some, until the next save.
+	isListStale atomic.Bool
 	// returned has those that have pulled within the overlap. A commit from before their set-back may still come.
 	returned map[metadata.GroupQueue]returnee
 	listed   int // the entries of both when readers was made
+	size     int // of the table in bytes, at most
+	refusals base.RefusalLog
 }
 
 type returnee struct {
@@ -33,6 +40,9 @@ type returnee struct {
 }
 
 type reader struct{ group, topic string }
+
+// size is at least what a reader adds to a table, apart from its queues.
+func (r reader) size() int { return len(r.group) + len(r.topic) + queueSize }
 
 func (a *absentees) listReadersLocked() {
 	readers := make(map[reader]bool)
@@ -43,14 +53,20 @@ func (a *absentees) listReadersLocked() {
 		readers[reader{q.Group, q.Topic}] = true
 	}
 	a.readers.Store(&readers)
-	a.listed = len(a.offsets) + len(a.returned)
+	a.isListStale.Store(false)
+	a.listed, a.size = len(a.offsets)+len(a.returned), len(a.offsets)*queueSize
+	for r := range readers {
+		a.size += r.size()
+	}
 }
 
-func (a *absentees) mayHave(q metadata.GroupQueue) bool {
+func (a *absentees) isListed(q metadata.GroupQueue) bool {
 	return (*a.readers.Load())[reader{q.Group, q.Topic}]
 }
 
-func (a *absentees) mayHaveAny() bool { return len(*a.readers.Load()) > 0 }
+func (a *absentees) mayHave(q metadata.GroupQueue) bool { return a.isListStale.Load() || a.isListed(q) }
+
+func (a *absentees) mayHaveAny() bool { return a.isListStale.Load() || len(*a.readers.Load()) > 0 }
 
 // absentEnd returns where a queue ended at the fork since which a group is absent, or has only just returned.
 func (g *Guard) absentEnd(q metadata.GroupQueue, stored message.QueueOffset) (end message.QueueOffset, ok bool) {
@@ -83,7 +99,7 @@ func (g *Guard) NoteAbsent(offsets func() metadata.OffsetTable) {
 	all, ends, size := offsets(), make(queueOffsets), 0
 	for _, key := range slices.Backward(base.SortedKeys(all)) { // LMQs come late, because there may be millions
 		if size += len(key) + (1+len(all[key]))*queueSize; size > maxTableSize {
-			g.env.Log.Warn("there are too many consumer offsets to remember which groups have not pulled since this start", "remembered", len(ends))
+			g.env.Log.Warn(tooManyAbsent, "remembered", len(ends))
 			break
 		}
 		topic, group, _ := base.SplitOffsetKey(key)
@@ -110,26 +126,57 @@ func (g *Guard) setAbsent(ends queueOffsets) {
 	g.absent.listReadersLocked()
 }
 
-// addAbsent makes a group absent from a queue, unless it has just returned or the table is full.
-func (g *Guard) addAbsent(q metadata.GroupQueue, end message.QueueOffset) {
+// NoteAbsentIfLost is called before a consumer's request can store a first offset. If MayBeLost holds, it returns
+// where the group would begin.
+//
+// A lost group had no offset at the fork, so NoteAbsent has missed it. It becomes absent now, from that beginning.
+// Once it has an offset it looks like any other, and its consumer may commit before it pulls.
+func (g *Guard) NoteAbsentIfLost(q metadata.GroupQueue) (beginning message.QueueOffset, mayBeLost bool) {
+	if !g.MayBeLost(q) {
+		return 0, false
+	}
+	beginning = g.EndForNewGroup(q, math.MaxInt64)
 	g.lock()
-	defer g.mu.Unlock()
-	a := &g.absent
-	_, hasReturned := a.returned[q]
-	if was, ok := a.offsets[q]; ok && was == end || hasReturned || len(a.offsets) >= maxTableSize/queueSize {
-		return
+	fits := g.absent.addLocked(q, beginning)
+	g.mu.Unlock()
+	if !fits {
+		g.absent.refusals.Note(g.env.Log, slog.LevelWarn, "", tooManyAbsent, "group", q.Group, "topic", q.Topic)
 	}
-	q.Group, q.Topic = strings.Clone(q.Group), strings.Clone(q.Topic) // they may be parts of a request
-	a.offsets[q] = end
-	a.noteChangeLocked()
-	if !a.mayHave(q) {
-		a.listReadersLocked()
-	}
+	return beginning, true
 }
 
-// SaveAbsent writes the absent groups if they have changed.
-func (g *Guard) SaveAbsent() {
-	g.save(&g.absent.table, "cannot save which groups have not pulled since the last start")
+// addLocked makes a group absent from a queue, unless it has just returned.
+func (a *absentees) addLocked(q metadata.GroupQueue, end message.QueueOffset) (fits bool) {
+	_, hasReturned := a.returned[q]
+	if was, ok := a.offsets[q]; ok && was == end || hasReturned {
+		return true
+	}
+	size := a.size + queueSize
+	if !a.isListed(q) {
+		size += reader{q.Group, q.Topic}.size()
+	}
+	if size > maxTableSize {
+		return false
+	}
+	q.Group, q.Topic = strings.Clone(q.Group), strings.Clone(q.Topic) // they may be parts of a request
+	a.offsets[q], a.size = end, size
+	a.noteChangeLocked()
+	if !a.isListed(q) {
+		a.isListStale.Store(true) // a new list for each of many groups would hold up all pulls
+	}
+	return true
+}
+
+const (
+	cannotSaveAbsent = "cannot save which groups have not pulled since the last start"
+	tooManyAbsent    = "there are too many consumer offsets to remember which groups have not pulled since this start"
+)
+
+// SaveAbsentIfLost is called before first offsets are saved, so that no crash leaves one without its entry.
+func (g *Guard) SaveAbsentIfLost() {
+	if g.MayLackFirstOffsets() {
+		g.save(&g.absent.table, cannotSaveAbsent)
+	}
 }
 
 // Returned notes that the master has accepted a pull of a running consumer. Like Served, it does not ask the store.
@@ -157,7 +204,7 @@ func (g *Guard) TakeAbsent(content metadata.OffsetTable) { g.setAbsent(byQueue(c
 
 func (a *absentees) expireLocked() {
 	maps.DeleteFunc(a.returned, func(_ metadata.GroupQueue, r returnee) bool { return time.Since(r.at) >= overlap })
-	if len(a.offsets)+len(a.returned) != a.listed {
+	if len(a.offsets)+len(a.returned) != a.listed || a.isListStale.Load() {
 		a.listReadersLocked()
 	}
 }

@@ -19,7 +19,6 @@ package forks
 import (
 	"log/slog"
 	"maps"
-	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -116,7 +115,7 @@ func (g *Guard) Save() {
 	g.expireChoosersLocked()
 	g.absent.expireLocked()
 	g.mu.Unlock()
-	g.SaveAbsent()
+	g.save(&g.absent.table, cannotSaveAbsent)
 	g.dropBegun()
 	g.SaveLost()
 }
@@ -141,17 +140,11 @@ func (g *Guard) lock() {
 // That is the fork, or the stored offset if there is one. A lower one is where the group's unprocessed
 // messages begin, and those whose retries were lost. A higher one was checked when it was committed.
 func (g *Guard) Check(r Request) (to message.QueueOffset, isAhead bool) {
+	beginning, mayBeLost := g.NoteAbsentIfLost(r.GroupQueue) // first, because a commit may store an offset meanwhile
 	stored, hasStored := g.env.Stored(r.GroupQueue)
 	fork, kind := g.forkOf(r.GroupQueue, stored)
-	// A lost group had no offset at the fork, so it was not noted as absent. It is now, from where it would begin.
-	// That lasts until it has pulled: its consumer may commit first, and the group then looks like any other.
-	mayBeLost := g.MayBeLost(r.GroupQueue)
-	if mayBeLost {
-		beginning := g.EndForNewGroup(r.GroupQueue, math.MaxInt64)
-		g.addAbsent(r.GroupQueue, beginning)
-		if kind == mayBeEarlier {
-			fork = min(fork, beginning)
-		}
+	if mayBeLost && kind == mayBeEarlier {
+		fork = min(fork, beginning)
 	}
 	if end, isAbsent := g.absentEnd(r.GroupQueue, stored); isAbsent && (hasStored || mayBeLost) && r.IsRunning && (kind == passed || end < fork) {
 		fork, kind = end, max(kind, restart)

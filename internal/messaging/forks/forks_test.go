@@ -1,7 +1,10 @@
 package forks
 
 import (
+	"encoding/json"
+	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -200,5 +203,27 @@ func TestGuard(t *testing.T) {
 		}
 		r.want(100, 7)
 		r.want(100+2*maxLookups+10, 100+2*maxLookups+10)
+	})
+}
+
+func TestLostGroupsDoNotOverfillTheTableOfAbsentOnes(t *testing.T) {
+	run(t, "long names", func(r *rig) {
+		name := strings.Repeat("G", 2000)
+		fitted := 0
+		for r.absent.addLocked(metadata.GroupQueueOf(fmt.Sprint(name, fitted), "T", 0), 2) {
+			if fitted++; fitted%1000 == 0 {
+				r.Save()
+			}
+		}
+		content, _ := r.Absent(0)
+		if data, _ := json.Marshal(content); len(content) != fitted || len(data) > maxTableSize || len(data) < maxTableSize*9/10 {
+			r.t.Errorf("%d of %d groups take %d bytes", len(content), fitted, len(data))
+		}
+		if !r.absent.mayHave(metadata.GroupQueueOf(fmt.Sprint(name, fitted-1), "T", 0)) {
+			r.t.Error("the last group is not checked before the next save")
+		}
+		if r.Save(); r.absent.mayHave(queue) {
+			r.t.Error("after a save, the pulls of another group still take the lock")
+		}
 	})
 }

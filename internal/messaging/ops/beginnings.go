@@ -278,9 +278,7 @@ func (s *beginnings) save(r *round) error {
 		if !b.IsMaster() { // first, because a pull that finds its offset after a crash notes no lost group
 			b.forks.SaveLost()
 		}
-		if b.forks.MayLackFirstOffsets() { // likewise: a lost group with an offset is checked only if it is absent
-			b.forks.SaveAbsent()
-		}
+		b.forks.SaveAbsentIfLost()
 		b.undo.SaveBeginnings()
 		return cmp.Or(b.env.Groups.Save(), b.env.Offsets.Save())
 	})

@@ -189,10 +189,12 @@ func (b *Broker) beginAddedTopics(group string) {
 			continue
 		}
 		for id := range b.readQueues(topic) {
+			q := metadata.GroupQueueOf(group, topic, id)
+			b.forks.NoteAbsentIfLost(q)
 			_, end := b.QueueRange(topic, id)
 			offset, err := b.ConsumerOffset(group, topic, id, true)
 			if errors.Is(err, ErrNoOffset) {
-				offset = int64(b.forks.EndForNewGroup(metadata.GroupQueueOf(group, topic, id), end))
+				offset = int64(b.forks.EndForNewGroup(q, end))
 			} else if err != nil {
 				continue // the next heartbeat tries again
 			}

@@ -176,7 +176,7 @@ func (p *pull) isRunning() bool {
 // isNewTo reports whether a group has never had an offset in a queue, so that it may choose where to begin.
 // One whose first offset is lost looks the same, and may be ahead.
 func (b *Broker) isNewTo(q metadata.GroupQueue) bool {
-	return !b.HasOffset(q.Group, q.Topic, q.ID) && !b.forks.MayBeLost(q)
+	return !b.forks.MayBeLost(q) && !b.HasOffset(q.Group, q.Topic, q.ID) // in this order, because a commit may come between
 }
 
 // setBack completes the result of a pull that is ahead. A slave does not know what its master has

@@ -301,6 +301,7 @@ var kinds = []kind{{
 		if x.theirs.AbsentChanges = x.c.AbsentChanges; x.c.Absent != nil || x.c.AbsentChanges == 0 { // 0: that member keeps none
 			x.Ops.Forks().TakeAbsent(x.c.Absent)
 			x.ownAbsent = x.Ops.Forks().AbsentChanges()
+			x.Ops.Forks().SaveAbsentIfLost()
 		}
 		return nil
 	},
