@@ -25,6 +25,7 @@ var steps = slices.Concat([]step{
 	{"nats", inRounds(natsBroker, natsAsyncBroker)},
 	{"kafka", warmedUp(kafkaBroker)},
 	{"rocketmq", warmedUp(rocketMQBroker)},
+	{"grpc", grpcAtFullSpeed},
 	{"sync-flush", syncFlush},
 	{"retention", retentionCost},
 	{"store", benchStore("")},
