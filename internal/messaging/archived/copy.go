@@ -49,7 +49,8 @@ type flusher func(ctx context.Context, w *archive.Writer, end message.QueueOffse
 func (q *queue) copyRecords(ctx context.Context, w *archive.Writer, takes func(*message.Header) bool, segments int, flush flusher) (more bool, err error) {
 	next := w.State().End
 	if more, err = q.write(ctx, w, q.logRecords(&next, takes), segments, flush, &next); errors.Is(err, errLeftLog) {
-		return true, nil
+		firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
+		return next < firstInLog, nil // until the queue has followed the log, another try would fail too
 	}
 	return more, err
 }
@@ -286,10 +287,7 @@ func (q *queue) logRecords(next *message.QueueOffset, takes func(*message.Header
 			if got.NextOffset <= *next {
 				return
 			}
-			// The store skips what a full disk has just removed. A segment that covered those offsets would hide the loss.
-			firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
-			hasSkipped := firstInLog > *next && (len(got.Records) == 0 || got.Records[0].QueueOffset > *next)
-			if hasSkipped {
+			if q.hasLeftLog(*next) { // a segment that covered the skipped offsets would hide their loss
 				yield(archive.Record{}, errLeftLog)
 				return
 			}

@@ -129,6 +129,31 @@ func TestLostLogIsNotServedWhereAFullDiskHasTakenThisOne(t *testing.T) {
 	}
 }
 
+func TestCopyDuringForcedCleaningHidesNoLoss(t *testing.T) {
+	for _, later := range []int{0, 5} { // messages in the next file
+		withRig(t, forADay, func(r *rig) {
+			r.archiveNumbers(0, 5)
+			away := r.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{})
+			r.send(5, 15)
+			r.closeLogFile()
+			r.send(15, 15+later)
+			r.afterRemoval = func() {
+				if start, _ := r.Range(); start > must(r.Store.Store.PhysicalOffsetOf("T", 0, 14)) {
+					r.afterRemoval = nil
+					away.Remove()
+					r.pass(time.Minute)
+				}
+			}
+			r.cleanByForce()
+			r.archiveNumbers(15+later, 25)
+			got, err := r.drain()
+			if dropped := r.Status().Dropped; err != nil || dropped < 10 || int(dropped)+len(got) != 25 {
+				t.Errorf("of 25 messages, %d are counted as lost, and a consumer gets %v and %v", dropped, got, err)
+			}
+		})
+	}
+}
+
 func TestSurveyFindsAnAbsentQueue(t *testing.T) {
 	withRig(t, forADay, func(r *rig) {
 		r.archiveNumbers(0, 10)

@@ -179,22 +179,27 @@ func (r *reader) read() (Wait, error) {
 // No look-up may follow a read that has left its records in the log: it can wait for a descriptor, and a cut of the
 // log would wait with it. None is needed, because the store copies all records if it cannot read one of them.
 func (r *reader) readLog(firstOffset message.QueueOffset) (ok bool, err error) {
-	st := r.s.Store
-	dst, res, err := st.AppendRecords(r.dst, r.name, r.id, r.next, r.opts)
+	dst, res, err := r.s.Store.AppendRecords(r.dst, r.name, r.id, r.next, r.opts)
 	if err != nil {
 		return false, err
 	}
 	if r.opts.Mapped.Len() > 0 {
 		res.MinOffset = firstOffset
-	} else if r.next < res.MaxOffset { // also without a record, or Await would end before a read can begin
-		start, _ := st.Range()
-		at, err := st.PhysicalOffsetOf(r.name, r.id, r.next)
-		if first, _, _ := st.QueueRange(r.name, r.id); r.next < first || err == nil && at < start {
-			return false, nil
-		}
+	} else if r.next < res.MaxOffset && r.hasLeftLog(r.next) { // also without a record, or Await would end before a read can begin
+		return false, nil
 	}
 	r.dst, r.res = dst, res
 	return true, nil
+}
+
+// hasLeftLog reports whether a message has left the log. The store skips such messages without an error, so a read
+// is whole only if its first message is still there afterwards. Cleaning removes files before the queues follow, so
+// the queue's first offset alone does not tell.
+func (q *queue) hasLeftLog(off message.QueueOffset) bool {
+	start, _ := q.s.Store.Range()
+	at, err := q.s.Store.PhysicalOffsetOf(q.name, q.id, off)
+	first, _, _ := q.s.Store.QueueRange(q.name, q.id)
+	return off < first || err == nil && at < start
 }
 
 // readArchive reads from the archive. again says that it has only skipped offsets without messages, and the caller

@@ -67,6 +67,8 @@ type rig struct {
 	slavesBehind, slavesSilent atomic.Bool
 	stop                       func()
 	log                        *slog.Logger
+	// afterRemoval, unless nil, runs when a log file has gone and the queues still have its offsets.
+	afterRemoval func()
 }
 
 var background = context.Background()
@@ -124,6 +126,11 @@ func (r *rig) open() {
 		options.DiskMaxUsedPercent, options.DiskCleanForciblyPercent, options.DiskWarningPercent = 100, 100, 100
 	}
 	options.Events.Expired = func(ranges []store.Expiry) { opened.Load().LeftLog(ranges) }
+	options.Events.Removed = func(store.Removal) {
+		if r.afterRemoval != nil {
+			r.afterRemoval()
+		}
+	}
 	st := must(store.Open(background, r.dir, &options))
 	change := func(ctx context.Context, f func() error) error {
 		if err := f(); err != nil || !r.slavesSilent.Load() {
