@@ -192,14 +192,22 @@ func (r *reader) readLog(firstOffset message.QueueOffset) (ok bool, err error) {
 	return true, nil
 }
 
-// hasLeftLog reports whether a message has left the log. The store skips such messages without an error, so a read
-// is whole only if its first message is still there afterwards. Cleaning removes files before the queues follow, so
-// the queue's first offset alone does not tell.
+// hasLeftLog reports whether a message may have left the log. The store skips such messages without an error, so a
+// read is whole only if its first message is still there afterwards.
 func (q *queue) hasLeftLog(off message.QueueOffset) bool {
-	start, _ := q.s.Store.Range()
-	at, err := q.s.Store.PhysicalOffsetOf(q.name, q.id, off)
-	first, _, _ := q.s.Store.QueueRange(q.name, q.id)
-	return off < first || err == nil && at < start
+	st := q.s.Store
+	start, _ := st.Range()
+	if at, err := st.PhysicalOffsetOf(q.name, q.id, off); err == nil && at >= start {
+		return false
+	}
+	// Cleaning removes files before the queues follow, and a queue then begins before the log. If it does not, the
+	// unit at off is only damaged or empty, and must not hold the read up for ever.
+	first, _, _ := st.QueueRange(q.name, q.id)
+	if at, err := st.PhysicalOffsetOf(q.name, q.id, first); err == nil && at < start {
+		return true
+	}
+	first, _, _ = st.QueueRange(q.name, q.id) // the queue may have followed meanwhile
+	return off < first
 }
 
 // readArchive reads from the archive. again says that it has only skipped offsets without messages, and the caller
