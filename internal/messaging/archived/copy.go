@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"math"
 	"time"
@@ -48,7 +49,7 @@ type flusher func(ctx context.Context, w *archive.Writer, end message.QueueOffse
 // a number of segments, and then reports that there may be more.
 func (q *queue) copyRecords(ctx context.Context, w *archive.Writer, takes func(*message.Header) bool, segments int, flush flusher) (more bool, err error) {
 	next := w.State().End
-	if more, err = q.write(ctx, w, q.logRecords(&next, takes), segments, flush, &next); errors.Is(err, errLeftLog) {
+	if more, err = q.write(ctx, w, q.logRecords(ctx, &next, takes), segments, flush, &next); errors.Is(err, errLeftLog) {
 		firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
 		return next < firstInLog, nil // until the queue has followed the log, another try would fail too
 	}
@@ -274,7 +275,7 @@ func (s *Store) diskIsFilling() bool {
 
 // logRecords yields the records from *next on, up to the first for which takes is false, and moves *next past them. A
 // record is valid until the next one.
-func (q *queue) logRecords(next *message.QueueOffset, takes func(*message.Header) bool) iter.Seq2[archive.Record, error] {
+func (q *queue) logRecords(ctx context.Context, next *message.QueueOffset, takes func(*message.Header) bool) iter.Seq2[archive.Record, error] {
 	return func(yield func(archive.Record, error) bool) {
 		batched, ofJava := q.s.env.Topics.IsBatch(q.name), q.view.Load().hasJava
 		for buf := []byte(nil); ; {
@@ -289,6 +290,10 @@ func (q *queue) logRecords(next *message.QueueOffset, takes func(*message.Header
 			}
 			if q.hasLeftLog(*next) { // a segment that covered the skipped offsets would hide their loss
 				yield(archive.Record{}, errLeftLog)
+				return
+			}
+			if len(got.Damaged) > 0 && q.awaitsIntactCopy(ctx, *next) {
+				yield(archive.Record{}, fmt.Errorf("a replica may have this message intact; start the replicas that are away, or retire them: %w", got.Damaged[0]))
 				return
 			}
 			for _, stored := range got.Records {
