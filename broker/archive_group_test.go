@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"fmt"
 	"math"
 	"slices"
@@ -66,6 +67,35 @@ func TestArchiveOfRetriesLacksOnlyTheUnconsumedOnesThatWereLeftOut(t *testing.T)
 			if i < 0 || topics[i].Missing != 2-consumed || topics[i].Archived+topics[i].Pending != 3-consumed {
 				t.Errorf("the archive has %+v, want %d retries missing", topics, 2-consumed)
 			}
+		})
+	}
+}
+
+func TestArchivePassesDamageOnlyWhenNoReplicaHasTheRecord(t *testing.T) {
+	for name, want := range map[string][]string{"intact at the slave": {"first", "second", "third"}, "damaged there too": {"first", "third"}} {
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			disk := memfs.New()
+			a, b := g.startArchiving(disk, "/store", ""), g.startArchiving(disk, "/b", asSlave)
+			a.createWith("T", "+reserve.time=100")
+			a.sendAll("first", "second", "third")
+			b.awaitBodies("first", "second", "third")
+			time.Sleep(time.Minute)
+			at := int64(bytes.Index(a.logBytes(), []byte("second")))
+			damageLog(t, a.b, at, '?')
+			if len(want) == 2 {
+				damageLog(t, b.b, at, '?')
+			} else {
+				stopBroker(t, b.b)
+			}
+			a.fill(2)
+			if len(want) == 3 {
+				time.Sleep(5 * time.Minute)
+				a.awaitLogged("a replica may have this message intact")
+				g.startArchiving(disk, "/b", asSlave)
+			}
+			time.Sleep(time.Minute)
+			a.expireTo(replicaFileSize)
+			a.awaitBodies(want...)
 		})
 	}
 }

@@ -12,7 +12,7 @@ import (
 func damageLog(t *testing.T, b *Broker, at int64, value byte) {
 	t.Helper()
 	inFile := at % b.store.Replication().FileSize()
-	f, err := b.opts.FS.Open(fmt.Sprintf("/store/commitlog/%020d", at-inFile), vfs.ReadWrite)
+	f, err := b.opts.FS.Open(fmt.Sprintf("%s/commitlog/%020d", b.opts.Dir, at-inFile), vfs.ReadWrite)
 	if err != nil {
 		t.Fatal(err)
 	}

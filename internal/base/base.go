@@ -41,8 +41,11 @@ type CorruptError struct {
 }
 
 // Error names file, offset and reason.
+// CorruptAt is in the text of every CorruptError, by which other servers recognise it.
+const CorruptAt = "corrupt at offset"
+
 func (e *CorruptError) Error() string {
-	s := fmt.Sprintf("%s: corrupt at offset %d: %s", e.File, e.Offset, e.Reason)
+	s := fmt.Sprintf("%s: "+CorruptAt+" %d: %s", e.File, e.Offset, e.Reason)
 	if e.Err != nil {
 		s += ": " + e.Err.Error()
 	}

@@ -69,7 +69,8 @@ type Node struct {
 	releases    base.RefusalLog // of slaves that run another release
 	refused     atomic.Int64    // connections to the replication port
 	// silentSince has the time at which a member last let a request for a record time out, by address.
-	silentSince base.Map
+	silentSince    base.Map
+	unansweredAsks atomic.Uint64
 
 	queuesConfirmed atomic.Bool  // the master has confirmed every message in this slave's consume queues
 	caughtUp        atomic.Bool  // since startup, the node has caught up with a master or has been one

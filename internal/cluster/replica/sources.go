@@ -4,9 +4,11 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -42,8 +44,12 @@ func SourcesAtStartup(env Env) func(context.Context) []func(context.Context, off
 	}
 }
 
+// UnansweredAsks counts how often a member that may have a record has not said whether it has.
+func (n *Node) UnansweredAsks() uint64 { return n.unansweredAsks.Load() }
+
 func (n *Node) askRecord(ctx context.Context, p Peer, at offset) []byte {
 	if since, ok := n.silentSince.Load(p.Addr); ok && time.Since(since.(time.Time)) < silenceTimeout {
+		n.unansweredAsks.Add(1)
 		return nil
 	}
 	asking, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -52,7 +58,13 @@ func (n *Node) askRecord(ctx context.Context, p Peer, at offset) []byte {
 	if err == nil {
 		return resp.Body
 	}
-	if call.Code(err) == call.NoResponse && asking.Err() != nil && ctx.Err() == nil {
+	code := call.Code(err)
+	// A member with the same damage responds with the same code as one that is starting or stopping.
+	isUnavailable := code == remoting.CodeServiceNotAvailable && !strings.Contains(err.Error(), base.CorruptAt)
+	if code == call.NoResponse || code == remoting.CodeSystemBusy || isUnavailable {
+		n.unansweredAsks.Add(1)
+	}
+	if code == call.NoResponse && asking.Err() != nil && ctx.Err() == nil {
 		n.silentSince.Store(p.Addr, time.Now())
 	}
 	return nil

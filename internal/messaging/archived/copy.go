@@ -37,7 +37,7 @@ func (q *queue) copy(ctx context.Context) (more bool, err error) {
 	v := q.view.Load()
 	_, end, err := q.s.Store.QueueRange(q.name, q.id)
 	if takes := q.dueRecords(v, end); err == nil && takes != nil {
-		return q.copyRecords(ctx, q.archive.NewWriter(v.state, q.s.env.Limits), takes, segmentsAtATime, q.flush)
+		return q.copyRecords(ctx, q.archive.NewWriter(v.state, q.s.env.Limits), takes, awaitReplicas, segmentsAtATime, q.flush)
 	}
 	return false, err
 }
@@ -47,9 +47,9 @@ type flusher func(ctx context.Context, w *archive.Writer, end message.QueueOffse
 
 // copyRecords copies the log's records from the end of w on, up to the first for which takes is false. It stops after
 // a number of segments, and then reports that there may be more.
-func (q *queue) copyRecords(ctx context.Context, w *archive.Writer, takes func(*message.Header) bool, segments int, flush flusher) (more bool, err error) {
+func (q *queue) copyRecords(ctx context.Context, w *archive.Writer, takes func(*message.Header) bool, d atDamage, segments int, flush flusher) (more bool, err error) {
 	next := w.State().End
-	if more, err = q.write(ctx, w, q.logRecords(ctx, &next, takes), segments, flush, &next); errors.Is(err, errLeftLog) {
+	if more, err = q.write(ctx, w, q.logRecords(&next, takes, d), segments, flush, &next); errors.Is(err, errLeftLog) {
 		firstInLog, _, _ := q.s.Store.QueueRange(q.name, q.id)
 		return next < firstInLog, nil // until the queue has followed the log, another try would fail too
 	}
@@ -273,14 +273,26 @@ func (s *Store) diskIsFilling() bool {
 	return err != nil || used > s.Tuning().DiskCleanForciblyPercent-diskMargin
 }
 
+// atDamage says what a copy does with a record that is damaged, and that no replica has replaced.
+type atDamage bool
+
+const (
+	// awaitReplicas fails unless all replicas have responded. Once the archive has passed the record, they release
+	// their logs, and one that was away would delete the only intact copy.
+	awaitReplicas atDamage = true
+	// leaveOut is for a last copy, whose failure would lose the later records too.
+	leaveOut atDamage = false
+)
+
 // logRecords yields the records from *next on, up to the first for which takes is false, and moves *next past them. A
 // record is valid until the next one.
-func (q *queue) logRecords(ctx context.Context, next *message.QueueOffset, takes func(*message.Header) bool) iter.Seq2[archive.Record, error] {
+func (q *queue) logRecords(next *message.QueueOffset, takes func(*message.Header) bool, d atDamage) iter.Seq2[archive.Record, error] {
 	return func(yield func(archive.Record, error) bool) {
 		batched, ofJava := q.s.env.Topics.IsBatch(q.name), q.view.Load().hasJava
 		for buf := []byte(nil); ; {
 			var got store.GetResult
 			var err error
+			unanswered := q.s.env.UnansweredAsks()
 			if buf, got, err = q.s.Store.AppendRecords(buf[:0], q.name, q.id, *next, store.GetOptions{Max: 1024, MaxBytes: 1 << 20}); err != nil {
 				yield(archive.Record{}, err)
 				return
@@ -292,7 +304,7 @@ func (q *queue) logRecords(ctx context.Context, next *message.QueueOffset, takes
 				yield(archive.Record{}, errLeftLog)
 				return
 			}
-			if len(got.Damaged) > 0 && q.awaitsIntactCopy(ctx, *next) {
+			if len(got.Damaged) > 0 && d == awaitReplicas && q.s.env.UnansweredAsks() != unanswered {
 				yield(archive.Record{}, fmt.Errorf("a replica may have this message intact; start the replicas that are away, or retire them: %w", got.Damaged[0]))
 				return
 			}

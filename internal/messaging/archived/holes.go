@@ -291,7 +291,7 @@ func (q *queue) refill(ctx context.Context, holes []archive.Gap) error {
 			return err
 		}
 		w := p.Queue.NewWriter(archive.State{End: from}, q.s.env.Limits)
-		if _, err := q.copyRecords(ctx, w, q.flushedBefore(to), math.MaxInt, func(ctx context.Context, w *archive.Writer, end message.QueueOffset) error {
+		if _, err := q.copyRecords(ctx, w, q.flushedBefore(to), awaitReplicas, math.MaxInt, func(ctx context.Context, w *archive.Writer, end message.QueueOffset) error {
 			if !q.isCurrent() || v.viewEpoch != q.s.viewEpoch.Load() {
 				return errReplaced
 			}

@@ -157,45 +157,31 @@ func TestCopyDuringForcedCleaningHidesNoLoss(t *testing.T) {
 	}
 }
 
-func TestCopyPassesDamageOnlyWhenNoReplicaHasTheRecord(t *testing.T) {
-	for _, slaveHasIt := range []bool{true, false} {
-		withRig(t, forADay, func(r *rig) {
-			r.hasReplicas = true
-			r.send(0, 10)
-			at := must(r.Store.Store.PhysicalOffsetOf("T", 0, 5))
-			intact := must(r.RecordAt(at))
-			file := must(r.disk.Open("/store/commitlog/00000000000000000000", vfs.ReadWrite))
-			must(file.WriteAt([]byte("x"), int64(at)+int64(bytes.Index(intact, []byte("\x00\x00\x00\x015\x01T")))+4))
-			r.check(file.Close())
-			r.NoteSlaveLog("slave", "", 0, nil) // just before it goes away
-			r.expireLog()
-			r.wantLogFrom(0)
-			if failures := fmt.Sprint(r.Status().Failures); !strings.Contains(failures, "start the replicas") {
-				t.Errorf("the failures are %s", failures)
-			}
-
-			want := slices.Concat(numbers(0, 5), numbers(6, 10))
-			if slaveHasIt {
-				want = numbers(0, 10)
-				r.Replication().RestoreFrom(func(context.Context) []store.RecordSource {
-					return []store.RecordSource{func(_ context.Context, from message.PhysicalOffset) []byte {
-						if from == at {
-							return intact
-						}
-						record, _ := r.RecordAt(from)
-						return record
-					}}
-				})
-			}
-			for range 10 {
-				r.NoteSlaveLog("slave", "", 0, nil)
-				r.pass(slaveLogAge / 3)
-			}
-			r.expireLog()
-			r.wantLogFrom(10)
-			r.want(want)
+func TestOnlyALastCopyPassesDamageWhileAReplicaIsAway(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		r.Replication().RestoreFrom(func(context.Context) []store.RecordSource {
+			return []store.RecordSource{func(context.Context, message.PhysicalOffset) []byte {
+				r.unansweredAsks.Add(1)
+				return nil
+			}}
 		})
-	}
+		r.send(0, 10)
+		at := must(r.Store.Store.PhysicalOffsetOf("T", 0, 5))
+		body := bytes.Index(must(r.RecordAt(at)), []byte("\x00\x00\x00\x015\x01T")) + 4
+		file := must(r.disk.Open("/store/commitlog/00000000000000000000", vfs.ReadWrite))
+		must(file.WriteAt([]byte("x"), int64(at)+int64(body)))
+		r.check(file.Close())
+		r.expireLog()
+		r.wantLogFrom(0)
+		if failures := fmt.Sprint(r.Status().Failures); !strings.Contains(failures, "start the replicas") {
+			t.Errorf("the failures are %s", failures)
+		}
+
+		r.CopyBeforeDeletion(r.t.Context(), []string{"T"})
+		r.expireLog()
+		r.wantLogFrom(10)
+		r.want(slices.Concat(numbers(0, 5), numbers(6, 10)))
+	})
 }
 
 func TestSurveyFindsAnAbsentQueue(t *testing.T) {

@@ -175,7 +175,7 @@ func (q *queue) copyBeforeEnding(ctx context.Context, to message.QueueOffset, de
 	}
 	limited, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	if _, err := q.copyRecords(limited, q.archive.NewWriter(v.state, q.s.env.Limits), q.flushedBefore(to), math.MaxInt, q.flush); err != nil {
+	if _, err := q.copyRecords(limited, q.archive.NewWriter(v.state, q.s.env.Limits), q.flushedBefore(to), leaveOut, math.MaxInt, q.flush); err != nil {
 		q.checked = false
 		return q.check(ctx)
 	}

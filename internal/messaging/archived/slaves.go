@@ -124,24 +124,3 @@ func (q *queue) lostTo(ctx context.Context, d eviction) message.QueueOffset {
 	}
 	return to
 }
-
-// A damagedRead is the furthest read of a copy that has met damage, and when it first did.
-type damagedRead struct {
-	from  message.QueueOffset
-	since time.Time
-}
-
-// awaitsIntactCopy reports whether a master's copy must not pass the damage that a read from an offset has met.
-//
-// The read has asked the replicas for the record in vain. Once the archive has passed it, all members release their
-// logs, and one that was away would delete the only intact copy. So the copy waits until every slave has been heard
-// since the damage was found. The caller holds q.work.
-func (q *queue) awaitsIntactCopy(ctx context.Context, from message.QueueOffset) bool {
-	if !q.s.env.HasReplicas() || !q.s.env.IsMaster() {
-		return false
-	}
-	if q.damage.since.IsZero() || from > q.damage.from {
-		q.damage = damagedRead{from, time.Now()}
-	}
-	return time.Since(q.damage.since) <= slaveLogAge || q.lostTo(ctx, eviction{From: from, To: from + 1}) == from
-}

@@ -132,7 +132,6 @@ type queue struct {
 	wasAbsent    bool                // the last check has failed because an object was missing or damaged
 	hasBeginNote bool                // the queue has its begin note
 	reportedTo   message.QueueOffset // the end of a loss that is reported already, but whose note could not be written
-	damage       damagedRead
 
 	// work guards these too. They outlast a new view, or a queue whose copies fail would never erase.
 	eraseBarrier, compactBarrier barrier
