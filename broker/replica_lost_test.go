@@ -2,6 +2,7 @@ package broker
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
@@ -139,9 +140,11 @@ func (g *replicaGroup) loseGroup() (former, successor *memfs.FS) {
 	return master.stop(), successor
 }
 
-func (m *groupMember) beginLostGroup() {
-	h := PullHeader("T", 0, 2)
-	h.ConsumerGroup = "lost"
+func (m *groupMember) beginLostGroup() { m.beginGroup("lost", 2) }
+
+func (m *groupMember) beginGroup(group string, offset int64) {
+	h := PullHeader("T", 0, offset)
+	h.ConsumerGroup = group
 	m.Call(remoting.ReqPullMessage, h, nil)
 }
 
@@ -292,6 +295,41 @@ func TestOlderSnapshotOfTheFormerMasterDoesNotEndTheWait(t *testing.T) {
 		g.start(older, asSlave).awaitLogOf(master)
 		master.wantStart("lost", 2)
 	})
+}
+
+// Nothing that has survived knows of the group, so it is a new one.
+func TestGroupThatIsLostWithItsOnlyDiskIsNamedWhenItSkips(t *testing.T) {
+	for name, endWait := range map[string]func(g *replicaGroup, master *groupMember, snapshot *memfs.FS){
+		"a recent snapshot": func(g *replicaGroup, master *groupMember, snapshot *memfs.FS) {
+			g.start(snapshot, asSlave).awaitLogOf(master)
+		},
+		"given up": func(_ *replicaGroup, master *groupMember, _ *memfs.FS) {
+			_, err := master.b.ops.ForgetPredecessors(master.t.Context())
+			master.must(err)
+		},
+	} {
+		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
+			master, slave := g.start(nil, asAsyncMaster), g.start(nil, asSlave)
+			master.storeUpToFork()
+			slave.awaitOffset(1)
+			time.Sleep(70 * time.Second)
+			disk, snapshot := slave.stop(), master.snapshot()
+			master.beginLostGroup()
+			master.stop()
+
+			master = g.start(disk, asAsyncMaster+choosesItsStart)
+			master.sendAll("c", "d")
+			_, err := master.pullAt("early", 2)
+			master.must(err)
+			endWait(g, master, snapshot)
+			master.wantStart("lost", 4)
+			master.beginGroup("lost", 4)
+			master.awaitLogged(`WARN msg="` + ops.BeginsAfterFork + `" group=lost topic=T messages=4`)
+			if n := strings.Count(master.logText(), ops.BeginsAfterFork); n != 1 {
+				t.Errorf("%d warnings, want none for the group that has begun at the fork", n)
+			}
+		})
+	}
 }
 
 // The first master takes the newer tables of the second one, to which it has offered nothing.

@@ -43,6 +43,11 @@ func (g *Guard) MayBeLost(q metadata.GroupQueue) bool {
 	return !hasStored
 }
 
+// MayBeLostUnnoticed reports whether the log has a fork, but a group without an offset may choose the real end of a queue.
+func (g *Guard) MayBeLostUnnoticed(q metadata.GroupQueue) bool {
+	return len(g.env.Forks().List) > 0 && !g.MayBeLost(q)
+}
+
 // choiceTime is how long after learning that its group has no offset a consumer may ask for the end of the queue.
 const choiceTime = time.Minute
 

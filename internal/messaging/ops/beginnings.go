@@ -41,8 +41,9 @@ type beginnings struct {
 
 	mu      sync.Mutex
 	pending map[groupTopic]map[int32]*round
-	next    *round // takes new first offsets; nil if there are none
-	serial  uint64 // of the newest round
+	next    *round          // takes new first offsets; nil if there are none
+	serial  uint64          // of the newest round
+	untold  []lateBeginning // for the next round to log
 	running bool
 	stopped bool
 
@@ -75,6 +76,7 @@ func (s *beginnings) add(q metadata.GroupQueue, offset int64) bool {
 	if _, ok := offsets.Query(q.Group, q.Topic, q.ID); ok {
 		return true
 	}
+	isInDoubt := s.b.forks.MayBeLostUnnoticed(q)
 	s.anyWaits.Store(true) // first, or a request could find the offset and take it for a durable one
 	if !offsets.Begin(q.Group, q.Topic, q.ID, offset) {
 		s.anyWaits.Store(len(s.pending) > 0)
@@ -85,6 +87,9 @@ func (s *beginnings) add(q metadata.GroupQueue, offset int64) bool {
 		s.b.forks.NoteBegunAtSlave(q, message.QueueOffset(offset))
 	}
 	s.markLocked(q)
+	if offset > 0 {
+		s.untold = append(s.untold, lateBeginning{firstOffset{q, offset}, isInDoubt})
+	}
 	return true
 }
 
@@ -202,9 +207,12 @@ func (s *beginnings) stop() {
 func (s *beginnings) run() {
 	for {
 		s.mu.Lock()
-		r := s.next
-		s.next = nil
+		r, untold := s.next, s.untold
+		s.next, s.untold = nil, nil
 		s.mu.Unlock()
+		if len(untold) > 0 {
+			s.goUnlessStopped(func() { s.b.logBeginnings(untold) }) // it may wait for the store
+		}
 
 		began := time.Now()
 		unsaved := s.save(r)
@@ -240,18 +248,8 @@ func (s *beginnings) run() {
 	}
 }
 
-// inTime runs a step, and stops waiting for it after the timeout of a send. Until it has returned, later
-// calls fail at once. After stop there is no timeout, because nobody would wait for another goroutine.
-func (s *beginnings) inTime(step *diskStep, run func() error) error {
-	if step.busy.Swap(true) {
-		return errSaveIsLate
-	}
-	result := make(chan error, 1)
-	task := func() {
-		err := run()
-		step.busy.Store(false)
-		result <- err
-	}
+// goUnlessStopped runs a task in a goroutine for which stop waits, or after stop in that of the caller.
+func (s *beginnings) goUnlessStopped(task func()) {
 	s.mu.Lock()
 	stopped := s.stopped
 	if !stopped {
@@ -261,6 +259,20 @@ func (s *beginnings) inTime(step *diskStep, run func() error) error {
 	if stopped {
 		task()
 	}
+}
+
+// inTime runs a step, and stops waiting for it after the timeout of a send. Until it has returned, later
+// calls fail at once. After stop there is no timeout, because nobody would wait for another goroutine.
+func (s *beginnings) inTime(step *diskStep, run func() error) error {
+	if step.busy.Swap(true) {
+		return errSaveIsLate
+	}
+	result := make(chan error, 1)
+	s.goUnlessStopped(func() {
+		err := run()
+		step.busy.Store(false)
+		result <- err
+	})
 	timeout := time.NewTimer(s.b.env.Store.Tuning().SyncFlushTimeout)
 	defer timeout.Stop()
 	select {

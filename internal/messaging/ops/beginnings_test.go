@@ -1,7 +1,10 @@
 package ops
 
 import (
+	"bytes"
+	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -10,6 +13,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
 )
 
 // withManyQueues runs a test with a topic T of 1000 queues, whose rig saves nothing by itself.
@@ -28,6 +32,25 @@ func withManyQueues(t *testing.T, test func(r *rig, disk *faultfs.FS, saves faul
 }
 
 const manyQueues = 1000
+
+func TestGroupThatLeavesMessagesOutIsLogged(t *testing.T) {
+	var log bytes.Buffer
+	withClock(t, func(r *rig, _ func(time.Duration)) {
+		r.set("accessMessageInMemoryMaxRatio", "0")
+		r.fillFiles(5)
+		for group, offset := range map[string]message.QueueOffset{"First": 0, "Last": 5} {
+			req := pullAt("T", 0, offset)
+			req.Group = group
+			r.pull(req)
+			r.pull(req)
+		}
+		must(r.Pop(r.t.Context(), PopRequest{Group: "Pops", Topic: "T", QueueID: -1, MaxMessages: 1, Invisible: time.Minute, FromEnd: true}))
+	}, func(o *options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+	const line = `level=INFO msg="` + BeginsLate + `" group=`
+	if text := log.String(); strings.Count(text, line) != 2 || !strings.Contains(text, line+"Last topic=T messages=5") || !strings.Contains(text, line+"Pops topic=T messages=4") {
+		t.Errorf("the log is:\n%s", text)
+	}
+}
 
 func TestFirstReadsShareTheirSaves(t *testing.T) {
 	pullAll := func(r *rig) {

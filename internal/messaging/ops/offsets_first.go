@@ -11,6 +11,12 @@ import (
 
 // A group begins a queue with its first pull, pop or commit there; see beginnings.
 
+// A firstOffset is where a group has begun a queue.
+type firstOffset struct {
+	metadata.GroupQueue
+	offset int64
+}
+
 // begin gives a group an offset in a queue unless it has one, or there is no room. The
 // requests of the tools' groups do not wait for that.
 func (b *Broker) begin(group, topic string, queueID int32, offset int64) {
@@ -106,26 +112,21 @@ const maxGuesses = 1 << 16
 // lose messages. If the heartbeat proves that wrong, the offsets go, or they would show as lag for ever.
 type guessedOffsets struct {
 	mu      sync.Mutex
-	byGroup map[string][]guessedOffset
+	byGroup map[string][]firstOffset
 	count   int
-}
-
-type guessedOffset struct {
-	metadata.GroupQueue
-	offset int64
 }
 
 func (g *guessedOffsets) note(q metadata.GroupQueue, offset int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.byGroup == nil || g.count == maxGuesses {
-		g.byGroup, g.count = make(map[string][]guessedOffset), 0
+		g.byGroup, g.count = make(map[string][]firstOffset), 0
 	}
-	g.byGroup[q.Group] = append(g.byGroup[q.Group], guessedOffset{q, offset})
+	g.byGroup[q.Group] = append(g.byGroup[q.Group], firstOffset{q, offset})
 	g.count++
 }
 
-func (g *guessedOffsets) take(group string) []guessedOffset {
+func (g *guessedOffsets) take(group string) []firstOffset {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	taken := g.byGroup[group]
