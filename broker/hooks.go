@@ -87,12 +87,24 @@ func (h *storeHooks) install(so *store.Options, counters *stats.Counters) {
 			own.Events.Scheduled(topic, delay)
 		}
 	}
-	so.Events.Expired = func(ranges []store.Expiry) {
+	so.Events.Expiring = func(atMost []store.Expiry) func([]store.Expiry) {
+		var ours, theirs func([]store.Expiry)
 		if o := h.ops.Load(); o != nil {
-			o.Expired(ranges)
+			ours = o.Expiring(atMost)
 		}
-		if own.Events.Expired != nil {
-			own.Events.Expired(ranges)
+		if own.Events.Expiring != nil {
+			theirs = own.Events.Expiring(atMost)
+		}
+		return func(ranges []store.Expiry) {
+			if o := h.ops.Load(); ours == nil && o != nil { // it has opened during the pass
+				ours = o.Expiring(nil)
+			}
+			if ours != nil {
+				ours(ranges)
+			}
+			if theirs != nil {
+				theirs(ranges)
+			}
 		}
 	}
 	so.Events.Delivered = func(topic string, size int) {

@@ -35,6 +35,9 @@ type Events struct {
 	Removed func(Removal)
 	// Expired: retention or a purge has ended these messages. One call covers one pass or purge.
 	Expired func([]Expiry)
+	// Expiring: retention or a purge is about to end messages, at most these. The func that it
+	// returns, unless nil, is called like Expired for that pass or purge.
+	Expiring func(atMost []Expiry) (expired func([]Expiry))
 	// Recovered: opening has finished.
 	Recovered func(Recovery)
 	// DerivingTimers: the timers are being derived from the commit log, and done

@@ -41,9 +41,15 @@ func wantRange(t testing.TB, s *Store, topic string, wantFirst, wantEnd message.
 
 func TestPurgedMessagesEndForEveryReaderAndStayGone(t *testing.T) {
 	fs, clock := memfs.NewCrashable(1), newClock()
-	var expired []Expiry
+	var announced, ofAnnounced, expired []Expiry
 	opts := smallOptions(fs, clock)
-	s := mustOpen(t, opts.with(func(o *Options) { o.Events.Expired = func(e []Expiry) { expired = append(expired, e...) } }))
+	s := mustOpen(t, opts.with(func(o *Options) {
+		o.Events.Expired = func(e []Expiry) { expired = append(expired, e...) }
+		o.Events.Expiring = func(atMost []Expiry) func([]Expiry) {
+			announced = append(announced, atMost...)
+			return func(e []Expiry) { ofAnnounced = append(ofAnnounced, e...) }
+		}
+	}))
 	old := mustPut(t, s, testMessage("old", "KEYS", "k"))
 	mustPut(t, s, toTopic("Other", "other"))
 	mustPut(t, s, testMessage("old", "KEYS", "k"))
@@ -51,8 +57,11 @@ func TestPurgedMessagesEndForEveryReaderAndStayGone(t *testing.T) {
 	mustPut(t, s, testMessage("new", "KEYS", "k"))
 	mustPurge(t, s, Purge{Topic: "TopicTest", Before: clock.now()}, 2)
 	mustPurge(t, s, Purge{Topic: "TopicTest", Before: clock.now()}, 0)
-	if want := []Expiry{{"TopicTest", 0, 0, 2, true}}; !slices.Equal(expired, want) {
-		t.Errorf("reported %v, want %v", expired, want)
+	if want := []Expiry{{"TopicTest", 0, 0, 2, true}}; !slices.Equal(expired, want) || !slices.Equal(ofAnnounced, want) {
+		t.Errorf("reported %v and %v, want %v", expired, ofAnnounced, want)
+	}
+	if want := []Expiry{{"TopicTest", 0, 0, 3, true}}; !slices.Equal(announced, want) {
+		t.Errorf("announced %v, want %v", announced, want)
 	}
 	verify := func(t *testing.T, s *Store) {
 		wantRange(t, s, "TopicTest", 2, 3)

@@ -88,29 +88,34 @@ func (s *Store) newCleaner() *retention.Cleaner {
 
 // watchExpiry notes where queues begin. The func that it returns reports those that begin later by then.
 func (s *Store) watchExpiry(queues iter.Seq[*consumequeue.Queue], purged bool) (report func()) {
-	if s.opts.Events.Expired == nil {
+	events := &s.opts.Events
+	if events.Expired == nil && events.Expiring == nil {
 		return func() {}
 	}
-	type beginning struct {
-		queue *consumequeue.Queue
-		first message.QueueOffset
-	}
-	var before []beginning
+	var watched []*consumequeue.Queue
+	var atMost []Expiry
 	for q := range queues {
 		if first, err := s.queueMin(q); err == nil {
-			before = append(before, beginning{q, first})
+			watched, atMost = append(watched, q), append(atMost, Expiry{q.Topic(), q.ID(), first, q.Max(), purged})
 		}
+	}
+	listeners := []func([]Expiry){nil, events.Expired}
+	if events.Expiring != nil {
+		listeners[0] = events.Expiring(atMost)
 	}
 	return func() {
 		var expired []Expiry
-		for _, b := range before {
-			q, from := b.queue, b.first
-			if to, err := s.queueMin(q); err == nil && to > from && s.queues.Get(q.Topic(), q.ID()) == q {
-				expired = append(expired, Expiry{q.Topic(), q.ID(), from, to, purged})
+		for i, q := range watched {
+			e := atMost[i]
+			if to, err := s.queueMin(q); err == nil && to > e.From && s.queues.Get(q.Topic(), q.ID()) == q {
+				e.To = to
+				expired = append(expired, e)
 			}
 		}
-		if len(expired) > 0 {
-			s.opts.Events.Expired(expired)
+		for _, tell := range listeners {
+			if tell != nil && len(expired) > 0 {
+				tell(expired)
+			}
 		}
 	}
 }

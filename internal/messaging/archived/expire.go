@@ -111,10 +111,11 @@ func (q *queue) endOfOlder(ctx context.Context, h archive.History, before int64,
 // the queue.
 func (q *queue) endMessages(ctx context.Context, n archive.Note) error {
 	v := q.view.Load()
+	report := q.watchEnding(v, n.To)
 	if err := q.addNote(ctx, q.completeEndingNote(v, n)); err != nil {
 		return err
 	}
-	q.reportEnded(v, n.To)
+	report()
 	return nil
 }
 
@@ -124,10 +125,16 @@ func (q *queue) completeEndingNote(v *view, n archive.Note) archive.Note {
 	return n
 }
 
-// reportEnded reports the messages of a view before an offset, unless the log reports them.
-func (q *queue) reportEnded(v *view, to message.QueueOffset) {
-	if e := q.onlyArchived(v, to); e.From < e.To {
-		q.s.env.Expired([]store.Expiry{e})
+// watchEnding is called before the messages of a view end that are before an offset. The func that it returns reports
+// them, unless the log does.
+func (q *queue) watchEnding(v *view, to message.QueueOffset) (report func()) {
+	atMost := store.Expiry{Topic: q.name, QueueID: q.id}
+	atMost.From, atMost.To = v.history.Within(v.firstRecord, to).Range()
+	expired := q.s.env.Expiring([]store.Expiry{atMost})
+	return func() {
+		if e := q.onlyArchived(v, to); e.From < e.To {
+			expired([]store.Expiry{e})
+		}
 	}
 }
 

@@ -95,6 +95,7 @@ func (q *queue) purge(ctx context.Context, p Purge, copyUntil time.Time) (messag
 			return 0, err
 		}
 	}
+	reportOld := q.s.env.Expiring([]store.Expiry{inOld})
 	if err = q.endMessages(ctx, n); q.s.noteIfFull(err) {
 		n.Ran = archive.Erased
 		q.endInLedger(n)
@@ -102,7 +103,7 @@ func (q *queue) purge(ctx context.Context, p Purge, copyUntil time.Time) (messag
 		return 0, err
 	}
 	if inOld.From < inOld.To {
-		q.s.env.Expired([]store.Expiry{inOld})
+		reportOld([]store.Expiry{inOld})
 	}
 	q.putLedgerPurge(q.view.Load().state)
 	return messages, q.finishPurge(ctx, n)
@@ -233,12 +234,12 @@ func (q *queue) putLedgerPurge(state archive.State) {
 // endInLedger is endMessages for a purge whose note has found no room. The caller has the ledger published.
 func (q *queue) endInLedger(n archive.Note) {
 	v := q.view.Load()
+	defer q.watchEnding(v, n.To)()
 	n.Claim = q.s.ownership().claim
 	q.putLedgerPurge(q.setState(v.state.With(q.completeEndingNote(v, n))).state)
 	q.changeView(func(v *view) { v.lacksPurgeNote = true })
 	q.s.ledger.use(func(c *ledgerContent) { c.Notifications++ }) // the slaves read their views again
 	q.checked = false                                            // each check tries to write the note
-	q.reportEnded(v, n.To)
 }
 
 // othersKnowPurge reports whether the next master will know that the purged messages have ended.

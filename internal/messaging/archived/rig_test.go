@@ -165,6 +165,7 @@ func (r *rig) open() {
 		LeftOut:           func(string, int32) base.Range[message.QueueOffset] { return base.Range[message.QueueOffset]{} },
 		ConsumedRetries:   func(string, int32) message.QueueOffset { return 0 },
 		KeptFrom:          func(string, int32) message.QueueOffset { return math.MaxInt64 }, Expired: func([]store.Expiry) {}, Readable: func(string, int32) {},
+		Expiring: func([]store.Expiry) func([]store.Expiry) { return func([]store.Expiry) {} },
 	}
 	if r.bucket == nil {
 		env.Objects = objects.Dir(r.fs, r.dir+"/archive")

@@ -61,8 +61,10 @@ type Env struct {
 	LeftOut func(topic string, queueID int32) base.Range[message.QueueOffset]
 	// ConsumedRetries is lifetime.Keeper.ConsumedRetries. A reader must not call it, because it waits for running pops.
 	ConsumedRetries func(topic string, queueID int32) message.QueueOffset
-	// Expired is told of archived messages that have ended.
+	// Expired is told of archived messages that are lost, or have ended at another broker.
 	Expired func([]store.Expiry)
+	// Expiring is called before this broker ends some; see store.Events.Expiring.
+	Expiring func(atMost []store.Expiry) (expired func([]store.Expiry))
 	// Readable says that a read of the queue which had to wait may be repeated. It must not wait.
 	Readable func(topic string, queueID int32)
 }

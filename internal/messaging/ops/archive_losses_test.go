@@ -32,6 +32,29 @@ func (r *archiveRig) wantLost(n int64) {
 	}
 }
 
+func TestPurgeOfTheArchiveCountsByWhereTheGroupWasBefore(t *testing.T) {
+	for attributes, archiveAll := range map[string]func(*archiveRig){
+		forAYear:   (*archiveRig).expireLog,
+		compaction: func(r *archiveRig) { r.setKeys() }, // the log has them too
+	} {
+		withArchive(t, attributes, func(r *archiveRig) {
+			r.addIdleGroup()
+			r.sendNumbers(0, 10)
+			archiveAll(r)
+			note := r.bucket.Inject(objectstest.Rule{Ops: objectstest.Create, Fault: objectstest.Hang})
+			go func() {
+				time.Sleep(time.Second)
+				r.commit("Idle", "T", 0, 10)
+				note.Remove()
+			}()
+			r.purgeT(archived.Purge{})
+			if got, want := r.UnreadExpired(), []UnreadCount{{"Idle", "T", 10}}; !slices.Equal(got, want) || note.Hits() == 0 {
+				t.Errorf("%s: counted %v, want %v", attributes, got, want)
+			}
+		}, compactsSoon)
+	}
+}
+
 func TestLossIsReportedWhenTheArchiveIsKnownToLackIt(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
 		withArchive(t, "+reserve.time=24", func(r *archiveRig) {

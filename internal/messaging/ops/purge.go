@@ -24,7 +24,8 @@ func (b *Broker) Purge(ctx context.Context, p archived.Purge) (messages int64, e
 	case message.IsLight(topic):
 		return 0, errorf(ErrInvalid, "%s is an LMQ; purge the topic that its messages were sent to", topic)
 	}
-	if _, err := b.Topic(topic); err != nil {
+	config, err := b.Topic(topic)
+	if err != nil {
 		return 0, err
 	}
 	if err := base.CheckCutoff(before, time.UnixMilli(b.env.Now())); err != nil && before != math.MaxInt64 {
@@ -43,7 +44,7 @@ func (b *Broker) Purge(ctx context.Context, p archived.Purge) (messages int64, e
 		if b.IsMaster() {
 			b.undo.BeginPurge(topic)
 		}
-		b.unread.purging.Store(topic, true)
+		b.unread.purging.Store(topic, b.progressAtPurge(config))
 		defer b.unread.purging.Delete(topic)
 	}
 	// No fail-over undoes the archive's part of a purge. So it does not begin while the slaves cannot confirm the rest.

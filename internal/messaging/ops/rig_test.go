@@ -36,6 +36,8 @@ type rig struct {
 	cfg  atomic.Pointer[settings.Values]
 	stop func() // closes what open has opened; it may be called twice
 
+	beforeReport func() // is called when messages have left the store, and before they are counted
+
 	registered atomic.Uint64 // the last change that name servers were told
 }
 
@@ -127,7 +129,15 @@ func (r *rig) open(change ...func(*options)) {
 		}
 	}
 	so.KeepQueueEnds = func() bool { return opened.Load() != nil && opened.Load().Archive().InUse() }
-	so.Events.Expired = func(ranges []store.Expiry) { opened.Load().Expired(ranges) }
+	so.Events.Expiring = func(atMost []store.Expiry) func([]store.Expiry) {
+		report := opened.Load().Expiring(atMost)
+		return func(ranges []store.Expiry) {
+			if r.beforeReport != nil {
+				r.beforeReport()
+			}
+			report(ranges)
+		}
+	}
 	also := so.IsBatchTopic
 	so.IsBatchTopic = func(topic string) bool {
 		b := opened.Load()

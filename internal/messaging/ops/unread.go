@@ -29,7 +29,7 @@ const (
 type unreadState struct {
 	incidents base.Incidents
 	ofMissing base.Incidents // of groups that have only their offsets here
-	purging   base.Map       // has the topics that Purge is at, whose losses are no incidents
+	purging   base.Map       // has progressAtPurge for the topics that Purge is at, whose losses are no incidents
 
 	removedAsSlave atomic.Int64
 
@@ -39,25 +39,40 @@ type unreadState struct {
 
 type groupTopic struct{ group, topic string }
 
-// Expired implements store.Events.Expired.
-func (b *Broker) Expired(ranges []store.Expiry) { b.reportUnread(b.queues.LeftLog(ranges)) }
+// Expiring implements store.Events.Expiring.
+func (b *Broker) Expiring(atMost []store.Expiry) (expired func([]store.Expiry)) {
+	report := b.watchUnread(atMost)
+	return func(ranges []store.Expiry) { report(b.queues.LeftLog(ranges)) }
+}
 
-// reportUnread logs and counts the messages that have ended before groups read them. A slave counts
+// watchUnread is called before messages end, at most these. The func that it returns gets those that have.
+//
+// A consumer that reads in between is moved past them, and its offset then looks as if it had got them.
+// So the report goes by where the groups were before.
+func (b *Broker) watchUnread(atMost []store.Expiry) (report func([]store.Expiry)) {
+	return b.progressBefore(atMost).report
+}
+
+// reportUnread reports messages that have ended, by where the groups are now.
+func (b *Broker) reportUnread(ranges []store.Expiry) { progressTable{b: b}.report(ranges) }
+
+// report logs and counts the messages that have ended before groups read them. A slave counts
 // them apart, because its master serves the groups and may still have the messages. After a
 // fail-over nobody else would tell of that loss.
-func (b *Broker) reportUnread(ranges []store.Expiry) {
+func (t progressTable) report(ranges []store.Expiry) {
+	b := t.b
 	isMaster := b.IsMaster()
 	if len(ranges) == 0 || !isMaster && ranges[0].Purged {
 		return
 	}
-	lost, ofMissing := b.unreadAmong(ranges)
+	lost, ofMissing := t.unreadAmong(ranges)
 	counts, missing := sortedCounts(lost), sortedCounts(ofMissing)
 	text, cause := "this slave has removed messages that a group has not read; they are lost if it becomes the master", "their log file was removed"
 	if ranges[0].Purged {
 		cause = "purgeTopic or the topic's reserve.time"
 	}
 	if ranges[0].Purged && len(lost) > 0 {
-		b.undo.NoteEnded(ranges)
+		b.undo.NoteEnded(ranges, func(group string, e store.Expiry) message.QueueOffset { return t.of(group, e).unconsumed() })
 	}
 	if isMaster {
 		text = "messages have ended that a group has not read"
@@ -93,7 +108,8 @@ func (b *Broker) LogUnreadAtStart() {
 				if _, ok := b.env.Offsets.Query(group, topic, q.QueueID); !ok {
 					counts = withoutOffset
 				}
-				if n := b.unreadIn(group, store.Expiry{Topic: topic, QueueID: q.QueueID, To: q.MinOffset}); n > 0 {
+				e := store.Expiry{Topic: topic, QueueID: q.QueueID, To: q.MinOffset}
+				if n := b.progressIn(group, e).unreadIn(e); n > 0 {
 					counts[groupTopic{CountedAs(group), CountedAs(topic)}] += n
 				}
 			}
@@ -116,45 +132,6 @@ func (b *Broker) logUnread(level slog.Level, text string, counts []UnreadCount, 
 	if more := len(counts) - maxUnreadLines; more > 0 {
 		b.env.Log.Log(ctx, level, "further groups have lost unread messages; the master's metrics name those that exist", "count", more)
 	}
-}
-
-// unreadAmong counts the messages of ranges that each group has not read. A missing group is one
-// that was deleted without its offsets.
-func (b *Broker) unreadAmong(ranges []store.Expiry) (lost, ofMissing map[groupTopic]int64) {
-	byTopic := make(map[string][]store.Expiry)
-	for _, e := range ranges {
-		byTopic[e.Topic] = append(byTopic[e.Topic], e)
-	}
-	lost, ofMissing = make(map[groupTopic]int64), make(map[groupTopic]int64)
-	for topic, groups := range b.keeper.Readers(func(topic string) bool { return byTopic[topic] != nil }) {
-		for _, group := range groups {
-			if metadata.IsSystemGroup(group) {
-				continue
-			}
-			_, exists := b.env.Groups.Get(group)
-			k := groupTopic{CountedAs(group), CountedAs(topic)}
-			for _, e := range byTopic[topic] {
-				switch n := b.unreadIn(group, e); {
-				case n <= 0:
-				case exists:
-					lost[k] += n
-				case metadata.IsApplicationGroup(group):
-					ofMissing[k] += n
-				}
-			}
-		}
-	}
-	return lost, ofMissing
-}
-
-// unreadIn counts the messages of e that a group has not got, or has popped and not acknowledged.
-// If e ends among those in flight, it may count acknowledged ones in their place.
-func (b *Broker) unreadIn(group string, e store.Expiry) int64 {
-	committed, _ := b.env.Offsets.Query(group, e.Topic, e.QueueID)
-	next := min(max(message.QueueOffset(committed), e.From), e.To)
-	popped := b.pops.InFlight(group, e.Topic, e.QueueID)
-	inFlight := min(message.QueueOffset(popped.Count), min(popped.To, next)-max(popped.From, e.From))
-	return int64(e.To - next + max(inFlight, 0))
 }
 
 // note remembers losses, of which the largest comes first, unless they were asked for. now is in ms.
@@ -183,7 +160,7 @@ func (u *unreadState) add(lost []UnreadCount, now int64) {
 	}
 }
 
-// UnreadExpired returns what Expired has counted since the start.
+// UnreadExpired returns what Expiring has counted since the start.
 func (b *Broker) UnreadExpired() []UnreadCount {
 	b.unread.mu.Lock()
 	defer b.unread.mu.Unlock()

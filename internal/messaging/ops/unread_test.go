@@ -76,6 +76,42 @@ func TestExpiryWaitsForAGroupUntilTheDiskIsFull(t *testing.T) {
 	}
 }
 
+func TestGroupThatReadsWhileItsMessagesEndHasThemCounted(t *testing.T) {
+	for how, c := range map[string]struct{ before, during func(*rig) }{
+		"it pulls": {
+			func(r *rig) { r.commit("G", "T", 0, 1) },
+			func(r *rig) { r.commit("G", "T", 0, int64(r.pull(pullAt("T", 0, 1)).Next)) },
+		},
+		"it pops": {
+			func(r *rig) { r.commit("G", "T", 0, 1) },
+			func(r *rig) { r.popNow(1, time.Hour) },
+		},
+		"they are in flight": {
+			func(r *rig) { r.commit("G", "T", 0, 1); r.popNow(3, time.Second) },
+			func(r *rig) { r.commit("G", "T", 0, 4); r.dropPops(func(_, _ string) bool { return true }) },
+		},
+	} {
+		for by, end := range map[string]func(*rig){"expiry": (*rig).clean, "purge": func(r *rig) { r.purge("T", 4) }} {
+			t.Run(how+", "+by, func(t *testing.T) {
+				withClock(t, func(r *rig, pass func(time.Duration)) {
+					r.groupWith("G", "+keep.unread=false")
+					r.createTopic("U", 1)
+					r.fillFiles(4)
+					r.sendTo("U", 0, strings.Repeat("x", 40<<10))
+					pass(100 * time.Hour)
+					c.before(r)
+					r.beforeReport = func() { c.during(r) }
+					end(r)
+					r.wantFirst("T", 4)
+					if got, want := r.UnreadExpired(), []UnreadCount{{"G", "T", 3}}; !slices.Equal(got, want) {
+						t.Errorf("counted %v, want %v", got, want)
+					}
+				}, smallLog)
+			})
+		}
+	}
+}
+
 // A fail-over can lose a new group and keep its offsets. mqadmin leaves those of a deleted group too.
 func TestEachLossOfAMissingGroupIsReported(t *testing.T) {
 	var log bytes.Buffer
@@ -85,8 +121,8 @@ func TestEachLossOfAMissingGroupIsReported(t *testing.T) {
 			r.env.Offsets.Commit(group, "T", 0, offset)
 		}
 		r.env.Offsets.Commit("Done", "T", 1, 1)
-		r.Expired([]store.Expiry{{Topic: "T", From: 0, To: 3}, {Topic: "T", QueueID: 1, To: 1}})
-		r.Expired([]store.Expiry{{Topic: "T", From: 3, To: 4}})
+		r.Expiring(nil)([]store.Expiry{{Topic: "T", From: 0, To: 3}, {Topic: "T", QueueID: 1, To: 1}})
+		r.Expiring(nil)([]store.Expiry{{Topic: "T", From: 3, To: 4}})
 		if got := r.UnreadOfMissingGroups(); len(got) != 1 || got[0].Group != "Lost" || got[0].Count != 4 {
 			r.t.Errorf("reported %v", got)
 		}
@@ -109,7 +145,7 @@ func TestSlaveTellsOfTheUnreadMessagesThatItRemoves(t *testing.T) {
 		r.env.Offsets.Commit("Keeps", "T", 0, 2)
 		r.opts.replicas = fixedRole{role: replica.Role{Slave: true}}
 		r.restart()
-		r.Expired([]store.Expiry{{Topic: "T", From: 0, To: 4}})
+		r.Expiring(nil)([]store.Expiry{{Topic: "T", From: 0, To: 4}})
 		if got := r.UnreadExpired(); len(got) > 0 {
 			r.t.Errorf("counted %v", got)
 		}
@@ -180,7 +216,7 @@ func TestSlaveCountsWhatItRemovesUnreadApart(t *testing.T) {
 		r.sendNumbers(0, 10)
 		synctest.Wait() // the archive's pass reads the role
 		r.env.Replicas = fixedRole{role: replica.Role{Slave: true}}
-		r.Expired([]store.Expiry{{Topic: "T", To: 7}})
+		r.Expiring(nil)([]store.Expiry{{Topic: "T", To: 7}})
 		if n, lost := r.UnreadRemovedAsSlave(), r.UnreadExpired(); n != 7 || len(lost) > 0 {
 			t.Errorf("the slave has counted %d, and as lost %v", n, lost)
 		}

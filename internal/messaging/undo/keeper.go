@@ -146,8 +146,9 @@ func (k *Keeper) Erase(ctx context.Context, p store.Purge) (messages int64, err 
 	return messages, k.save()
 }
 
-// NoteEnded is told of messages that a purge or a retention has ended on the master.
-func (k *Keeper) NoteEnded(ranges []store.Expiry) {
+// NoteEnded is told of messages that a purge or a retention has ended on the master. unconsumed is
+// Env.Unconsumed as it was before.
+func (k *Keeper) NoteEnded(ranges []store.Expiry, unconsumed func(group string, e store.Expiry) message.QueueOffset) {
 	unread, groups := make(map[string]groupOffsets), make(map[string][]string)
 	for _, e := range ranges {
 		if message.IsLight(e.Topic) {
@@ -157,7 +158,7 @@ func (k *Keeper) NoteEnded(ranges []store.Expiry) {
 			unread[e.Topic], groups[e.Topic] = make(groupOffsets), k.env.Offsets.Groups(e.Topic)
 		}
 		for _, group := range groups[e.Topic] {
-			if from := max(k.env.Unconsumed(group, e.Topic, e.QueueID), e.From); from < e.To {
+			if from := max(unconsumed(group, e), e.From); from < e.To {
 				if unread[e.Topic][group] == nil {
 					unread[e.Topic][group] = make(map[int32]int64)
 				}
