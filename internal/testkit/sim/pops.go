@@ -34,7 +34,12 @@ func startPriorities(g *group, c *crews) {
 		m := g.newMessage(jobs)
 		return m, property(message.PropPriority, m.Queue)
 	}))
-	c.consumers.start(worker, g.pop(jobs, 12))
+	// It must still keep up. Retries come after all new messages, so behind a backlog they would never come.
+	paces := 12
+	if slices.Contains(g.plan.Settings, "maxTransferCountOnMessageInMemory=4") {
+		paces = 4
+	}
+	c.consumers.start(worker, g.pop(jobs, paces))
 }
 
 // A flight is a message that was popped.
