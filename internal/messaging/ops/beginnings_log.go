@@ -22,9 +22,6 @@ type lateBeginning struct {
 func (b *Broker) logBeginnings(all []lateBeginning) {
 	leftOut, isAfterFork := make(map[groupTopic]int64), make(map[groupTopic]bool)
 	for _, begun := range all {
-		if b.env.Static.Get(begun.Topic) != nil { // its first offset is a commit, which comes after the first pulls
-			continue
-		}
 		first, end := b.QueueRange(begun.Topic, begun.ID)
 		if to := min(message.QueueOffset(begun.offset), end); first < to {
 			k := groupTopic{begun.Group, CountedAs(begun.Topic)}
