@@ -135,7 +135,7 @@ func (c *cluster) testFailover(t *testing.T) {
 }
 
 // lastRelease is the commit of the last release.
-const lastRelease = "12eddb56"
+const lastRelease = "2b162693"
 
 // earlierChart returns the directory of the last release's chart.
 func earlierChart(t *testing.T) string {

@@ -22,8 +22,9 @@ import (
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
 
-// releases has the commit of each release, the oldest first. a6646012 is 0.1.0, 6ee19cd3 is 0.2.0, and 12eddb56 is 0.3.0.
-var releases = []string{"d561750", "03bff58", "a6646012", "6ee19cd3", "12eddb56"}
+// releases has the commit of each release, the oldest first. a6646012 is 0.1.0, 6ee19cd3 is 0.2.0,
+// 12eddb56 is 0.3.0, and 2b162693 is 0.4.0.
+var releases = []string{"d561750", "03bff58", "a6646012", "6ee19cd3", "12eddb56", "2b162693"}
 
 // The recorded programs and settings have the default limits, which refuse messages on a crowded disk.
 func init() { retention.IgnoreDiskUse.Store(true) }
@@ -87,12 +88,17 @@ type server struct {
 // start runs a server command until stop is called or the test ends.
 func (m machine) start(t *testing.T, args ...string) server {
 	t.Helper()
+	return m.launch(t, append(args, "--listen", "127.0.0.1:0")...)()
+}
+
+// launch is start for servers that wait for each other. The function that it returns waits until this one is ready.
+func (m machine) launch(t *testing.T, args ...string) (await func() server) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, stdout := io.Pipe()
 	code := make(chan int, 1)
 	go func() {
 		defer stdout.Close()
-		code <- cli.MainOn(ctx, m.network, append(args, "--json", "--listen", "127.0.0.1:0", "--grpc-listen", "off"), strings.NewReader(""), stdout, t.Output())
+		code <- cli.MainOn(ctx, m.network, append(args, "--json", "--grpc-listen", "off"), strings.NewReader(""), stdout, t.Output())
 	}()
 	s := server{machine: m, stop: sync.OnceFunc(func() {
 		cancel()
@@ -102,10 +108,13 @@ func (m machine) start(t *testing.T, args ...string) server {
 		}
 	})}
 	t.Cleanup(s.stop)
-	if err := json.NewDecoder(ready).Decode(&s); err != nil {
-		t.Fatalf("gantry %q is not ready: %v", args, err)
+	return func() server {
+		t.Helper()
+		if err := json.NewDecoder(ready).Decode(&s); err != nil {
+			t.Fatalf("gantry %q is not ready: %v", args, err)
+		}
+		return s
 	}
-	return s
 }
 
 func (m machine) serve(t *testing.T, args ...string) server {

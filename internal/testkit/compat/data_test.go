@@ -179,3 +179,63 @@ func TestSites(t *testing.T) {
 		s.receives(t, []string{"1", "2", "3"}, "receive", "Orders")
 	})
 }
+
+// When the release stopped, alice-1 was acknowledged, alice-2 was in flight, and the others had not been delivered.
+func TestOrderByKey(t *testing.T) {
+	since(t, "2b162693", func(t *testing.T, r recorded) {
+		r.checkWhole(t, "keyed")
+		s := newMachine().serve(t, r.flags("keyed")...)
+		s.prints(t, `"consume.order":"key"`, "admin", "getConsumerConfig", "-g", "billing", "--json")
+		var got []string
+		for _, m := range decodeLines[struct{ Body string }](t, s.ask(t, "receive", "Payments", "--group", "billing", "--pop", "--json", "-n", "3")) {
+			got = append(got, m.Body)
+		}
+		ofAlice := slices.DeleteFunc(slices.Clone(got), func(body string) bool { return body == "bob-1" })
+		if len(got) != 3 || !slices.Equal(ofAlice, []string{"alice-2", "alice-3"}) {
+			t.Errorf("got %q, want alice-2 before alice-3, and bob-1", got)
+		}
+
+		// The topic still has its window. The key is a new one, because the recorded ones are too old by now.
+		for _, body := range []string{"bob-2", "a duplicate"} {
+			s.ask(t, "send", "Payments", "--message-group", "bob", "--key", "dedup:bob-2", "--body", body)
+		}
+		s.ask(t, "send", "Payments", "--message-group", "bob", "--body", "bob-3")
+		s.receives(t, []string{"bob-2", "bob-3"}, "receive", "Payments", "--group", "billing", "--pop")
+		s.stop()
+		r.checkWhole(t, "keyed")
+	})
+}
+
+// The cluster still knows that its fourth machine has replaced the third, although the list of --cluster says otherwise.
+func TestMachines(t *testing.T) {
+	since(t, "2b162693", func(t *testing.T, r recorded) {
+		m, members := newMachine(), []string{"1", "2", "4"}
+		command := func(n string) []string {
+			return r.flags("machine"+n, "serve", "--cluster", "127.0.0.1,127.0.0.2,127.0.0.3", "--advertise", "127.0.0."+n)
+		}
+		var launched []func() server
+		for _, n := range members {
+			launched = append(launched, m.launch(t, command(n)...))
+		}
+		var servers []server
+		for _, await := range launched {
+			servers = append(servers, await())
+		}
+		time.Sleep(30 * time.Second) // for the last replica to join the in-sync set
+		s := servers[0]
+		if status := s.ask(t, "cluster", "status"); !strings.Contains(status, "127.0.0.4") || strings.Contains(status, "127.0.0.3") {
+			t.Errorf("want the fourth machine in place of the third:\n%s", status)
+		}
+		if code, _, stderr := m.try(t, append(command("3"), "--grpc-listen", "off")...); code == 0 || !strings.Contains(stderr, "retired") {
+			t.Errorf("the retired machine: exit code %d\n%s", code, stderr)
+		}
+		s.ask(t, "send", "Orders", "--body", "5")
+		s.receives(t, []string{"2", "3", "4", "5"}, "receive", "Orders", "--group", "pulling")
+		for _, s := range servers {
+			s.stop()
+		}
+		for _, n := range members {
+			r.checkWhole(t, "machine"+n)
+		}
+	})
+}

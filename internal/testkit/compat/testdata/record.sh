@@ -2,7 +2,8 @@
 # Usage: record.sh RELEASE BINARY
 # Records what the gantry of a release offers, in RELEASE.commands and RELEASE.settings,
 # and directories that it wrote, in testdata/golden/releases/RELEASE.tar.gz.
-# ADMIN names a newer gantry, for a release without "gantry admin". Needs jq.
+# ADMIN names a newer gantry, for a release without "gantry admin". Needs jq, and the addresses
+# 127.0.0.1 to 127.0.0.4 with the default ports free, as in a network namespace of its own.
 set -euo pipefail
 release=$1 gantry=$(realpath "$2") admin=$(realpath "${ADMIN:-$2}")
 cd "$(dirname "$0")"
@@ -127,6 +128,41 @@ if has "site switch"; then
 	"$gantry" site status
 	stop
 	for dir in east west; do "$gantry" store export "$out/$dir" >"$out/$dir.ndjson"; done
+fi
+
+# The directory "keyed", with a group that is ordered by key and a topic that drops duplicates.
+if has "group create" "--order "; then
+	serve --data "$out/keyed" $grpc
+	"$gantry" topic create Payments --type fifo --queues 1 --dedup 24h
+	"$gantry" group create billing --order key
+	for body in alice-1 alice-2 alice-3 bob-1; do "$gantry" send Payments --message-group ${body%-*} --key dedup:$body --body $body; done
+	# The first is acknowledged, the second stays in flight, and the others wait.
+	"$gantry" receive Payments --group billing --pop --from-earliest -n 1
+	"$gantry" receive Payments --group billing --pop --invisible 30s -n 1 >/dev/full || true
+	stop
+	"$gantry" store export "$out/keyed" >"$out/keyed.ndjson"
+fi
+
+# The directories "machine1" to "machine4" of a cluster, in which the fourth has replaced the third.
+if has "cluster can-stop"; then
+	machine() {
+		"$gantry" serve --cluster 127.0.0.1,127.0.0.2,127.0.0.3 --advertise "127.0.0.$1" --data "$out/machine$1" --config "$out/broker.conf" $grpc &
+		servers="$! $servers"
+	}
+	export NAMESRV_ADDR=127.0.0.1:9876
+	machine 3
+	retired=$! servers=
+	machine 1
+	machine 2
+	until "$gantry" cluster status; do sleep 1; done
+	seq 3 | "$gantry" send Orders --lines
+	"$gantry" receive Orders --group pulling --from-earliest -n 1
+	machine 4
+	until "$gantry" cluster retire 127.0.0.3; do sleep 1; done
+	wait "$retired"
+	"$gantry" send Orders --body 4
+	stop
+	for n in 1 2 4; do "$gantry" store export "$out/machine$n" >"$out/machine$n.ndjson"; done
 fi
 
 # The directory "users".
