@@ -5,7 +5,8 @@
 //
 // A sync or flush that a rule makes fail does to the base what a failed sync
 // does in the kernel: the dirty pages are forgotten. Package memfs supports
-// that; on other bases the pages stay.
+// that; on other bases the pages stay. A failed writeback does the same to its range, and
+// the next sync or flush of that open file gets its error.
 package faultfs
 
 import (
@@ -48,6 +49,7 @@ const (
 	OpAllocate
 	OpNextData
 	OpSync
+	OpWriteback
 	OpMap
 	OpClose
 
@@ -79,7 +81,7 @@ const (
 
 var opNames = [...]string{
 	"create", "open", "remove", "rename", "mkdir", "syncdir", "list", "stat", "lock", "locked", "diskusage",
-	"read", "write", "size", "truncate", "allocate", "nextdata", "sync", "map", "close",
+	"read", "write", "size", "truncate", "allocate", "nextdata", "sync", "writeback", "map", "close",
 	"mapread", "mapwrite", "mapflush", "mappopulate", "mapadvise", "maplock", "mapunlock", "unmap",
 }
 
@@ -320,7 +322,7 @@ func (f *FS) before(c Call) *fault {
 			return &fault{
 				err:       pathError(c, r.Err),
 				short:     r.Short,
-				dropDirty: c.Op&(OpSync|OpMapFlush) != 0 && !r.KeepDirty,
+				dropDirty: c.Op&(OpSync|OpMapFlush|OpWriteback) != 0 && !r.KeepDirty,
 			}
 		case r.Short > 0 && c.Op == OpWrite && int64(r.Short) < c.N:
 			return &fault{err: pathError(c, io.ErrShortWrite), short: r.Short}

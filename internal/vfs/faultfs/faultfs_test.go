@@ -89,8 +89,33 @@ func calls(fsys vfs.FS) map[faultfs.Op]error {
 	return errs
 }
 
+func TestFailedWritebackIsReportedByTheNextSync(t *testing.T) {
+	mem := memfs.NewCrashable(1)
+	fsys := faultfs.New(mem)
+	f := newFile(t, fsys, "/f", "old")
+	must(t, errors.Join(f.Sync(), fsys.SyncDir("/")))
+	m, err := f.Map(true)
+	must(t, err)
+	_, err = f.WriteAt([]byte("new"), 0)
+	must(t, err)
+	fsys.Fail(faultfs.OpWriteback, "", faultfs.ErrIO)
+	vfs.WritebackOf(f)(0, 3)
+	if first, second := m.Flush(0, 3), f.Sync(); !errors.Is(first, syscall.EIO) || second != nil {
+		t.Errorf("the syncs after it: %v, %v; want the error once", first, second)
+	}
+	left, err := mem.CrashClone(memfs.LoseUnsynced).Open("/f", vfs.ReadOnly)
+	must(t, err)
+	got := make([]byte, 3)
+	if _, err := left.ReadAt(got, 0); err != nil || string(got) != "old" {
+		t.Errorf("the disk has %q, %v; the page should have been dropped", got, err)
+	}
+}
+
 func TestFailEachKind(t *testing.T) {
 	for op := faultfs.OpCreate; op&faultfs.OpAll != 0; op <<= 1 {
+		if op == faultfs.OpWriteback { // it has no result; see TestFailedWritebackIsReportedByTheNextSync
+			continue
+		}
 		t.Run(op.String(), func(t *testing.T) {
 			fsys := faultfs.New(memfs.New())
 			must(t, newFile(t, fsys, "/f", "data").Close())

@@ -2,6 +2,7 @@ package faultfs
 
 import (
 	"io"
+	"sync/atomic"
 
 	"github.com/gantrymq/gantry/internal/vfs"
 )
@@ -58,6 +59,18 @@ type file struct {
 	fs   *FS
 	base vfs.File
 	name string
+	late lateError
+}
+
+// A lateError is the failure of a writeback that no sync has reported yet.
+type lateError struct{ err atomic.Pointer[error] }
+
+// or returns err if that is not nil, and otherwise the failure, which is reported only once.
+func (l *lateError) or(err error) error {
+	if late := l.err.Swap(nil); late != nil && err == nil {
+		return *late
+	}
+	return err
 }
 
 func (f *file) call(op Op, off, n int64) Call { return Call{Op: op, Name: f.name, Off: off, N: n} }
@@ -87,7 +100,29 @@ func (f *file) NextData(off int64) (int64, error) {
 }
 
 func (f *file) Sync() error {
-	return f.fs.sync(f.call(OpSync, 0, -1), f.base, f.base.Sync)
+	return f.fs.sync(f.call(OpSync, 0, -1), f.base, func() error { return f.late.or(f.base.Sync()) })
+}
+
+// Writeback implements vfs.WritebackOf on any base. If the base has none, the pages stay dirty,
+// so that a crash may keep or lose each.
+func (f *file) Writeback() vfs.Writeback {
+	start := vfs.WritebackOf(f.base)
+	return func(off, n int64) {
+		c := f.call(OpWriteback, off, n)
+		fault := f.fs.before(c)
+		if fault == nil {
+			if start != nil {
+				start(off, n)
+			}
+			f.fs.after(c, int(n), nil)
+			return
+		}
+		f.late.err.Store(&fault.err) // first, so that no sync misses both the pages and the error
+		if fault.dropDirty {
+			dropDirty(f.base, off, n)
+		}
+		f.fs.after(c, 0, fault.err)
+	}
 }
 
 // DropDirty lets one faultfs lie above another.
@@ -98,7 +133,7 @@ func (f *file) Map(writable bool) (vfs.Mapping, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &mapping{fs: f.fs, base: mapped, name: f.name}, nil
+	return &mapping{fs: f.fs, base: mapped, name: f.name, late: &f.late}, nil
 }
 
 func (f *file) Close() error { return f.fs.release(f.call(OpClose, 0, 0), f.base.Close) }
@@ -140,6 +175,7 @@ type mapping struct {
 	fs   *FS
 	base vfs.Mapping
 	name string
+	late *lateError // of the file
 }
 
 func (m *mapping) call(op Op, off, n int64) Call { return Call{Op: op, Name: m.name, Off: off, N: n} }
@@ -153,7 +189,7 @@ func (m *mapping) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func (m *mapping) Flush(off, n int64) error {
-	return m.fs.sync(m.call(OpMapFlush, off, n), m.base, func() error { return m.base.Flush(off, n) })
+	return m.fs.sync(m.call(OpMapFlush, off, n), m.base, func() error { return m.late.or(m.base.Flush(off, n)) })
 }
 
 // DropDirty lets one faultfs lie above another.
