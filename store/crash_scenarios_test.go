@@ -69,6 +69,7 @@ var crashScenarios = []crashScenario{
 	{name: "runs async", run: (*crashWork).runs, options: func(o *Options) { async(o); roomyQueues(o); o.CommitLogFileSize = 40_000 }},
 	{name: "full disk", run: (*crashWork).full},
 	{name: "failed sync", run: (*crashWork).failedSync},
+	{name: "failed write of zeros", run: (*crashWork).failedZeros},
 	{name: "failed sync async", run: (*crashWork).failedSync, options: async, lively: true, drops: true},
 }
 
@@ -591,11 +592,17 @@ func (w *crashWork) full() error {
 }
 
 // failedSync makes one sync fail, and with it the store.
-func (w *crashWork) failedSync() error {
+func (w *crashWork) failedSync() error { return w.failOne(faultfs.OpSync|faultfs.OpMapFlush, 25) }
+
+// failedZeros makes one write of the zeros ahead of the log fail, which drops the appends that have overtaken it.
+func (w *crashWork) failedZeros() error { return w.failOne(faultfs.OpWriteback, 2) }
+
+// failOne makes one of the first n calls of some kinds fail.
+func (w *crashWork) failOne(ops faultfs.Op, n int) error {
 	if err := w.open(); err != nil {
 		return err
 	}
-	rule := w.fs.Inject(faultfs.Rule{Ops: faultfs.OpSync | faultfs.OpMapFlush, Nth: 1 + w.rng.IntN(25), Count: 1, Err: faultfs.ErrIO})
+	rule := w.fs.Inject(faultfs.Rule{Ops: ops, Nth: 1 + w.rng.IntN(n), Count: 1, Err: faultfs.ErrIO})
 	err := w.some(40)
 	if err == nil {
 		err = w.sync()

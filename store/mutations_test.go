@@ -112,6 +112,11 @@ var mutations = []mutation{
 		run:   "TestCrashAtEveryOperation/^sync$",
 	},
 	{
+		name:  "the zeroing syncs, and takes the report of a failed write",
+		edits: []edit{within("start-zeros", `$`, "; _ = v.file.Sync()")},
+		run:   "TestFailedWriteOfZerosFailsTheNextSync", also: "../internal/storage/mappedfile",
+	},
+	{
 		name:  "the checkpoint is not synced before its other half",
 		edits: []edit{omit("sync-checkpoint")},
 		run:   "TestCrashDuringSave", also: "../internal/storage/checkpoint",

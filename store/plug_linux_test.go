@@ -69,7 +69,10 @@ type ext4 struct {
 	mount string
 }
 
-func newExt4(t *testing.T) *ext4 {
+func newExt4(t *testing.T) *ext4 { return newExt4In(t, t.TempDir()) }
+
+// newExt4In keeps the image in dir.
+func newExt4In(t *testing.T, dir string) *ext4 {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("mounting a file needs root")
@@ -79,7 +82,7 @@ func newExt4(t *testing.T) *ext4 {
 			t.Skip(err)
 		}
 	}
-	e := &ext4{t: t, image: filepath.Join(t.TempDir(), "image"), mount: t.TempDir()}
+	e := &ext4{t: t, image: filepath.Join(dir, "image"), mount: t.TempDir()}
 	must(t, os.WriteFile(e.image, nil, 0o600))
 	must(t, os.Truncate(e.image, 96<<20))
 	if out, err := exec.Command("mkfs.ext4", "-q", "-F", e.image).CombinedOutput(); err != nil {

@@ -153,9 +153,6 @@ func (l *Log) tryAppend(size int, a Appender, mode appendMode) (phy message.Phys
 	if n < int64(size) || n > room {
 		return 0, 0, 0, fmt.Errorf("append %d to %d bytes: the records are %d bytes long", size, room, n)
 	}
-	if l.syncMode.Load() && size < int(n) { // a run of several puts
-		f.ExpectFlush(n)
-	}
 	if err := f.StageParts(parts, n); err != nil { // step: write-records
 		return 0, 0, 0, err
 	}

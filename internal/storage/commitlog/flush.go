@@ -68,6 +68,7 @@ func (l *Log) SetFlush(mode FlushMode, timeout time.Duration) {
 		l.asyncEnd.Store(l.end.Load())
 	}
 	l.syncMode.Store(toSync)
+	l.files.SetAwaited(toSync)
 	l.RequestFlush()
 }
 

@@ -44,7 +44,7 @@ func block(fsys *faultfs.FS) (entered chan struct{}, release func()) {
 	return entered, sync.OnceFunc(func() { close(gate) })
 }
 
-func TestSyncedRunIsWrittenPositionally(t *testing.T) {
+func TestAwaitedAppendsArePositional(t *testing.T) {
 	for mode, want := range map[FlushMode]faultfs.Op{FlushAsync: faultfs.OpMapWrite, FlushSync: faultfs.OpWrite} {
 		l, fsys, mem := startFlushLog(t, 1<<20, func(o *Options) { o.Flush = mode })
 		appendSized(t, l, 1000, 0)

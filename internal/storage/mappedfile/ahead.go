@@ -27,7 +27,8 @@ func (a *Allocator) kick(f *File) (next int64) {
 		offer(a.toReserve, f)
 	}
 	lead := a.populateLead(stride)
-	if stride >= longStride || f.populated.Load() < wrote+lead/2 {
+	wantsPages := stride >= longStride || f.populated.Load() < wrote+lead/2
+	if wantsPages && !f.sh.awaited.Load() {
 		offer(a.toPopulate, f)
 	}
 	return wrote + min(lead/4, 2*hugePage)
@@ -35,9 +36,13 @@ func (a *Allocator) kick(f *File) (next int64) {
 
 // flushing tells the workers that a flush of f begins. Puts that wait for it leave
 // the cores idle, so pages are best made now.
-func (a *Allocator) flushing(f *File) {
+func (a *Allocator) flushing(f *File, v *view) {
 	wrote := f.Wrote()
-	if f.populated.Load() < wrote+a.populateLead(f.stride(wrote))/8*7 {
+	due := f.populated.Load() < wrote+a.populateLead(f.stride(wrote))/8*7
+	if f.sh.awaited.Load() {
+		due = v.writeback != nil && f.wantsZeros()
+	}
+	if due {
 		offer(a.toPopulate, f)
 	}
 }
@@ -113,9 +118,16 @@ func (a *Allocator) reserveAhead(f *File) {
 	})
 }
 
-// populateAhead makes pages present ahead of the writer of f.
+// populateAhead makes pages present ahead of the writer of f, and has them written if that is awaited.
 func (a *Allocator) populateAhead(f *File) {
-	if !f.sh.mapped || f.inBulk() || f.buf.Load() != nil {
+	if !f.sh.mapped || f.buf.Load() != nil {
+		return
+	}
+	if f.sh.awaited.Load() {
+		a.zeroAhead(f)
+		return
+	}
+	if f.inBulk() {
 		return
 	}
 	stride := f.stride(f.Wrote())

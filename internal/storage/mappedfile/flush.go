@@ -81,7 +81,7 @@ func (f *File) Flush(leastPages int) (int64, error) {
 	defer f.progress.Store(0)
 	f.sh.noteFlush(f.appendedSinceFlush(end))
 	if f.sh.alloc != nil && v.mapping != nil {
-		f.sh.alloc.flushing(f)
+		f.sh.alloc.flushing(f, v)
 	}
 	if f.rewritten.Swap(false) || v.mapping == nil || f.buf.Load() != nil { // step: sync-log
 		err = f.sh.timeFlush(end-done, v.file.Sync)
@@ -126,11 +126,7 @@ func (f *File) syncInSteps(v *view, from, end int64) error {
 // the file would also write the pages populated ahead of the writer.
 func (f *File) syncRange(v *view, from, to int64) error {
 	n := to - from
-	if f.sh.stride.Load() < shortStride {
-		// Here writing those pages pays: the first write to a reserved block changes
-		// the file system's own records, which costs a short flush a second request.
-		to = max(to, f.populated.Load())
-	} else if n >= shortStride && !f.locked.Load() {
+	if n >= shortStride && !f.sh.awaited.Load() && !f.locked.Load() {
 		// The kernel would interrupt the other cores for each page that is mapped.
 		v.advise(from, to&^(PageSize-1), vfs.DontNeed)
 	}

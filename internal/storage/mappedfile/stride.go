@@ -13,6 +13,7 @@ import "github.com/gantrymq/gantry/internal/vfs"
 //	from longStride    mapped       huge
 //
 // All ways put the bytes into the same page cache, so they can alternate freely.
+// None of this applies while writers wait for each sync; see awaited.go.
 const (
 	shortStride  = 16 << 10
 	middleStride = 512 << 10
@@ -38,22 +39,13 @@ func (f *File) StageBulk(p []byte) error {
 	return f.Stage(p)
 }
 
-// ExpectFlush says that the next append, of size bytes, will be flushed at once. A flush takes its
-// pages out of the mapping, so the following append would have to fault the last one in again and
-// make all of it dirty. A large append is therefore positional, and so are the next few.
-func (f *File) ExpectFlush(size int64) {
-	const followers = 8
-	if size >= shortStride {
-		f.bulkTo.Store(f.Wrote() + size + min(followers*size, bulkLasts))
-	}
-}
-
 func (f *File) inBulk() bool { return f.Wrote() < f.bulkTo.Load() }
 
 // noteFlush records a flush of n bytes. The stride rises at once and falls slowly,
 // so that a checkpoint between two regular flushes changes little.
 func (sh *shared) noteFlush(n int64) {
 	sh.stride.Store(max(n, sh.stride.Load()/4*3))
+	sh.noteSync(n)
 }
 
 // stride returns the stride of the queue once f is written up to end. It counts

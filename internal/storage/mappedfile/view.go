@@ -23,6 +23,9 @@ type view struct {
 	writable bool
 	log      *slog.Logger
 
+	// writeback is nil unless blocks can be zeroed ahead, which also needs a writable mapping.
+	writeback vfs.Writeback
+
 	// cache is nil where the system does not show its page cache. It is either mapping or untouched,
 	// a mapping that exists for this purpose alone.
 	cache     vfs.PageCache
