@@ -112,6 +112,11 @@ var mutations = []mutation{
 		run:   "TestCrashAtEveryOperation/^sync$",
 	},
 	{
+		name:  "the pieces of the index are not synced",
+		edits: []edit{omit("sync-index-pieces")},
+		run:   "TestGentleSyncIsDurable", also: "../internal/storage/indexfile",
+	},
+	{
 		name:  "the zeroing syncs, and takes the report of a failed write",
 		edits: []edit{within("start-zeros", `$`, "; _ = v.file.Sync()")},
 		run:   "TestFailedWriteOfZerosFailsTheNextSync", also: "../internal/storage/mappedfile",

@@ -1,6 +1,7 @@
 package indexfile
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 
@@ -11,7 +12,13 @@ import (
 // Sync makes everything durable that was put before the call and returns that
 // state. Puts may go on meanwhile; they wait only while the state is taken. A
 // failed sync is final, see PutAll.
-func (x *Index) Sync() (State, error) {
+func (x *Index) Sync() (State, error) { return x.sync(context.Background(), false) }
+
+// SyncGently is Sync for a disk on which others wait for syncs of their own. It syncs the newest file in
+// pieces, and pauses between them until ctx ends. The pauses take a few seconds at most.
+func (x *Index) SyncGently(ctx context.Context) (State, error) { return x.sync(ctx, true) }
+
+func (x *Index) sync(ctx context.Context, gently bool) (State, error) {
 	x.syncMu.Lock()
 	defer x.syncMu.Unlock()
 
@@ -22,12 +29,26 @@ func (x *Index) Sync() (State, error) {
 	}
 	st := x.stateLocked()
 	ws := append([]*writer(nil), x.mu.unsynced...)
-	if w := x.mu.cur; w != nil && w.recent > 0 {
-		w.recent = 0
-		ws = append(ws, w)
+	cur := x.mu.cur
+	var cuts []int64
+	if cur != nil && cur.recent > 0 {
+		if gently {
+			cuts = cur.cuts()
+		}
+		if len(cuts) == 0 {
+			ws = append(ws, cur)
+		}
+		cur.recent = 0
 	}
 	x.mu.Unlock()
 
+	if len(cuts) > 0 {
+		if err := cur.syncInPieces(ctx, cuts); err != nil { // step: sync-index-pieces
+			x.mu.Lock()
+			defer x.mu.Unlock()
+			return State{}, x.failUnlessShortLocked(err)
+		}
+	}
 	if err := x.syncFiles(ws...); err != nil {
 		return State{}, err
 	}
