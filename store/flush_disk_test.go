@@ -54,3 +54,27 @@ func TestCheckpointMakesNoPutWait(t *testing.T) {
 		}
 	})
 }
+
+func TestPutAsideStartsNoSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := mustOpen(t, smallOptions(memfs.New(), newClock()))
+		defer mustClose(t, s)
+		isFlushed := func() bool {
+			synctest.Wait()
+			return s.log.Flushed() == s.log.End()
+		}
+		for what, flush := range map[string]func() error{
+			"the next put":   func() error { _, err := s.Put(t.Context(), testMessage("x")); return err },
+			"half a second":  func() error { time.Sleep(500 * time.Millisecond); return nil },
+			"WaitDispatched": func() error { return s.WaitDispatched(t.Context()) },
+		} {
+			_, err := s.PutAside(testMessage("aside"))
+			if must(t, err); isFlushed() {
+				t.Errorf("the record was flushed before %s", what)
+			}
+			if must(t, flush()); !isFlushed() {
+				t.Errorf("the record is not flushed after %s", what)
+			}
+		}
+	})
+}

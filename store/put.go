@@ -77,14 +77,12 @@ func (s *Store) PutAgain(ctx context.Context, m *message.Message) (PutResult, er
 	return run[0].Result, run[0].Err
 }
 
-// PutAside is PutAgain for a message that no reader waits for, such as the record of an ack. It does
-// not wait for stable storage, and wakes no dispatcher: the message is readable after the next other
-// put, the next round of the flusher, or WaitDispatched.
+// PutAside is PutAgain for a message that no reader waits for, such as the record of an ack. It neither
+// starts a sync nor waits for one, and wakes no dispatcher. The message becomes durable and readable with
+// the next other put, within FlushInterval under FlushSync, or through WaitDispatched.
 func (s *Store) PutAside(m *message.Message) (PutResult, error) {
 	run := [1]PutItem{{Message: m}}
-	if s.putRun(run[:], sentAgain, quietly) > 0 {
-		s.log.RequestFlush()
-	}
+	s.putRun(run[:], sentAgain, quietly)
 	return run[0].Result, run[0].Err
 }
 

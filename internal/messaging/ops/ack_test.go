@@ -62,7 +62,8 @@ func TestBrokerWithoutPOPJudgesNoHandle(t *testing.T) {
 }
 
 // TestAcksSurvivePowerCuts consumes at random between power cuts. No message is lost.
-// With synchronous flushing, or when only the process dies, none comes after its ack.
+// When only the process dies, none comes after its ack. With synchronous flushing, a power loss takes only
+// the acks of the last half second.
 func TestAcksSurvivePowerCuts(t *testing.T) {
 	for seed, policy := range []memfs.Policy{memfs.LoseUnsynced, memfs.KeepAll, memfs.LoseRandomPages, memfs.NewestFirst | memfs.Torn} {
 		for _, flush := range []store.FlushMode{store.FlushSync, store.FlushAsync} {
@@ -76,10 +77,16 @@ func TestAcksSurvivePowerCuts(t *testing.T) {
 					r.sendTo("T", int32(i%2), strconv.Itoa(i))
 				}
 				r.restart()
-				c := &randomConsumer{r, rand.New(rand.NewPCG(uint64(seed), 0)), flush == store.FlushSync || policy == memfs.KeepAll, map[string]bool{}}
+				c := &randomConsumer{r, rand.New(rand.NewPCG(uint64(seed), 0)), flush == store.FlushSync || policy == memfs.KeepAll, map[string]time.Time{}}
 				for range 5 {
 					for range 4 {
 						c.step()
+					}
+					r.pass(time.Duration(c.rand.IntN(2)) * lazyAcks)
+					for text, at := range c.acked {
+						if policy != memfs.KeepAll && time.Since(at) < lazyAcks {
+							c.acked[text] = time.Time{}
+						}
 					}
 					r.crash(policy)
 				}
@@ -97,11 +104,49 @@ func TestAcksSurvivePowerCuts(t *testing.T) {
 	}
 }
 
+// lazyAcks is the time within which the record of a pop or an ack is synced.
+const lazyAcks = 500 * time.Millisecond
+
+func TestPopsAndAcksStartNoSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t, func(o *options) { o.Flush = store.FlushSync })
+		r.createTopic("T", 1)
+		for i := range 4 {
+			r.sendTo("T", 0, strconv.Itoa(i))
+		}
+		r.popNow(1, time.Minute) // a group's first pop saves its offset
+		log := r.env.Store.Replication()
+		wantFlushed := func(when string, want bool) {
+			t.Helper()
+			synctest.Wait()
+			if _, end := r.env.Store.Range(); (log.Flushed() == end) != want {
+				t.Errorf("%s the log ends at %d, and is flushed up to %d", when, end, log.Flushed())
+			}
+		}
+		r.pass(lazyAcks)
+		popped := r.popNow(3, time.Minute)
+		wantFlushed("after a pop", false)
+		r.pass(lazyAcks)
+		wantFlushed("half a second after a pop", true)
+
+		r.want(r.Ack(t.Context(), "G", "T", popped[0].Handle), nil)
+		wantFlushed("after an ack", false)
+		if r.AckWaits() {
+			t.Error("acks are said to wait")
+		}
+		r.want(r.Save(), nil)
+		wantFlushed("after the offsets are saved", true)
+
+		r.want(errOf(r.ChangeInvisible(t.Context(), "G", "T", popped[1].Handle, time.Hour)), nil)
+		wantFlushed("after a change of the invisible time", true)
+	})
+}
+
 type randomConsumer struct {
 	*rig
 	rand        *rand.Rand
 	durableAcks bool
-	acked       map[string]bool
+	acked       map[string]time.Time // zero: a power loss may have taken the ack
 }
 
 func (c *randomConsumer) step() {
@@ -118,13 +163,13 @@ func (c *randomConsumer) step() {
 // handle acknowledges a message (0), changes its time (1) or does nothing.
 func (c *randomConsumer) handle(m popwire.Message, action int) {
 	text := string(must(m.Decode("T")).Body)
-	if c.acked[text] && c.durableAcks {
+	if !c.acked[text].IsZero() && c.durableAcks {
 		c.t.Errorf("message %s came after its ack", text)
 	}
 	var err error
 	switch action {
 	case 0:
-		c.acked[text], err = true, c.Ack(c.t.Context(), "G", "T", m.Handle)
+		c.acked[text], err = time.Now(), c.Ack(c.t.Context(), "G", "T", m.Handle)
 	case 1:
 		err = errOf(c.ChangeInvisible(c.t.Context(), "G", "T", m.Handle, time.Duration(c.rand.IntN(8))*time.Second))
 	}

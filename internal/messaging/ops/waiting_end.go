@@ -6,7 +6,7 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 )
 
-// ReleasePops has popped messages redelivered at once. It is as durable as an ack.
+// ReleasePops has popped messages redelivered at once. It is as durable as a send.
 func (b *Broker) ReleasePops(ctx context.Context, r waitwire.Release) (waitwire.Ended, error) {
 	if r.Group == "" {
 		return waitwire.Ended{}, errorf(ErrInvalid, "name the group whose messages are to be released")
