@@ -61,7 +61,7 @@ func (m *machine) Start(s sim.Server) <-chan error {
 	for _, setting := range s.Settings {
 		argv = append(argv, "--set", setting)
 	}
-	m.syncsAll = slices.Contains(s.Settings, "flushDiskType=SYNC_FLUSH")
+	m.syncsAll = !slices.Contains(s.Settings, "flushDiskType=ASYNC_FLUSH")
 	return m.launch(argv)
 }
 

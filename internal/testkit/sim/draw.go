@@ -181,7 +181,7 @@ func (p *Plan) drawSetUp(r *rand.Rand, focus focus, rarity int) {
 	with(Archive, 55, true)
 	with(LocalArchive, 25, p.isLone() && !p.has(Archive))
 	with(Backup, 35, true)
-	with(SyncFlush, 35*rarity, true)
+	with(AsyncFlush, 20*rarity, true)
 	with(Async, 35, !p.isLone() && !isRecommended)
 	with(ByAge, 35, true)
 	with(ExpireAll, 50, true)
@@ -205,7 +205,7 @@ func DrawForKernel(seed uint64) *Plan {
 	for _, t := range []struct {
 		Trait
 		on bool
-	}{{SyncFlush, seed%4 == 2}, {Users, (seed+seed/4)%2 == 0}, {Archive, seed%3 > 0}} {
+	}{{AsyncFlush, seed%4 == 2}, {Users, (seed+seed/4)%2 == 0}, {Archive, seed%3 > 0}} {
 		if t.on {
 			p.Traits = append(p.Traits, t.Trait)
 		}

@@ -126,7 +126,7 @@ func (g *group) judgeCopies(c confirmation, at int64) (isFound bool, err error) 
 }
 
 // syncsEachSend reports whether all brokers run under SYNC_FLUSH.
-func (g *group) syncsEachSend() bool { return g.plan.has(SyncFlush) && !g.plan.sets("flushDiskType") }
+func (g *group) syncsEachSend() bool { return g.plan.syncs() && !g.plan.sets("flushDiskType") }
 
 // sets reports whether a plan has a setting whose name ends with a text.
 func (p *Plan) sets(name string) bool {

@@ -165,6 +165,9 @@ func (g *group) isSentBack(m *model.Message) bool {
 
 // acceptLossOf is acceptLoss for a caller that can tell which messages, and whose retries, may be lost.
 func (g *group) acceptLossOf(e model.Excuse, since time.Time, mayLack, mayLackRetry func(*model.Message) bool) {
+	if e == model.PowerCut && g.plan.syncs() {
+		panic("under SYNC_FLUSH, a power loss excuses no lost message")
+	}
 	g.note(g.name, "may have lost what came after", since.Format(model.Clock)+":", e.Cite())
 	// The copy of a message that was sent back is later than the message, so it can be lost without it.
 	g.ledger.ExcuseAwaited(model.LostRetry, mayLackRetry)

@@ -51,11 +51,7 @@ func (n *nemesis) mayLoseWithMaster(h *host) bool {
 func (n *nemesis) cutPower(h *host) { n.cutPowerBy(h, n.pullPlug) }
 
 func (n *nemesis) cutPowerBy(h *host, pullPlug func(*host)) {
-	if n.plan.has(SyncFlush) {
-		n.bounce(h, func() { pullPlug(h) })
-		return
-	}
-	if h == n.master && !n.plan.isRedundant() {
+	if n.plan.has(AsyncFlush) && h == n.master && !n.plan.isRedundant() {
 		n.awaitSync()
 		n.count(h)
 		pullPlug(h)
@@ -68,11 +64,11 @@ func (n *nemesis) cutPowerBy(h *host, pullPlug func(*host)) {
 		}
 	}
 	n.bounce(h, func() { pullPlug(h) })
-	n.isFragile = true
+	n.isFragile = n.isFragile || n.plan.has(AsyncFlush)
 }
 
 func (n *nemesis) cutAllPower(*host) {
-	if !n.plan.has(SyncFlush) {
+	if n.plan.has(AsyncFlush) {
 		n.awaitSync()
 	}
 	n.count(nil)
@@ -80,7 +76,7 @@ func (n *nemesis) cutAllPower(*host) {
 		n.pullPlug(h)
 	}
 	start := func() { n.startInAnyOrder(n.hosts()) }
-	if n.plan.has(SyncFlush) {
+	if n.plan.syncs() {
 		start()
 		return
 	}

@@ -30,7 +30,7 @@ func (n *nemesis) killSlaves(master *host) {
 // switchOff is a power cut that may overlap other outages, so it spares a broker that
 // acknowledges what is not synced.
 func (n *nemesis) switchOff(h *host) {
-	if h.Kind != Broker || n.plan.has(SyncFlush) {
+	if h.Kind != Broker || n.plan.syncs() {
 		n.takeDown(h, func() { n.pullPlug(h) })
 	}
 }

@@ -73,7 +73,7 @@ const (
 	Archive      Trait = "archive"       // topics outlive the log, in an archive on the share
 	LocalArchive Trait = "local-archive" // or on the disk of a lone broker
 	Backup       Trait = "backup"        // the master backs up all the time
-	SyncFlush    Trait = "sync-flush"
+	AsyncFlush   Trait = "async-flush" // the brokers have ASYNC_FLUSH in place of the default
 	Async        Trait = "async"  // a send waits for no slave
 	ByAge        Trait = "by-age" // the log expires by the clock, and not on the test's request
 	// ExpireAll lets all of the log expire before the last checks. They then see that disks shrink and that
@@ -85,7 +85,7 @@ const (
 	WasStandalone Trait = "was-standalone"
 )
 
-var traits = []Trait{Users, WithProxy, Archive, LocalArchive, Backup, SyncFlush, Async, ByAge, ExpireAll, Learner, Far, WasStandalone}
+var traits = []Trait{Users, WithProxy, Archive, LocalArchive, Backup, AsyncFlush, Async, ByAge, ExpireAll, Learner, Far, WasStandalone}
 
 func (p *Plan) has(t Trait) bool    { return slices.Contains(p.Traits, t) }
 func (p *Plan) tries(k Known) bool  { return k == "" || slices.Contains(p.Known, k) }
@@ -93,6 +93,9 @@ func (p *Plan) works(w string) bool { return slices.Contains(p.Workloads, w) }
 func (p *Plan) archives() bool      { return p.has(Archive) || p.has(LocalArchive) }
 func (p *Plan) isLone() bool        { return p.Shape == OneBroker }
 func (p *Plan) isControlled() bool  { return sizes[p.Shape].controllers > 0 }
+
+// syncs reports whether the brokers run under SYNC_FLUSH, so that no power loss may take an acknowledged message.
+func (p *Plan) syncs() bool { return !p.has(AsyncFlush) }
 
 // isRedundant reports whether every acknowledged message has two copies.
 func (p *Plan) isRedundant() bool { return !p.isLone() && !p.has(Async) }

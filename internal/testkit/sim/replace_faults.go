@@ -196,7 +196,7 @@ func (n *nemesis) takeAway(h *host, how manner) (resume func()) {
 		return h.machine.Freeze()
 	case how == byDeathAtWrite:
 		n.dieAtWrite(h, Write{RaftWrite, 1 + n.random.IntN(8)}, n.powerIfHarmless(h))
-	case how == byPowerLoss && n.plan.has(SyncFlush):
+	case how == byPowerLoss && n.plan.syncs():
 		n.note(h.name, "loses power")
 		n.pullPlug(h)
 	default:

@@ -96,7 +96,7 @@ func (d *disaster) begin() {
 		h.isLost = true
 		switch {
 		case d.isAlive:
-		case d.plan.has(SyncFlush):
+		case d.plan.syncs():
 			d.pullPlug(h)
 		default:
 			h.kill()

@@ -15,8 +15,8 @@ import (
 const replicationPort = brokerPort + 1
 
 // forStandalone leaves out what the operator would have to set up twice. Under SYNC_FLUSH, the only copy survives a power loss.
-var forStandalone = need{`"shape three-machines" and "with sync-flush", and neither users, archive nor backup`, func(p *Plan) bool {
-	return p.isOfMachines() && p.has(SyncFlush) && !p.has(Users) && !usesShare(p)
+var forStandalone = need{`"shape three-machines", without async-flush, users, archive and backup`, func(p *Plan) bool {
+	return p.isOfMachines() && p.syncs() && !p.has(Users) && !usesShare(p)
 }}
 
 // growFromStandalone founds the cluster while a producer sends to the first machine. Its log cannot be

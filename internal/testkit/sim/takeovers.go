@@ -12,8 +12,8 @@ import (
 // This file has the episodes in which the wrong member can become the master, or the wrong message
 // be confirmed. Single faults seldom meet in these ways.
 
-var unsyncedCopies = need{"a shape with controllers, without async and sync-flush", func(p *Plan) bool {
-	return p.isControlled() && p.isRedundant() && !p.has(SyncFlush)
+var unsyncedCopies = need{"a shape with controllers and async-flush, without async", func(p *Plan) bool {
+	return p.isControlled() && p.isRedundant() && p.has(AsyncFlush)
 }}
 
 var syncedSet = need{"a shape with controllers, without async", func(p *Plan) bool { return p.isControlled() && p.isRedundant() }}

@@ -62,7 +62,7 @@ func (n *nemesis) ownPower() *rand.Rand { return rand.New(rand.NewPCG(n.random.U
 // powerIfHarmless returns nil, which stands for a kill, if a power cut could take what h has
 // acknowledged. Otherwise it does so half of the time.
 func (n *nemesis) powerIfHarmless(h *host) *rand.Rand {
-	if h.Kind == Broker && !n.plan.has(SyncFlush) || n.chance(2) {
+	if h.Kind == Broker && n.plan.has(AsyncFlush) || n.chance(2) {
 		return nil
 	}
 	return n.ownPower()
@@ -99,7 +99,7 @@ func (n *nemesis) killAtWrite(h *host) { n.doom(h, nil) }
 
 // switchOffAtWrite spares the same brokers as switchOff.
 func (n *nemesis) switchOffAtWrite(h *host) {
-	if h.Kind != Broker || n.plan.has(SyncFlush) {
+	if h.Kind != Broker || n.plan.syncs() {
 		n.doom(h, n.ownPower())
 	}
 }

@@ -21,7 +21,7 @@ var featuresOf = map[string]string{
 	"lost-group-is-forgotten":         "newcomers async pair promoted",
 	"undone-deletion-loses-queue-end": controlled + " spare-topics alone:topic-made-again isolated",
 	"no-checkpoint-before-retention":  "one-broker -by-age spare-topics log-rolls-on crashed|power-cut",
-	"unflushed-half-message-is-lost":  "sync-flush transactions disk-slow",
+	"unflushed-half-message-is-lost":  "-async-flush transactions disk-slow",
 	"no-rounds-during-hand-over":      "three-brokers switched-beside-hung-slave",
 	"check-blocks-change-of-role":     replicated + " transactions restarted",
 	"saved-confirm-offset-lost":       "pair -async pulls alone:repaired",
