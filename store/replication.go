@@ -66,9 +66,25 @@ func (r *Replication) Wait(ctx context.Context, beyond message.PhysicalOffset) e
 // or in the blank at the file's end, and is a new buffer if the first record needs
 // one. It is empty at Readable. ErrNotFound: the position is outside the log.
 func (r *Replication) Read(at message.PhysicalOffset, buf []byte) ([]byte, error) {
-	data, err := r.s.log.ReadCopy(at, buf)
+	return r.readOrRestore(r.s.log.ReadCopy, at, buf)
+}
+
+// WaitWritten is Wait for ReadWritten.
+func (r *Replication) WaitWritten(ctx context.Context, beyond message.PhysicalOffset) error {
+	return r.s.log.WaitWritten(ctx, beyond)
+}
+
+// ReadWritten is Read, but under FlushSync it also reads what is not flushed yet. A follower can then
+// sync those bytes while the leader does. After a power loss it may have more than the leader.
+func (r *Replication) ReadWritten(at message.PhysicalOffset, buf []byte) ([]byte, error) {
+	return r.readOrRestore(r.s.log.ReadWritten, at, buf)
+}
+
+// readOrRestore repeats a read that has met an unreadable page, if another replica has restored that.
+func (r *Replication) readOrRestore(read func(message.PhysicalOffset, []byte) ([]byte, error), at message.PhysicalOffset, buf []byte) ([]byte, error) {
+	data, err := read(at, buf)
 	if logrestore.IsUnreadable(err) && r.s.restorer.Restored(at, err) {
-		return r.s.log.ReadCopy(at, buf)
+		return read(at, buf)
 	}
 	return data, err
 }

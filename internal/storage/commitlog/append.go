@@ -177,7 +177,8 @@ func (l *Log) unlockAppend(mode appendMode) {
 	if l.wakeCommitter != nil {
 		base.Signal(l.wakeCommitter)
 	}
-	// With FlushSync the flusher wakes them.
+	l.wakeWritten()
+	// With FlushSync the flusher wakes those that wait for Confirmed.
 	if mode == quietly {
 		l.wakeConfirmed(&l.confirmWaiters)
 	} else {
