@@ -64,6 +64,9 @@ type Replica interface {
 	// SetLayout gets the sites of the group in each round, before the role.
 	SetLayout(sitewire.Layout)
 	Layout() sitewire.Layout
+	// SetRestartBeginsEpoch is also called in each round, before the role. It says whether the
+	// controller gives a new epoch to every master that has restarted.
+	SetRestartBeginsEpoch(bool)
 }
 
 // Options describe the broker and its controllers.
@@ -210,6 +213,7 @@ func (a *Agent) round(ctx context.Context) error {
 		return err
 	}
 	a.applyLayout(v.layout)
+	a.opts.Replica.SetRestartBeginsEpoch(!v.fromJava)
 	if err := a.applyRole(ctx, v); err != nil {
 		return err
 	}

@@ -70,6 +70,9 @@ func (w *world) Paused() bool                    { return false }
 func (w *world) Pause(context.Context, int32, int64) ([]int64, error) {
 	return nil, errors.ErrUnsupported
 }
+func (w *world) SetRestartBeginsEpoch(begins bool) {
+	w.note("restart begins epoch:", begins)
+}
 func (w *world) SetLayout(sitewire.Layout)       {}
 func (w *world) Layout() sitewire.Layout         { return sitewire.Layout{} }
 func (w *world) SetMembers(ids map[string]int64) { w.note("members", slices.Sorted(maps.Keys(ids))) }
@@ -187,6 +190,9 @@ func TestAgent(t *testing.T) {
 		"crashed, Java":             {world: &world{master: self, set: both, mayLack: true, java: true}, want: "leader 1004", never: "master 3 [1 2],leader 904 1 true"},
 		"crashed, Java, later":      {world: &world{master: self, set: both, mayLack: true, java: true}, want: "master 3 [1 2]", longer: javaScanTime},
 		"crashed, Java, alone":      {world: &world{master: self, set: both[:1], mayLack: true, java: true}, want: "master 3 [1]"},
+
+		"a restart begins an epoch":     {world: &world{master: self}, want: "restart begins epoch: true", never: "restart begins epoch: false"},
+		"Java may not notice a restart": {world: &world{master: self, java: true}, want: "restart begins epoch: false", never: "restart begins epoch: true"},
 
 		// replicas 10
 		"a peer is named":     {world: &world{master: self, peers: []string{"n0:moved:1;n1:moved:1;"}}, want: "moved:1 904 1"},

@@ -69,7 +69,7 @@ func (n *Node) serveConn(ctx context.Context, rs *roleState, socket net.Conn) {
 	}
 	remote, _ := netip.ParseAddrPort(socket.RemoteAddr().String()) // the zero address is not admitted
 	s := &sender{
-		conn: c, protocol: n.protocol, log: n.env.Log, config: n.env.Config(), quorum: rs.quorum, epochs: n.epochs.get(),
+		conn: c, protocol: n.protocol, config: n.env.Config(), quorum: rs.quorum, epochs: n.epochs.get(),
 		slave: &slave{addr: remote.String(), accepted: accepted, stop: c.close},
 	}
 	if first[0] == certs.HandshakeRecord {
@@ -103,6 +103,7 @@ func (n *Node) admit(ctx context.Context, rs *roleState, s *sender, from netip.A
 		return err
 	}
 	n.group.hosts.note(from)
+	s.log = n.logToSend(ctx, rs)
 	theirs, err := s.greet()
 	if err != nil {
 		return err

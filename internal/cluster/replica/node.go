@@ -98,6 +98,8 @@ type Node struct {
 	// listed has the addresses that the controller lists for the group, or nil.
 	listed base.Atomic[*[]string]
 
+	restartBeginsEpoch atomic.Bool // see SetRestartBeginsEpoch
+
 	entered atomic.Int64 // requests between Enter and Leave
 
 	changing base.Mutex // held while the role changes

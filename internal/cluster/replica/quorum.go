@@ -16,6 +16,7 @@ const maxGap = 256 << 20
 // quorumLog is the part of the log that a Quorum uses.
 type quorumLog interface {
 	Range() (first, end offset)
+	Readable() offset
 	Confirm(to offset)
 }
 

@@ -19,6 +19,7 @@ type rig struct {
 }
 
 func (r *rig) Range() (first, end offset) { return 0, r.end }
+func (r *rig) Readable() offset           { return endOf(r) }
 func (r *rig) Confirm(to offset)          { r.visible = to }
 
 // withRig runs f under a fake clock. In controller mode the master has id 1 and is alone.

@@ -13,7 +13,8 @@
 //
 // A slave connects to the master's replication port and sends its ack offset: the
 // physical offset up to which it has the log. The master sends the raw bytes of the log
-// from there on, and the slave sends a new ack offset after appending them.
+// from there on, and the slave sends a new ack offset after appending them. Under
+// Gantry's controller the master does not wait for its own sync first; see unsynced.go.
 //
 // # The tables
 //
@@ -87,8 +88,11 @@ type Log interface {
 	FileSize() int64
 	RecordAt(from offset) (offset, []byte, error)
 
+	Readable() offset
 	Wait(ctx context.Context, beyond offset) error
 	Read(at offset, buf []byte) ([]byte, error)
+	WaitWritten(ctx context.Context, beyond offset) error
+	ReadWritten(at offset, buf []byte) ([]byte, error)
 
 	Append(at offset, p []byte) error
 	Flush(ctx context.Context) error

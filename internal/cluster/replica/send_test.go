@@ -83,7 +83,8 @@ func TestSenderGathersFrames(t *testing.T) {
 	}
 }
 
-func (*recordLog) Confirm(offset) {}
+func (*recordLog) Confirm(offset)     {}
+func (l *recordLog) Readable() offset { return endOf(l) }
 
 // A slave whose disk hangs reads nothing, but its heartbeats keep the connection open.
 func TestSlaveThatStopsReadingLeavesTheSet(t *testing.T) {

@@ -201,14 +201,17 @@ func (q *Quorum) confirmLocked() {
 	}
 }
 
-// confirmed returns the confirm offset that the master sends to slaves and controller.
+// confirmed returns the confirm offset that the master sends to slaves and controller. The slaves may
+// have acknowledged what the master has not synced, and a power loss could give its queue offsets to
+// other messages. So their consumers may read no further than the master's own.
 func (q *Quorum) confirmed() offset {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	own := q.log.Readable()
 	if q.set == nil || q.set.minAcked == unlimited {
-		return endOf(q.log)
+		return own
 	}
-	return min(q.set.confirm, q.set.minAcked)
+	return min(q.set.confirm, q.set.minAcked, own)
 }
 
 // propose returns the set to ask the controller for, or nil if there is none, and counts
