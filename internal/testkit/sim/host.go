@@ -34,7 +34,9 @@ type host struct {
 	ended <-chan error // nil while it is down
 	// mayEnd, unless nil, reports whether the server has a reason to end by itself with an error.
 	mayEnd    func(error) bool
-	isFull    bool // its disk
+	isFull    bool      // its disk
+	isSlow    bool      // its disk
+	slowUntil time.Time // when its disk last stopped being slow
 	impaired  [resources]bool
 	skew      time.Duration // of its clock, for good
 	snapshots []snapshot    // the oldest first

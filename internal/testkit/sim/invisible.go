@@ -45,11 +45,11 @@ type delivery struct {
 	// visibleAt is when its invisible time ends at the earliest, by the wall clock.
 	visibleAt   time.Time
 	ackAt       time.Time // zero if the consumer leaves it
-	isAcked     bool
-	isSuspended bool // its redelivery counts as no attempt
-	// isDurable says that a broker has confirmed a change or an ack, so no fault may undo it. A pop
-	// waits for neither disk nor slave.
-	isDurable bool
+	ack         period    // from the request to the response; zero until an ack has succeeded
+	isSuspended bool      // its redelivery counts as no attempt
+	// isChanged and isAckConfirmed say that a broker has confirmed a change or an ack. No fault may undo
+	// those, but a power loss takes the last acks. A pop waits for neither disk nor slave.
+	isChanged, isAckConfirmed bool
 }
 
 func wallClock() time.Time { return time.UnixMilli(time.Now().UnixMilli()) }
@@ -127,7 +127,7 @@ func (h *hider) change(addr string, d *delivery, to time.Duration, byRenewal boo
 		h.forget(d)
 		return
 	}
-	d.isDurable, d.visibleAt, d.handles = h.isInTime(d), began.Add(to), append(d.handles, changed[0])
+	d.isChanged, d.visibleAt, d.handles = h.isInTime(d), began.Add(to), append(d.handles, changed[0])
 }
 
 // forget leaves a message to the ledger, which only asks that it comes.
@@ -142,6 +142,7 @@ func (h *hider) isInTime(d *delivery) bool {
 func (h *hider) acknowledge(addr string, d *delivery) {
 	h.group.receive(hidden, idOf(d.decoded))
 	handle, isTold := d.handles[rand.IntN(len(d.handles))], rand.IntN(3) > 0
+	began := time.Now()
 	var err error
 	if isTold {
 		err = h.ack(addr, handle)
@@ -152,7 +153,7 @@ func (h *hider) acknowledge(addr string, d *delivery) {
 		h.forget(d)
 		return
 	}
-	d.isAcked, d.isDurable = true, d.isDurable || isTold
+	d.ack, d.isAckConfirmed = period{began, time.Now()}, isTold
 }
 
 func (h *hider) ack(addr string, handle popwire.Handle) error {
@@ -173,13 +174,19 @@ func (h *hider) takeAgain(addr string, f flight, first *delivery, arrived time.T
 		return
 	}
 	h.forget(&delivery{flight: f})
-	if !first.isDurable && !g.isUndisturbed.Load() { // no broker has promised anything
+	isAcked := !first.ack.to.IsZero()
+	isPromised := first.isChanged || first.isAckConfirmed
+	if isAcked && isPromised && g.mayBeUnsynced(first.ack) {
+		g.use(model.UnsyncedAck)
+		isAcked, isPromised = false, first.isChanged // a changed invisible time still holds
+	}
+	if !isPromised && !g.isUndisturbed.Load() {
 		return
 	}
 	var err error
 	switch early := first.visibleAt.Sub(arrived); {
 	case first.handles == nil:
-	case first.isAcked:
+	case isAcked:
 		err = fmt.Errorf("%s has come again after its ack", id)
 	case early > g.ledger.ClockError():
 		err = fmt.Errorf("%s has come again %v before the end of its invisible time", id, early)

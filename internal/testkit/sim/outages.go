@@ -38,6 +38,7 @@ func (n *nemesis) switchOff(h *host) {
 func (n *nemesis) pullPlug(h *host) {
 	h.hasEnded()
 	h.machine.CutPower(n.random)
+	h.notePowerLoss()
 	h.setEnded(nil)
 }
 
@@ -151,6 +152,6 @@ func (n *nemesis) slowDisk(h *host) {
 	most := pick(n.random, 50*time.Millisecond, 500*time.Millisecond, 2*time.Second)
 	n.impair(h, disk, func() func() {
 		n.count(h, "by up to", most)
-		return h.virtual().SlowDisk(most)
+		return h.slowDisk(most)
 	})
 }

@@ -38,6 +38,7 @@ const (
 	BackupBreak   Excuse = "backup-break"
 	WrongClock    Excuse = "wrong-clock"
 	LostAck       Excuse = "lost-ack"
+	UnsyncedAck   Excuse = "unsynced-ack"
 	TrueFinding   Excuse = "true-finding"
 	UnknownFork   Excuse = "unknown-fork"
 	LateCopy      Excuse = "late-copy"
@@ -72,6 +73,7 @@ var Excuses = map[Excuse]Ground{
 	BackupBreak:    {AcceptedLoss, "operate/backup.md#the-backup-has-a-break-a-gap"},
 	WrongClock:     {OneFault, "troubleshoot/symptoms.md#the-brokers-clock-was-wrong-clock-jump-ntp"},
 	LostAck:        {AcceptedLoss, "reference/protocol.md#messages-in-flight-after-a-failover"},
+	UnsyncedAck:    {OneFault, "reference/protocol.md#messages-in-flight-after-a-failover"},
 	TrueFinding:    {AcceptedLoss, "operate/monitoring.md#find-the-cause-of-a-problem-with-gantry-doctor"},
 	UnknownFork:    {AcceptedLoss, "concepts/replication.md#a-slave-has-quarantined-messages-in-diverged"},
 	OtherMaster:    {OneFault, "reference/protocol.md#messages-in-flight-after-a-failover"},
