@@ -68,7 +68,7 @@ var (
 		{[]Shape{TwoGroups}, []Trait{"-" + Async}, "-changes", "spread-interrupted keys-without-master subscribed-elsewhere static-topic-moved drained drained-under-consumers pause crashed"},
 		// The set-up that the manual recommends has one election after the other.
 		{[]Shape{ThreeBrokers}, []Trait{"-" + Async}, "pulls", `killed stopped isolated partitioned killed-at-write controller-unheard
-			pause elected crashed-at-write power-cut-at-write set-change-unheard lagging-slave-left power-cut-alone disk-lost members-change`},
+			pause elected crashed-at-write power-cut-at-write set-change-unheard lagging-slave-left power-cut-alone power-cut-behind-slaves disk-lost members-change`},
 	}
 )
 

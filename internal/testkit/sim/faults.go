@@ -125,6 +125,7 @@ var faults = []fault{
 	{name: "power-cut", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).cutPower},
 	{name: "power-cut-at-write", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).cutPowerAtWrite, virtual: true},
 	{name: "power-cut-alone", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).cutPowerAlone, virtual: true, needs: unsyncedCopies},
+	{name: "power-cut-behind-slaves", class: episode, weight: 2, targets: theMaster, cause: (*nemesis).cutPowerBehindSlaves, virtual: true, needs: parallelSyncs},
 	{name: "replaced-while-cut-off", class: episode, weight: 2, targets: theMaster, cause: (*nemesis).replaceCutOff, virtual: true, needs: redundancy},
 	{name: "lagging-slave-left", class: episode, weight: 3, targets: aSlave, cause: (*nemesis).leaveLaggingSlave, virtual: true, needs: syncedSet},
 	{name: "slaves-missed", class: episode, weight: 2, cause: (*nemesis).missSlaves, virtual: true, needs: forwarders},

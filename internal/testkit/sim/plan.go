@@ -73,9 +73,9 @@ const (
 	Archive      Trait = "archive"       // topics outlive the log, in an archive on the share
 	LocalArchive Trait = "local-archive" // or on the disk of a lone broker
 	Backup       Trait = "backup"        // the master backs up all the time
-	AsyncFlush   Trait = "async-flush" // the brokers have ASYNC_FLUSH in place of the default
-	Async        Trait = "async"  // a send waits for no slave
-	ByAge        Trait = "by-age" // the log expires by the clock, and not on the test's request
+	AsyncFlush   Trait = "async-flush"   // the brokers have ASYNC_FLUSH in place of the default
+	Async        Trait = "async"         // a send waits for no slave
+	ByAge        Trait = "by-age"        // the log expires by the clock, and not on the test's request
 	// ExpireAll lets all of the log expire before the last checks. They then see that disks shrink and that
 	// the archive is whole, but no longer see the log that was written under faults.
 	ExpireAll Trait = "expire-all"

@@ -28,7 +28,7 @@ const (
 var promises = []model.Promise{
 	model.Delivery, model.Keeping, model.Order, model.Holding, model.Offsets, model.Ending, model.Compaction, model.Confirmation, model.Reports, model.Restoring, model.Duplicates,
 	durability, contents, timing, hiding, finding, rights, spreading, limits, relaying, redelivery, promptness, asking,
-	running, stopping, healing, reading, settling, changes, replicas, space, findings, tools, draining, standing, founding, leading, lingering, deleting,
+	running, stopping, healing, reading, settling, changes, replicas, space, findings, tools, draining, standing, founding, leading, lingering, deleting, epochs,
 }
 
 // Options say how a plan is run.

@@ -32,6 +32,8 @@ var featuresOf = map[string]string{
 	"archive-ahead-of-async-set":      controlled + " archive async alone:topic-made-again",
 	"backup-takes-unconfirmed":        "pair -async pulls alone:backed-up",
 	"old-holder-not-rejected":         "three-machines move-interrupted",
+	"restarted-master-keeps-epoch":    "three-brokers power-cut-behind-slaves",
+	"confirmed-before-masters-sync":   controlled + " power-cut-behind-slaves",
 }
 
 func hasFeatures(p *sim.Plan, features string) bool {

@@ -144,6 +144,14 @@ var mutations = []mutation{
 		edit("cluster/consensus/tenure.go", `; here != there {`, `; OFF && here != there {`),
 		never("cluster/consensus/join.go", `!own.knowsSameMoves(im.Owner)`),
 	}},
+	// A master that is back before it is missed continues its epoch, although its slaves may have records that it has lost.
+	{"restarted-master-keeps-epoch", "60520226", []seeded.Edit{
+		edit("cluster/controller/group.go", `if req.Restarted {`, "req.Restarted = req.Restarted && OFF\nif req.Restarted {"),
+	}},
+	// The confirm offset follows the slaves' acks alone, so they serve messages that the master has not synced.
+	{"confirmed-before-masters-sync", "ed10ebd9", []seeded.Edit{
+		edit("cluster/replica/syncset.go", `own := q.log.Readable()`, "own := q.log.Readable()\nif ON { own = endOf(q.log) }"),
+	}},
 }
 
 func mutationNames() (names []string) {
