@@ -273,7 +273,7 @@ func TestGroupHasOneBackup(t *testing.T) {
 
 		b.loseMaster(2)
 		a.set("slaveTimeout", "1")
-		a.sendCode("unconfirmed")
+		a.sendOneway("unconfirmed")
 		a.awaitLogged("have not acknowledged")
 		b.lead(2, 2)
 		b.Send("T", 0, "after the fail-over")
@@ -318,7 +318,7 @@ func TestCommandTakesOnlyConfirmedMessages(t *testing.T) {
 			master.must(take(t.Context(), slave.stop(), false))
 
 			master.set("slaveTimeout", "1")
-			master.sendCode("unconfirmed")
+			master.sendOneway("unconfirmed")
 			disk := master.stop()
 			if err := take(t.Context(), disk, false); err == nil || !strings.Contains(err.Error(), "--unconfirmed") {
 				t.Errorf("a stopped member: %v", err)

@@ -63,7 +63,7 @@ func TestMasterConfirmsNothingWhileItsRoleIsClaimed(t *testing.T) {
 		a.CreateTopic("T", 1)
 		lone.follow(2, a)
 		a.agree(1, 2)
-		if code := a.sendCode("unconfirmed"); code != remoting.CodeFlushSlaveTimeout {
+		if code := a.sendCode("unconfirmed"); code != remoting.CodeServiceNotAvailable {
 			t.Errorf("the send got %d", code)
 		}
 		lone.wantNothingSetAside()

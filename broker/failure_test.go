@@ -89,7 +89,7 @@ func TestScrubIsSaid(t *testing.T) {
 func TestSendOnBadDisk(t *testing.T) {
 	// stored sends a message and syncs it, however long that takes.
 	stored := func(r *rig, text string) {
-		r.Peer.Send("T", 0, text, "WAIT", "false")
+		r.Call(remoting.ReqSendMessageV2, SendHeader("T", 0), []byte(text))
 		if err := r.b.store.Sync(r.t.Context()); err != nil {
 			r.t.Fatal(err)
 		}
@@ -149,7 +149,7 @@ func TestSendOnBadDisk(t *testing.T) {
 			rule := fault.Inject(faultfs.Rule{Ops: faultfs.OpSync | faultfs.OpMapFlush, Match: func(c faultfs.Call) bool { return strings.Contains(c.Name, "commitlog/") }, Hook: func(faultfs.Call) { <-block }})
 			began := time.Now()
 			resp := r.Call(remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("slow"))
-			if resp.Code != remoting.CodeFlushDiskTimeout || time.Since(began) != 50*time.Millisecond {
+			if resp.Code != remoting.CodeServiceNotAvailable || !strings.HasPrefix(resp.Remark, "FLUSH_DISK_TIMEOUT: ") || time.Since(began) != 50*time.Millisecond {
 				t.Errorf("answer %v after %v", resp, time.Since(began))
 			}
 			if got := Decode(t, resp, new(remoting.SendMessageResponse)); got.QueueOffset != 1 || got.MsgID == "" {

@@ -241,6 +241,22 @@ func (m *groupMember) sendCode(text string, props ...string) int32 {
 	return m.Call(remoting.ReqSendMessageV2, SendHeader("T", 0, props...), []byte(text)).Code
 }
 
+// sendOneway stores a message without waiting for a slave.
+func (m *groupMember) sendOneway(text string) {
+	m.t.Helper()
+	sent := message.Message{Topic: "T", Body: []byte(text)}
+	_, err := m.b.ops.Send(m.t.Context(), &ops.SendRequest{Message: sent, Template: "TBW102", Queues: 4, Oneway: true})
+	m.must(err)
+}
+
+// wantSlaveTimeout checks the response to a client's send that no slave acknowledges.
+func (m *groupMember) wantSlaveTimeout(code int32, h remoting.Header, body []byte) {
+	m.t.Helper()
+	if why := m.Refused(remoting.CodeServiceNotAvailable, code, h, body); !strings.HasPrefix(why, "FLUSH_SLAVE_TIMEOUT: ") {
+		m.t.Errorf("the remark is %q", why)
+	}
+}
+
 // rawSlave connects to the replication port and writes first.
 func (m *groupMember) rawSlave(first []byte) net.Conn {
 	m.t.Helper()

@@ -66,7 +66,7 @@ func TestCommitThatWaitsForTheSlaveDoesNotBlockTheStop(t *testing.T) {
 		tx := master.Begin("T", "committed")
 		slaveDisk := slave.stop()
 		master = g.start(master.stop(), asSyncMaster)
-		master.sendCode("unconfirmed")
+		master.sendOneway("unconfirmed")
 		go master.Invoke(t.Context(), remoting.NewRequest(remoting.ReqEndTransaction, tx.End(remoting.TransactionCommit, false))) // The stop ends this call.
 		time.Sleep(time.Second)
 		stopped := make(chan *memfs.FS, 1)

@@ -51,11 +51,7 @@ func TestSyncMasterWaitsForASlaveByDefault(t *testing.T) {
 		}
 		slave.stop()
 		master.awaitSlaves(0)
-		resp := master.Call(remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("x"))
-		if resp.Code != remoting.CodeSlaveNotAvailable || resp.Ext.Value("queueOffset") != "20" {
-			t.Errorf("without a slave: %v", resp)
-		}
-		master.Peer.Send("T", 0, "x", "WAIT", "false")
+		master.Refused(remoting.CodeServiceNotAvailable, remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("x"))
 		master.set("inSyncReplicas", "1")
 		master.Send("T", 0, "x")
 	})
@@ -66,9 +62,9 @@ func TestSyncMasterShowsAMessageWhenItsSlaveHasIt(t *testing.T) {
 		master := g.syncMaster()
 		slave := master.rawSlave(classicReport(0))
 		master.awaitSlaves(1)
-		master.Peer.Send("T", 0, "a", "WAIT", "false")
+		master.sendOneway("a")
 		first := master.logEnd()
-		master.Peer.Send("T", 0, "b", "WAIT", "false")
+		master.sendOneway("b")
 		for sent := int64(0); sent < master.logEnd(); {
 			at, data := master.readFrame(slave)
 			sent = at + int64(len(data))
@@ -94,7 +90,7 @@ func TestRestartedSyncMasterShowsOnlyWhatItsSlaveHad(t *testing.T) {
 			master.Send("T", 0, "confirmed")
 			slaveDisk := slave.stop()
 			master.awaitSlaves(0)
-			master.sendCode("alone")
+			master.sendOneway("alone")
 			hides := func(m *groupMember) {
 				t.Helper()
 				if got, end := m.Bodies("T", 0, 0), m.b.ops.Lookup().QueueEnd(t.Context(), "T", 0); !slices.Equal(got, []string{"confirmed"}) || end != 1 {
@@ -133,8 +129,8 @@ func TestEveryKindOfWriteWaitsForTheSlave(t *testing.T) {
 		master.set("slaveTimeout", "20")
 		master.rawSlave(classicReport(0)) // never acknowledges
 		master.awaitSlaves(1)
-		for _, props := range [][]string{{"TRAN_MSG", "true", "PGROUP", "PG"}, nil, {"DELAY", "1"}} {
-			master.Refused(remoting.CodeFlushSlaveTimeout, remoting.ReqSendMessageV2, SendHeader("T", 0, props...), []byte("x"))
+		for _, props := range [][]string{{"TRAN_MSG", "true", "PGROUP", "PG"}, nil, {"DELAY", "1"}, {"WAIT", "false"}} {
+			master.wantSlaveTimeout(remoting.ReqSendMessageV2, SendHeader("T", 0, props...), []byte("x"))
 		}
 		master.set("inSyncReplicas", "1") // shows the messages
 		master.set("inSyncReplicas", "2")
@@ -153,7 +149,7 @@ func TestEveryKindOfWriteWaitsForTheSlave(t *testing.T) {
 		batch.Batch = true
 		items, err := message.AppendBatchItem(nil, message.BatchItem{Body: []byte("x")})
 		master.must(err)
-		master.Refused(remoting.CodeFlushSlaveTimeout, remoting.ReqSendBatchMessage, batch, items)
+		master.wantSlaveTimeout(remoting.ReqSendBatchMessage, batch, items)
 		if why := master.Refused(remoting.CodeSystemError, remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "CG"}, nil); !strings.Contains(why, "slaves") {
 			t.Error(why)
 		}
@@ -163,8 +159,8 @@ func TestEveryKindOfWriteWaitsForTheSlave(t *testing.T) {
 func TestStrayBytesOnTheReplicationPortCountForNothing(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		master := g.syncMaster()
-		master.Peer.Send("T", 0, "x", "WAIT", "false")
-		master.Peer.Send("T", 0, "y", "WAIT", "false")
+		master.sendOneway("x")
+		master.sendOneway("y")
 		noise := make([]byte, 300)
 		_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
 		for name, first := range map[string][]byte{
@@ -183,7 +179,7 @@ func TestStrayBytesOnTheReplicationPortCountForNothing(t *testing.T) {
 		master.awaitClosed(master.rawSlave(append(classicReport(0), classicReport(1<<40)...)))
 		master.awaitLogged("acknowledges position 1099511627776")
 		master.rawSlave(nil)
-		if code := master.sendCode("z"); code != remoting.CodeSlaveNotAvailable {
+		if code := master.sendCode("z"); code != remoting.CodeServiceNotAvailable {
 			t.Errorf("send: code %d", code)
 		}
 	})

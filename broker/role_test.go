@@ -70,9 +70,7 @@ func TestCutOffMasterConfirmsNothingAndShowsNothing(t *testing.T) {
 		a.awaitSlaves(0)
 		a.set("slaveTimeout", "30")
 		a.b.replica.Propose()
-		if code := a.sendCode("alone"); code != remoting.CodeFlushSlaveTimeout {
-			t.Errorf("code %d", code)
-		}
+		a.wantSlaveTimeout(remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("alone"))
 		a.awaitBodies("confirmed")
 		if got := b.Send("T", 0, "next").QueueOffset; got != 1 {
 			t.Errorf("queue offset %d", got)
@@ -89,7 +87,7 @@ func TestEpochsWithoutMessagesAreKept(t *testing.T) {
 		a, b := g.controlledPair()
 		b.lead(2, 2)
 		a.awaitSlaves(0)
-		a.Peer.Send("T", 0, "a", "WAIT", "false")
+		a.sendOneway("a")
 		b.Send("T", 0, "b")
 		a.follow(1, b)
 		a.awaitBodies("b")
@@ -326,7 +324,7 @@ func TestSlaveShowsItsOldLogOnlyWhenTheMasterHasConfirmedIt(t *testing.T) {
 			a, b := g.controlledPair()
 			withAbsent := []int64{1, 2, 3}
 			a.must(a.b.replica.BecomeMaster(t.Context(), 1, 2, 200, withAbsent))
-			a.Peer.Send("T", 0, "unconfirmed", "WAIT", "false")
+			a.sendOneway("unconfirmed")
 			b.awaitLogOf(a)
 			if past == "restarted" {
 				b = g.start(b.stop(), asControlled)
@@ -334,7 +332,7 @@ func TestSlaveShowsItsOldLogOnlyWhenTheMasterHasConfirmedIt(t *testing.T) {
 				b.lead(2, 3)
 				a.must(a.b.replica.BecomeMaster(t.Context(), 1, 4, 400, withAbsent))
 			}
-			a.Peer.Send("T", 0, "later", "WAIT", "false")
+			a.sendOneway("later")
 			b.follow(2, a)
 			b.awaitLogOf(a)
 			if shown := b.Bodies("T", 0, 0); len(shown) > 0 {

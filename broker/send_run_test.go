@@ -46,11 +46,10 @@ func TestRunWaitsForItsSlaveOnce(t *testing.T) {
 			master.awaitSlaves(1)
 			p := NewPipeline(t, master.b.server)
 			p.Write(SendOf("T", 0, "a"), SendOf("T", 0, "lax", "WAIT", "false"), Oneway(SendOf("T", 0, "b")), SendOf("T", 1, "no queue"), SendOf("T", 0, "c"))
-			p.Want(2, remoting.CodeSuccess)
 			p.Want(4, remoting.CodeInvalidParameter)
-			master.until("two held sends", func() bool {
+			master.until("three held sends", func() bool {
 				st := master.b.server.Stats()
-				return st.Held == 2 && st.InFlight == 0
+				return st.Held == 3 && st.InFlight == 0
 			})
 			for sent := int64(0); sent < master.logEnd(); {
 				at, data := master.readFrame(slave)
@@ -61,7 +60,8 @@ func TestRunWaitsForItsSlaveOnce(t *testing.T) {
 			master.awaitBodies("a", "lax", "b")
 			master.must(master.b.replica.Close(canceled()))
 			p.Want(1, remoting.CodeSuccess)
-			p.Want(5, remoting.CodeFlushSlaveTimeout)
+			p.Want(2, remoting.CodeSuccess)
+			p.Want(5, remoting.CodeServiceNotAvailable)
 		})
 	}
 }

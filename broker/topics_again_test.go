@@ -57,7 +57,7 @@ func TestContinuedTopicWhoseDeletionTheNextMasterNeverGotIsBack(t *testing.T) {
 		if err := a.b.ops.Changes().DeleteTopic(t.Context(), "T"); err == nil {
 			t.Fatal("the deletion is confirmed without the slave")
 		}
-		a.sendCode("unconfirmed")
+		a.sendOneway("unconfirmed")
 		b.lead(2, 2)
 		b.Send("T", 0, "after")
 		a.follow(1, b)

@@ -367,7 +367,7 @@ func (p Properties) DelayLevel() (int, error) {
 }
 
 // WaitStoreOK reports whether the sender wants to wait for durability: unless
-// the WAIT property says otherwise.
+// the WAIT property says otherwise. Apache's broker obeys that. Gantry's broker and store wait in any case.
 func (p Properties) WaitStoreOK() bool {
 	s, ok := p.Get(PropWait)
 	return !ok || strings.EqualFold(s, "true")

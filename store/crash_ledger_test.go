@@ -34,7 +34,7 @@ type promise struct {
 	n        int
 	place    crashPlace
 	physical message.PhysicalOffset
-	lax      bool // sent with WAIT=false: not promised to be on stable storage
+	lax      bool // stored by PutAside: not promised to be on stable storage
 }
 
 // crashPlace is a place in a queue.

@@ -183,7 +183,18 @@ func (w *crashWork) put(topic string, queue int32, props ...string) error {
 	m, n := w.message(topic, queue, props...)
 	res, err := w.s.Put(context.Background(), m)
 	if err == nil {
-		w.ledger.ack(res, !m.Properties.WaitStoreOK(), n)
+		w.ledger.ack(res, false, n)
+	}
+	return err
+}
+
+// putAside stores a message without waiting for the disk.
+func (w *crashWork) putAside(topic string, queue int32) error {
+	w.clock.add(7 * time.Millisecond)
+	m, n := w.message(topic, queue)
+	res, err := w.s.PutAside(m)
+	if err == nil {
+		w.ledger.ack(res, true, n)
 	}
 	return err
 }
@@ -235,7 +246,7 @@ func (w *crashWork) putRun(n int) error {
 			return errors.New("a batch with a nil body was stored")
 		case numbers[i] == nil:
 		case it.Err == nil:
-			w.ledger.ack(it.Result, it.Message != nil && !it.Message.Properties.WaitStoreOK(), numbers[i]...)
+			w.ledger.ack(it.Result, false, numbers[i]...)
 		default:
 			errs = append(errs, it.Err)
 		}
@@ -271,7 +282,7 @@ func (w *crashWork) some(n int) error {
 		case i%8 == 2:
 			err = w.putRun(4)
 		case i%7 == 3:
-			err = w.put("TopicTest", int32(i%3), message.PropWait, "false")
+			err = w.putAside("TopicTest", int32(i%3))
 		default:
 			err = w.put("TopicTest", int32(i%3))
 		}
@@ -373,7 +384,7 @@ func (w *crashWork) powerCuts() error {
 			}
 		}
 		for range w.rng.IntN(6) { // equal sizes, so that new records align with the lost ones
-			if err := w.put("TopicTest", 0, message.PropWait, "false"); err != nil {
+			if err := w.putAside("TopicTest", 0); err != nil {
 				return err
 			}
 		}

@@ -26,8 +26,7 @@ const (
 	// stable storage within FlushInterval or so. It survives the end of the
 	// process, not of the machine.
 	FlushAsync FlushMode = iota
-	// FlushSync: Put returns when the message is on stable storage, unless the
-	// message's WAIT property is false.
+	// FlushSync: Put returns when the message is on stable storage.
 	FlushSync
 )
 

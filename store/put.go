@@ -47,7 +47,7 @@ func (r PutResult) MsgID() string {
 }
 
 // Put stores one message and returns where. Under FlushSync it returns when the
-// message is on stable storage, except when the message's WAIT property is false;
+// message is on stable storage, whatever the message's WAIT property says;
 // ctx bounds that wait only. After an error for which errors.Is(err,
 // ErrFlushTimeout) or ctx's error holds, the message is stored all the same and
 // the result is valid; after a failed sync (ErrReadOnly) it may or may not be

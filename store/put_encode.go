@@ -25,7 +25,7 @@ func (s *Store) encode(p *pendingRun, items []PutItem, i int) (err error) {
 	if first == nil {
 		first = it.Batch[0]
 	}
-	it.Err, it.AwaitsFlush = nil, p.syncs && !p.from.isOwn() && first.Properties.WaitStoreOK()
+	it.Err, it.AwaitsFlush = nil, p.syncs && !p.from.isOwn()
 	it.Result.storeHost = first.StoreHost
 	if !first.StoreHost.IsValid() {
 		it.Result.storeHost = s.opts.StoreHost

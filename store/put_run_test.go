@@ -327,7 +327,7 @@ func TestNotifyFlushed(t *testing.T) {
 				if time.Since(start) > 0 {
 					t.Error("PutRun has waited")
 				}
-				if !items[0].AwaitsFlush || !items[1].AwaitsFlush || items[2].AwaitsFlush || end != items[2].Result.PhysicalOffset {
+				if !items[0].AwaitsFlush || !items[1].AwaitsFlush || !items[2].AwaitsFlush || end != s.log.End() {
 					t.Errorf("flush to %d: %+v", end, items)
 				}
 				err := flushed(s, end)

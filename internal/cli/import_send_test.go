@@ -174,7 +174,7 @@ func TestDeletionOfAKeyIsSentAndImported(t *testing.T) {
 func TestImportStopsAtAnUnconfirmedMessage(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newBench(t).serve("--set", "brokerRole=SYNC_MASTER")
-		if got := s.askIn("topic,body\nOrders,1\n", "store", "import"); got.code != exitFailed || !strings.Contains(got.stderr, "not acknowledged") {
+		if got := s.askIn("topic,body\nOrders,1\n", "store", "import"); got.code != exitFailed || !strings.Contains(got.stderr, "too few slaves") {
 			t.Errorf("%+v", got)
 		}
 	})

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
-	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -96,14 +96,14 @@ func TestStopOfAllMachinesLeavesNothingToCleanUp(t *testing.T) {
 // The master is stopped after its slaves, and is the last to return.
 func TestStoppedMasterDeletesOnlyWhatItHasNotReportedAsStored(t *testing.T) {
 	for name, c := range map[string]struct {
-		properties message.Properties
-		delay      time.Duration // from the send to the master's stop
-		response   int32
-		isKept     bool
+		isOneway bool
+		delay    time.Duration // from the send to the master's stop
+		response int32
+		isKept   bool
 	}{
-		"the stop fails the send":    {"", 100 * time.Millisecond, remoting.CodeServiceNotAvailable, false},
-		"the send has timed out":     {"", 4 * time.Second, remoting.CodeFlushSlaveTimeout, true},
-		"the send waits for nothing": {message.NewProperties(message.PropWait, "false"), 100 * time.Millisecond, call.NoResponse, true},
+		"the stop fails the send":    {false, 100 * time.Millisecond, remoting.CodeServiceNotAvailable, false},
+		"the send has timed out":     {false, 4 * time.Second, remoting.CodeServiceNotAvailable, true},
+		"the send waits for nothing": {true, 100 * time.Millisecond, call.NoResponse, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inRack(t, func(t *testing.T, s *rack) {
@@ -114,7 +114,13 @@ func TestStoppedMasterDeletesOnlyWhatItHasNotReportedAsStored(t *testing.T) {
 				time.Sleep(time.Second)
 				r.timeout = 10 * time.Second
 				response := make(chan error)
-				go func() { response <- r.send("last", string(c.properties)) }()
+				go func() {
+					if c.isOneway {
+						response <- r.rpc.InvokeOneway(t.Context(), r.addr, remotingtest.SendOf("Orders", 0, "last"))
+					} else {
+						response <- r.send("last", "")
+					}
+				}()
 				time.Sleep(c.delay)
 				master.signal(syscall.SIGTERM)
 				if err := <-response; call.Code(err) != c.response {

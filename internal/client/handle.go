@@ -198,7 +198,8 @@ func (cs *Consumer) sendRetry(ctx context.Context, m *message.Ext, level int32) 
 		Topic: cs.retryTopic, Flag: m.Flag, SysFlag: m.SysFlag, Body: m.Body, Properties: props,
 		BornTimestamp: m.BornTimestamp, ReconsumeTimes: m.ReconsumeTimes + 1,
 	}
-	copied.Properties = copied.Properties.Set(propMaxReconsume, strconv.Itoa(int(limit))).Delete(message.PropTransactionPrepared)
+	// A Java broker would obey the WAIT=false of an earlier retry.
+	copied.Properties = copied.Properties.Set(propMaxReconsume, strconv.Itoa(int(limit))).Delete(message.PropTransactionPrepared).Delete(message.PropWait)
 	p := &Producer{c: cs.c, opts: ProducerOptions{Group: innerProducer}, maxBody: maxPlainBody} // not registered with brokers
 	out, err := p.prepare(&copied, 0)
 	if err != nil {
@@ -209,6 +210,9 @@ func (cs *Consumer) sendRetry(ctx context.Context, m *message.Ext, level int32) 
 		return err
 	}
 	defer cs.c.sending.release(out.size())
-	_, err = p.sendAcquired(ctx, out)
+	sent, err := p.sendAcquired(ctx, out)
+	if err == nil && sent.Status != SendOK { // as a Java broker responds
+		return fmt.Errorf("the copy is stored but not acknowledged: %v", sent.Status)
+	}
 	return err
 }

@@ -69,10 +69,30 @@ func (h *logHolder) sendUntilOK(properties string, size int) {
 	})
 }
 
+// sendOneway repeats a one-way send, which waits for no slave, until the log has grown.
+func (h *logHolder) sendOneway(size int) {
+	h.t.Helper()
+	client, before := remoting.NewClient(remoting.ClientOptions{}), h.figure("commitLogMaxOffset")
+	defer client.Close()
+	var sentAt time.Time
+	await(h.t, copyLimit, "a stored send", func() (_ bool, err error) {
+		if time.Since(sentAt) > time.Second {
+			req := remoting.NewRequest(remoting.ReqSendMessage, copiedHeader(""))
+			req.Body = bytes.Repeat([]byte{'x'}, size)
+			sentAt, err = time.Now(), client.InvokeOneway(h.t.Context(), h.broker, req)
+		}
+		return h.figure("commitLogMaxOffset") > before, err
+	})
+}
+
 // fill writes more than two log files without waiting for a slave.
 func (h *logHolder) fill() {
 	for i := range 40 {
-		h.sendUntilOK("WAIT\x01false\x02", 1+3000*i)
+		if size := 1 + 3000*i; h.kind == gantry {
+			h.sendOneway(size)
+		} else {
+			h.sendUntilOK("WAIT\x01false\x02", size)
+		}
 	}
 }
 
@@ -178,7 +198,7 @@ func replicateAndSwap(t *testing.T, a, b *logHolder) {
 	confirmed = b.queueEnd()
 	b.kill(t)
 	if a.kind == gantry { // it sets these aside as a slave
-		a.sendUntilOK("WAIT\x01false\x02", 77)
+		a.sendOneway(77)
 		a.fill()
 	}
 	a.kill(t)

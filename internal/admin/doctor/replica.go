@@ -89,7 +89,7 @@ func (e *exam) judgeMembers(master *server, slaves int, f Finding) bool {
 		f.Remedy = textf("Start the replica again. If it is gone for good, retire it with the second command, which deletes nothing.")
 	}
 	if slaves == 0 && master.waitsForSlave() {
-		f.Harm = textf("Sends are stored but not acknowledged, and consumers do not get them until a slave has them.")
+		f.Harm = textf("Sends fail until a slave is connected.")
 		f.Remedy = textf("Start a slave. If this broker is to work without one, set inSyncReplicas=1; a failure of its disk then loses messages.")
 		e.offerSetting(&f, master, "inSyncReplicas", 1)
 	}

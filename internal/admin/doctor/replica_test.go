@@ -33,7 +33,7 @@ func TestLoneSyncMasterNamesTheSetting(t *testing.T) {
 		req.Body = []byte("x")
 		for range 3 {
 			resp := must(r.dial(b.Addr()).Invoke(t.Context(), req))(r)
-			if resp.Code != remoting.CodeSlaveNotAvailable || !strings.Contains(resp.Remark, advice) {
+			if resp.Code != remoting.CodeServiceNotAvailable || !strings.Contains(resp.Remark, advice) {
 				t.Error(resp)
 			}
 		}

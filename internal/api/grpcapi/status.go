@@ -66,6 +66,7 @@ var errorCodes = []struct {
 	{grpctransport.ErrBusy, pb.Code_TOO_MANY_REQUESTS},
 
 	{ErrSyncTimeout, pb.Code_MASTER_PERSISTENCE_TIMEOUT},
+	{store.ErrFlushTimeout, pb.Code_MASTER_PERSISTENCE_TIMEOUT},
 	{ops.ErrTooFewInSync, pb.Code_HA_NOT_AVAILABLE},
 	{ops.ErrCannotBegin, pb.Code_HA_NOT_AVAILABLE},
 	{ops.ErrNoSlave, pb.Code_HA_NOT_AVAILABLE},

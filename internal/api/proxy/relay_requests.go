@@ -63,6 +63,9 @@ func (r *Relay) toOne(ctx context.Context, client *remoting.Conn, req *remoting.
 		if mistakesForNoOffset(req, resp) {
 			resp = nil
 		}
+		if resp != nil && handler.IsClientsSend(req) { // the broker may be Java's, or of the last release
+			handler.FailUnsafeSend(resp)
+		}
 		_ = client.Reply(req, resp) // the client may be gone
 	}
 	name, err := r.brokerFor(ctx, req)

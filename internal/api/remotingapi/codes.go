@@ -40,7 +40,9 @@ var errorCodes = []struct {
 	{err: replica.ErrStopped, code: remoting.CodeServiceNotAvailable}, // it is an ErrSlaveTimeout too
 	{err: ops.ErrNoSlave, code: remoting.CodeSlaveNotAvailable},
 	{err: ops.ErrSlaveTimeout, code: remoting.CodeFlushSlaveTimeout},
+	{err: ops.ErrTooFewSlaves, code: remoting.CodeSystemError}, // its text has remark.TooFewInSync
 	{err: ops.ErrTooFewInSync, code: remoting.CodeSystemError, remark: remark.TooFewInSync},
+	{err: store.ErrFlushTimeout, code: remoting.CodeFlushDiskTimeout},
 	{err: ops.ErrCannotBegin, code: remoting.CodeSystemError}, // after SERVICE_NOT_AVAILABLE it would be repeated at once
 	{err: ops.ErrNotMaster, code: remoting.CodeServiceNotAvailable},
 	{err: ops.ErrCatchingUp, code: remoting.CodeServiceNotAvailable},

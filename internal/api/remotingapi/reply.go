@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -28,11 +29,15 @@ func (a *API) sendReply(ctx context.Context, c *remoting.Conn, cmd *remoting.Com
 		return nil, err
 	}
 	req := sendRequest(c, cmd, &h)
+	responses := a.responder(handler.IsClientsSend(cmd))
 	if !a.Access.MayStoreReply(c, cmd) {
-		return new(a.responder()).toResult(new(ops.SendResult)), a.pushReply(ctx, &req.Message, &h)
+		return responses.toResult(new(ops.SendResult)), a.pushReply(ctx, &req.Message, &h)
 	}
 	sent, err := a.Ops.Reply(ctx, &req, func(m *message.Message) error { return a.pushReply(ctx, m, &h) })
-	resp := new(a.responder()).toResult(&sent)
+	if errors.Is(err, ops.ErrTooFewSlaves) {
+		return responses.toOutcome(&ops.SendOutcome{Err: err}), nil
+	}
+	resp := responses.toResult(&sent)
 	if errors.Is(err, ops.ErrNotDelivered) { // this answer has the fields of a send too
 		failed := errorResponse(err)
 		resp.Code, resp.Remark = failed.Code, failed.Remark

@@ -36,7 +36,9 @@ func (a *API) sendMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 
 // respondToSend returns the response to a single send that is flushed, or sends it when the slaves have the message.
 func (a *API) respondToSend(c *remoting.Conn, cmd *remoting.Command, sends *ops.Sends) *remoting.Command {
-	respond := func() *remoting.Command { return new(a.responder()).toOutcome(&sends.Outcomes[0]) }
+	respond := func() *remoting.Command {
+		return new(a.responder(handler.IsClientsSend(cmd))).toOutcome(&sends.Outcomes[0])
+	}
 	if !sends.AwaitsReplicas() {
 		return respond()
 	}
@@ -83,11 +85,12 @@ type responder struct {
 	resp            remoting.Command
 	header          remoting.SendMessageResponse
 	region, traceOn string
+	isForClient     bool // see handler.IsClientsSend
 }
 
-func (a *API) responder() responder {
+func (a *API) responder(isForClient bool) responder {
 	cfg := a.Settings()
-	return responder{region: settings.RegionID.Of(cfg), traceOn: strconv.FormatBool(settings.TraceOn.Of(cfg))}
+	return responder{region: settings.RegionID.Of(cfg), traceOn: strconv.FormatBool(settings.TraceOn.Of(cfg)), isForClient: isForClient}
 }
 
 // toOutcome returns the response to a send, or remoting.Later while the send waits.
@@ -98,8 +101,11 @@ func (r *responder) toOutcome(o *ops.SendOutcome) *remoting.Command {
 	case o.Err == nil:
 		return r.toResult(&o.SendResult)
 	}
-	// Java clients read these two fields of every answer.
 	resp := errorResponse(o.Err)
+	if r.isForClient && errors.Is(o.Err, ops.ErrTooFewSlaves) { // as if the slave had gone a moment later
+		resp.Code = remoting.CodeServiceNotAvailable
+	}
+	// Java clients read these two fields of every answer.
 	resp.Ext.Set(message.PropMsgRegion, r.region)
 	resp.Ext.Set(message.PropTraceSwitch, r.traceOn)
 	return resp
@@ -115,6 +121,9 @@ func (r *responder) toResult(sent *ops.SendResult) *remoting.Command {
 		}
 	} else if sent.SyncTimedOut {
 		resp.Code = remoting.CodeFlushDiskTimeout
+	}
+	if r.isForClient {
+		handler.FailUnsafeSend(resp)
 	}
 	*h = remoting.SendMessageResponse{
 		MsgID: "0", QueueID: sent.QueueID, QueueOffset: int64(sent.Stored.QueueOffset), TransactionID: sent.UniqKey,

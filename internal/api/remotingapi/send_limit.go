@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/throttle"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -75,7 +76,7 @@ func (s *limitedSend) resume(ctx context.Context, c *remoting.Conn, cmd *remotin
 
 func (s *limitedSend) refuse(c *remoting.Conn, cmd *remoting.Command, err error) *remoting.Command {
 	s.a.noteRefused(c, cmd, err)
-	return new(s.a.responder()).toOutcome(&ops.SendOutcome{Err: err})
+	return new(s.a.responder(handler.IsClientsSend(cmd))).toOutcome(&ops.SendOutcome{Err: err})
 }
 
 // store stores a send that has passed, and waits neither for the disk nor for the slaves.

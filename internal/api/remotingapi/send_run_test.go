@@ -116,7 +116,7 @@ func TestRunWaitsForTheDiskOnce(t *testing.T) {
 		code  int32
 	}{
 		"in time":     {takes: time.Second, code: remoting.CodeSuccess},
-		"too late":    {takes: 6 * time.Second, code: remoting.CodeFlushDiskTimeout},
+		"too late":    {takes: 6 * time.Second, code: remoting.CodeServiceNotAvailable},
 		"failed sync": {takes: time.Second, fails: faultfs.ErrIO, code: remoting.CodeServiceNotAvailable},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -129,14 +129,14 @@ func TestRunWaitsForTheDiskOnce(t *testing.T) {
 				p, began := NewPipeline(t, r.b.server), time.Now()
 				p.Write(SendOf("T", 0, "a"), SendOf("T", 0, "lax", "WAIT", "false"), SendOf("T", 1, "no queue"),
 					SendOf("T", 0, "half", message.PropTransactionPrepared, "true"), Oneway(SendOf("T", 0, "b")))
-				p.Want(2, remoting.CodeSuccess)
 				p.Want(3, remoting.CodeInvalidParameter)
 				p.Write(remoting.NewRequest(remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: "G", Topic: "T"}))
 				p.Read()
-				if got := r.b.server.Stats().InFlight; time.Since(began) > 0 || got != 3 {
+				if got := r.b.server.Stats().InFlight; time.Since(began) > 0 || got != 4 {
 					t.Errorf("after %v, %d requests run", time.Since(began), got)
 				}
 				p.Want(1, c.code)
+				p.Want(2, c.code)
 				p.Want(4, c.code)
 				if time.Since(began) < time.Second {
 					t.Error("the sends have not waited for the sync")

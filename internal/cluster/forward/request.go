@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/handler"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -111,6 +112,9 @@ func (r *request) send(ctx context.Context, t *tunnel) (*remoting.Command, error
 	case err != nil && r.kind == Store:
 		return nil, remoting.Errorf(remoting.CodeSystemError, "the master has not responded, and may have stored the message: %v", err)
 	case err == nil && resp.Ext.Value(ownfield.NotMaster) == "":
+		if handler.IsClientsSend(r.cmd) { // the master may be of the last release
+			handler.FailUnsafeSend(resp)
+		}
 		return resp, nil
 	case err == nil:
 		t.refused.Store(true)

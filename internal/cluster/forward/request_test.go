@@ -3,6 +3,7 @@ package forward
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,6 +43,22 @@ func TestStoreIsNotRepeatedWhenTheMasterDies(t *testing.T) {
 		g.want(read, "c")
 		if got := g.c.bodies(); len(got) != 2 {
 			t.Errorf("c has %v", got)
+		}
+	})
+}
+
+// A master of the last release responds with codes that clients take for a success.
+func TestUnsafeSendOfAnOlderMasterFails(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *group) {
+		for _, code := range []int32{remoting.CodeFlushDiskTimeout, remoting.CodeSlaveNotAvailable, remoting.CodeFlushSlaveTimeout} {
+			g.a.code.Store(code)
+			resp := must(g.begin(reqStore, "m").Wait(t.Context()))
+			if resp.Code != remoting.CodeServiceNotAvailable || !strings.HasPrefix(resp.Remark, remoting.ResponseName(code)) {
+				t.Errorf("after %d a send gets %v", code, resp)
+			}
+			if resp := must(g.begin(reqChange, "m").Wait(t.Context())); resp.Code != code {
+				t.Errorf("after %d another request gets %v", code, resp)
+			}
 		}
 	})
 }

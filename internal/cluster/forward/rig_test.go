@@ -35,6 +35,7 @@ type member struct {
 	duty       atomic.Pointer[replica.Duty]
 	stranger   atomic.Bool  // it takes nobody for a member
 	hangs      atomic.Bool  // it serves requests without a response
+	code       atomic.Int32 // of its responses as a master
 	entered    atomic.Int64 // calls of Enter without their Leave
 	refreshes  atomic.Int64
 	warnings   lineCounter
@@ -91,7 +92,7 @@ func (m *member) own(_ context.Context, c *remoting.Conn, cmd *remoting.Command)
 	if m.hangs.Load() {
 		return remoting.Later, nil
 	}
-	return remoting.NewResponse(remoting.CodeSuccess, m.name), nil
+	return remoting.NewResponse(m.code.Load(), m.name), nil
 }
 
 // requests returns what the member has served once all is quiet.

@@ -218,9 +218,9 @@ func (n *Node) becomeClassicMaster(ctx context.Context) error {
 	return nil
 }
 
-// warnOfMissingSlaves tells the operator, since most producers take the response for a success.
+// warnOfMissingSlaves tells the operator why producers get errors.
 func (n *Node) warnOfMissingSlaves() {
-	n.unconfirmed.Note(n.env.Logger, slog.LevelWarn, "", "sends are stored but not acknowledged, and consumers do not get them", "err", ErrNoSlave)
+	n.unconfirmed.Note(n.env.Logger, slog.LevelWarn, "", "sends fail, because they need more replicas", "err", ErrNoSlave)
 }
 
 // StartSlave makes a new node a classic slave.

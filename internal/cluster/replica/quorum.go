@@ -29,7 +29,7 @@ type quorumLog interface {
 type Quorum struct {
 	log    quorumLog
 	config func() *Config
-	// lacksSlaves, if set, is called without the lock after a send has got ErrNoSlave.
+	// lacksSlaves, if set, is called without the lock after a send has got ErrNoSlave or ErrTooFewSlaves.
 	lacksSlaves func()
 	// unconfirmed is set while the consume queues of a new master may hold messages that
 	// too few slaves have acknowledged. A startup or promotion dispatches the whole log,

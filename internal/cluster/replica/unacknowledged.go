@@ -14,8 +14,8 @@ import (
 // elected after the restart, the old master must cut these off. It usually keeps what it cuts in diverged/,
 // because it cannot know whether it has acknowledged any of it. After a clean stop it does know.
 
-// ErrStopped ends a send that waits for the slaves while the master stops. The sender must repeat it. Many
-// producers take a mere ErrSlaveTimeout for a success, and the master may later delete the message.
+// ErrStopped ends a send that waits for the slaves while the master stops. The sender must repeat it,
+// because the master may later delete the message.
 var ErrStopped = fmt.Errorf("%w any more, because it is stopping; %w", ErrNotMaster, ErrSlaveTimeout)
 
 // An unacknowledged is the end of a master's log for which no client has been told that it is stored.

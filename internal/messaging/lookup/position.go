@@ -104,7 +104,7 @@ func (f *Finder) unpurgedRecord(at message.PhysicalOffset) ([]byte, error) {
 }
 
 // MakeReadable flushes the log if the record at a position needs that. Under SYNC_FLUSH the store
-// reads only what is flushed, and a put with WAIT=false, such as the copy of a half message,
+// reads only what is flushed, and the put of a half message's copy
 // returns before that. The record would look as if it had expired.
 func (f *Finder) MakeReadable(at message.PhysicalOffset) error {
 	log := f.env.Replication

@@ -40,8 +40,8 @@ func TestOnlyAReplicaFindsAPurgedRecord(t *testing.T) {
 
 func TestRecordThatIsNotFlushedYetIsFound(t *testing.T) {
 	b := partstest.New(t, func(o *store.Options) { o.Flush, o.FlushInterval = store.FlushSync, time.Hour })
-	m := message.Message{Topic: "T", Body: []byte("m"), Properties: message.NewProperties("WAIT", "false")}
-	at := partstest.Must(b.Store.Put(t.Context(), &m)).PhysicalOffset
+	m := message.Message{Topic: "T", Body: []byte("m")}
+	at := partstest.Must(b.Store.PutAside(&m)).PhysicalOffset
 	b.Want(errOf(b.Finder().NamedMessage(at)), nil)
 }
 

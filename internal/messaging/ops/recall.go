@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
-	"github.com/gantrymq/gantry/internal/messaging/opserr"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/message"
@@ -73,10 +72,11 @@ func (b *Broker) Recall(ctx context.Context, req RecallRequest) (uniqKey string,
 	}
 	m := b.cancellation(h, req.ProducerGroup, req.BornHost)
 	_, err = b.replicate(ctx, func() (store.PutResult, error) { return b.put(ctx, m, Delay) })
-	if err = cmp.Or(putError(err), opserr.Unreplicated(err)); errors.Is(err, ErrIllegalTimer) {
+	rejection := putError(err)
+	if errors.Is(rejection, ErrIllegalTimer) {
 		return "", errRecallTime
 	}
-	return h.UniqKey, err
+	return h.UniqKey, cmp.Or(rejection, err) // a recall that is stored but not safe fails too
 }
 
 // cancellation returns the record that cancels the timer of a handle.

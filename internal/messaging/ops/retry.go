@@ -93,19 +93,14 @@ func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
 		return err
 	}
 	// The consumer will go on past the original, so a fail-over or a power cut without the copy
-	// would lose the message. The copy has WAIT=false as in RocketMQ, but is awaited as a send is.
-	res, err := b.replicate(ctx, func() (store.PutResult, error) { return b.putAgain(ctx, m) })
-	if opserr.Unreplicated(err) != nil {
+	// would lose the message. So the copy is awaited as a send is.
+	res, err := b.replicateSend(ctx, func() (store.PutResult, error) { return b.putAgain(ctx, m) })
+	if opserr.Unreplicated(err) != nil || errors.Is(err, ErrTooFewInSync) {
 		return errorf(ErrNotSentBack, "%v", err)
 	}
 	b.env.Observer.Sent(m.Topic, res.Count, res.Size, err == nil)
-	if !isStored(err) {
+	if err != nil {
 		return errorf(ErrNotSentBack, "%s: %v", store.PutStatusOf(err), err)
-	}
-	if b.env.Store.Options().Flush == store.FlushSync {
-		if err := b.env.Store.Replication().Flush(ctx); err != nil {
-			return errorf(ErrNotSentBack, "flush the copy: %v", err)
-		}
 	}
 	from, _ := m.Properties.Get(propRetryTopic)
 	b.env.Observer.SentBack(req.Group, from)
@@ -216,15 +211,6 @@ func withOrigin(m *message.Ext) message.Properties {
 		p = p.Set(propOriginID, m.MsgID())
 	}
 	return p
-}
-
-// makeRetryWait lets a consumer's own copy of a message wait for the disk and the slaves. That copy has
-// the WAIT=false of an earlier retry. The consumer goes on past that retry, so a fail-over or a power
-// cut without the copy would lose the message.
-func makeRetryWait(m *message.Message) {
-	if IsRetryTopic(m.Topic) && !m.Properties.WaitStoreOK() {
-		m.Properties = m.Properties.Set(message.PropWait, "true")
-	}
 }
 
 // retryOrDeadLetter redirects a message that a client sends to a retry topic to the dead-letter

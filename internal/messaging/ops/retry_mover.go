@@ -16,11 +16,9 @@ func newRetryMover(b *Broker) *retries.Mover {
 	env := &b.env
 	return retries.New(retries.Env{
 		Store: b.queues, Topics: env.Topics, Groups: env.Groups, Offsets: env.Offsets, Members: env.Clients.Members, Log: env.Log,
-		Put: func(ctx context.Context, m *message.Message) error {
-			if _, err := env.Store.PutAgain(ctx, m); !isStored(err) {
-				return err
-			}
-			return nil // Sync follows
+		Put: func(_ context.Context, m *message.Message) error {
+			_, err := env.Store.PutAside(m) // Sync follows
+			return err
 		},
 		Sync:           func(ctx context.Context) error { return env.Store.Replication().Flush(ctx) },
 		CreatePopRetry: func(topic string) error { return b.changes.CreatePopRetry(topic, 1) },

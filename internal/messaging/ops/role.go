@@ -17,6 +17,7 @@ import (
 var (
 	ErrNotMaster    = replica.ErrNotMaster
 	ErrTooFewInSync = replica.ErrTooFewInSync
+	ErrTooFewSlaves = replica.ErrTooFewSlaves
 	ErrNoSlave      = replica.ErrNoSlave
 	ErrSlaveTimeout = replica.ErrSlaveTimeout
 	ErrCatchingUp   = opserr.ErrCatchingUp
@@ -98,6 +99,20 @@ func endOf(res *store.PutResult) message.PhysicalOffset {
 // replicate runs put and waits for the slaves.
 func (b *Broker) replicate(ctx context.Context, put func() (store.PutResult, error)) (store.PutResult, error) {
 	q, err := b.admitWrite()
+	if err != nil {
+		return store.PutResult{}, err
+	}
+	res, err := put()
+	return res, awaitReplicas(ctx, q, &res, err)
+}
+
+// replicateSend is replicate for a message that its sender repeats after an error. It stores
+// nothing if too few replicas are there.
+func (b *Broker) replicateSend(ctx context.Context, put func() (store.PutResult, error)) (store.PutResult, error) {
+	q, err := b.admitWrite()
+	if err == nil && q != nil {
+		err = q.AdmitSend()
+	}
 	if err != nil {
 		return store.PutResult{}, err
 	}

@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -237,8 +238,8 @@ func applyPriority(m *message.Message, props *message.Reserved, writeQueues int3
 
 // Reply handles the reply in request-reply messaging (upstream: ReplyMessageProcessor). It adds the
 // broker's properties, calls push to deliver the reply to the requester, and stores it if
-// StoreReplyMessage is set. A reply that was delivered but not stored is a success with an empty
-// Stored.
+// StoreReplyMessage is set. A reply that was delivered, but that the store has rejected, is a success
+// with an empty Stored.
 func (b *Broker) Reply(ctx context.Context, req *SendRequest, push func(*message.Message) error) (SendResult, error) {
 	m := &req.Message
 	topic, err := b.writableTopic(ctx, req)
@@ -254,8 +255,11 @@ func (b *Broker) Reply(ctx context.Context, req *SendRequest, push func(*message
 	b.addProperties(m, &props, new(strings.Builder))
 	pushErr := push(m)
 	if settings.StoreReplyMessage.Of(b.env.Settings()) {
-		res, err := b.replicate(ctx, func() (store.PutResult, error) { return b.put(ctx, m, messageKind(&props)) })
+		res, err := b.replicateSend(ctx, func() (store.PutResult, error) { return b.put(ctx, m, messageKind(&props)) })
 		b.env.Observer.Sent(m.Topic, res.Count, res.Size, err == nil)
+		if errors.Is(err, ErrTooFewSlaves) && pushErr == nil {
+			return SendResult{}, err
+		}
 		if isStored(err) && pushErr == nil {
 			return SendResult{
 				Stored: res, QueueID: m.QueueID, RecallHandle: b.recallHandle(m.Topic, "", res.Due),

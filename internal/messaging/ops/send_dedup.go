@@ -78,7 +78,7 @@ func (r *sendRun) dropDuplicate(msgs []*message.Message, firsts []dedup.Copy, o 
 	o.QueueID, o.UniqKey, o.RecallHandle = first.QueueID, first.ID, b.recallHandle(topic, first.ID, first.Due)
 	o.Stored = store.PutResult{QueueOffset: first.QueueOffset, PhysicalOffset: first.At}
 	o.logEnd = b.logEnd()
-	if b.env.Store.Tuning().Flush == store.FlushSync && msgs[0].Properties.WaitStoreOK() {
+	if b.env.Store.Tuning().Flush == store.FlushSync {
 		o.awaitsFlush, r.sends.flushTo = true, o.logEnd
 	}
 	b.env.Observer.Deduplicated(topic, len(msgs))

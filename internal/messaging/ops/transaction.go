@@ -20,8 +20,9 @@ func newTransactions(b *Broker) *transaction.Coordinator {
 		Store: env.Store, StoreHost: env.StoreHost, Topics: env.Topics, Offsets: env.Offsets, Settings: env.Settings, Now: env.Now, Log: env.Log,
 		FindProducer: env.FindProducer, FindSender: env.FindSender, CheckMaster: b.checkMaster, NamedMessage: b.lookup.NamedMessage, MakeReadable: b.lookup.MakeReadable,
 		Deliver: b.deliverCommitted, TopicsChanged: b.changes.TopicsChanged, Ended: env.Observer.TransactionEnded,
-		Put: func(ctx context.Context, m *message.Message) (store.PutResult, error) {
-			res, err := b.putAgain(ctx, m)
+		Put: func(m *message.Message) (store.PutResult, error) {
+			res, err := env.Store.PutAside(m)
+			b.reportStored(m, messageKind(new(m.Properties.Reserved())), &res)
 			return res, putError(err)
 		},
 	})

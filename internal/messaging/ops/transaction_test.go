@@ -152,7 +152,7 @@ func TestTransactionOffsetsAreTheBrokers(t *testing.T) {
 	}
 }
 
-// Under SYNC_FLUSH a record cannot be read until it is flushed, and a send with WAIT=false does not wait for that.
+// Under SYNC_FLUSH a record cannot be read until it is flushed, and the copy for a check does not wait for that.
 func TestCommitOfUnflushedHalfMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := faultfs.New(memfs.New())
@@ -164,7 +164,7 @@ func TestCommitOfUnflushedHalfMessage(t *testing.T) {
 			Match: func(c faultfs.Call) bool { return strings.Contains(c.Name, "commitlog/") },
 			Hook:  func(faultfs.Call) { time.Sleep(10 * time.Millisecond) },
 		})
-		r.commitTx(commitOf(must(r.Send(t.Context(), halfOf(0, "m", message.PropWait, "false"))).Stored))
+		r.commitTx(commitOf(r.BeginSends(t.Context(), []*SendRequest{halfOf(0, "m")}).Outcomes[0].Stored))
 		r.wantBodies("T", "first", "m")
 	})
 }

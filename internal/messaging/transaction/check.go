@@ -113,7 +113,7 @@ func (t *table) copyOldForward(ctx context.Context) {
 			return
 		}
 		copies.readFrom(i)
-		if err := t.copyForward(ctx, h); err != nil {
+		if err := t.copyForward(h); err != nil {
 			t.env.Log.Warn("cannot move an open transaction to the end of its queue", "queueOffset", h.first, "err", err)
 		}
 	}
@@ -146,7 +146,7 @@ func (t *table) retention() time.Duration { return t.env.Store.Tuning().Reserved
 
 // copyForward copies a half message to the end of its queue, without counting a check or changing
 // when the next one is due.
-func (t *table) copyForward(ctx context.Context, h *half) error {
+func (t *table) copyForward(h *half) error {
 	if !t.claim(h) {
 		return nil
 	}
@@ -158,7 +158,7 @@ func (t *table) copyForward(ctx context.Context, h *half) error {
 		return err
 	}
 	due := h.due
-	_, err = t.putCopy(ctx, h, &m.Message, func(int64) int64 { return due })
+	_, err = t.putCopy(h, &m.Message, func(int64) int64 { return due })
 	return err
 }
 
@@ -259,7 +259,7 @@ func (t *table) check(ctx context.Context, h *half, beforeRead func()) error {
 	// then pass the old copy, and the count survives a crash.
 	copied := m.Message
 	copied.Properties = copied.Properties.Set(propCheckTimes, strconv.FormatInt(times+1, 10))
-	res, err := t.putCopy(ctx, h, &copied, func(ms int64) int64 { return t.due(&copied, ms) })
+	res, err := t.putCopy(h, &copied, func(ms int64) int64 { return t.due(&copied, ms) })
 	if err != nil {
 		return err
 	}
@@ -298,7 +298,7 @@ func (t *table) discard(ctx context.Context, m *message.Ext, h *half) (bool, err
 	last := m.Message
 	last.Topic, last.QueueID, last.StoreHost = topic.TopicName, 0, t.env.StoreHost
 	last.Properties = last.Properties.Set(propFirst, strconv.FormatInt(int64(h.first), 10)).Set(message.PropWait, "false")
-	if _, err := t.env.Put(ctx, &last); err != nil {
+	if _, err := t.env.Put(&last); err != nil {
 		return false, err
 	}
 	t.putOp(h)
@@ -372,7 +372,7 @@ func (c *Coordinator) ResumeCheck(ctx context.Context, msgID string) error {
 	if m.Topic == message.HalfTopic {
 		if h := t.claimFor(&m, false); h != nil { // it is open
 			defer t.release(h, false)
-			_, err := t.putCopy(ctx, h, &copied, func(ms int64) int64 { return t.due(&copied, ms) })
+			_, err := t.putCopy(h, &copied, func(ms int64) int64 { return t.due(&copied, ms) })
 			return err
 		}
 	}
@@ -381,5 +381,5 @@ func (c *Coordinator) ResumeCheck(ctx context.Context, msgID string) error {
 	}
 	copied.Topic, copied.QueueID, copied.StoreHost = message.HalfTopic, 0, c.env.StoreHost
 	copied.Properties = copied.Properties.Delete(propFirst).Set(message.PropWait, "false")
-	return t.track(&copied, true, func() (store.PutResult, error) { return c.env.Put(ctx, &copied) })
+	return t.track(&copied, true, func() (store.PutResult, error) { return c.env.Put(&copied) })
 }

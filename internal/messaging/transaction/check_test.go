@@ -171,7 +171,7 @@ func TestCheckOfUnflushedCopy(t *testing.T) {
 	for name, next := range map[string]func(*rig){
 		"response":     func(*rig) {},
 		"second check": func(r *rig) { r.table.checkAll(r.t.Context()) },
-		"copy forward": func(r *rig) { r.want(r.table.copyForward(r.t.Context(), r.table.open[0]), nil) },
+		"copy forward": func(r *rig) { r.want(r.table.copyForward(r.table.open[0]), nil) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -280,7 +280,7 @@ func TestTransactionClockSetBack(t *testing.T) {
 				if len(r.checks) != want {
 					t.Fatalf("%d checks after %d s, want %d", len(r.checks), 4*i, want)
 				}
-				r.want(r.table.copyForward(t.Context(), r.table.open[0]), nil) // changes no due time
+				r.want(r.table.copyForward(r.table.open[0]), nil) // changes no due time
 				now += 4000
 			}
 		})

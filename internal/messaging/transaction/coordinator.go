@@ -53,8 +53,8 @@ type Env struct {
 	NamedMessage func(message.PhysicalOffset) (message.Ext, error)
 	// MakeReadable flushes the log if the record at a position cannot be read before that.
 	MakeReadable func(message.PhysicalOffset) error
-	// Put stores a copy of a half message, or an op message. It returns nil if the message is in the log.
-	Put func(context.Context, *message.Message) (store.PutResult, error)
+	// Put stores a copy of a half message, or an op message. It does not wait for the disk.
+	Put func(*message.Message) (store.PutResult, error)
 	// Deliver stores a committed message as durably as a send. It returns an error beside stored if
 	// too few slaves have acknowledged the message.
 	Deliver func(context.Context, *message.Message) (stored bool, err error)

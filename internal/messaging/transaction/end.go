@@ -69,7 +69,7 @@ func (c *Coordinator) End(ctx context.Context, req EndRequest) (wasOver bool, er
 	ended = true
 	switch {
 	case final && h.late:
-		return true, t.rollBackLate(ctx, m)
+		return true, t.rollBackLate(m)
 	case final:
 		t.putOp(h, message.PropKeys, rollbackKey(m))
 	case !h.late:
@@ -129,7 +129,7 @@ func (t *table) commit(ctx context.Context, m *message.Ext, h *half) (stored boo
 		}
 	}
 	c.Properties = c.Properties.Delete(message.PropRealTopic).Delete(message.PropRealQueueID).Delete(PropSender)
-	if !c.Properties.WaitStoreOK() { // copies are stored with WAIT=false
+	if IsCopy(&m.Message) && !c.Properties.WaitStoreOK() { // copies are stored with WAIT=false, as RocketMQ's are
 		c.Properties = c.Properties.Set(message.PropWait, "true")
 	}
 	c.SysFlag = c.SysFlag&^message.TxRollback | message.TxCommit

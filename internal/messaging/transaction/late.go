@@ -35,8 +35,8 @@ func (t *table) isRolledBack(ctx context.Context, m *message.Ext) (bool, error) 
 }
 
 // rollBackLate stores the final rollback of a transaction that is no longer open.
-func (t *table) rollBackLate(ctx context.Context, m *message.Ext) error {
-	_, err := t.env.Put(context.WithoutCancel(ctx), t.opMessage(m.QueueOffset, message.PropKeys, rollbackKey(m)))
+func (t *table) rollBackLate(m *message.Ext) error {
+	_, err := t.env.Put(t.opMessage(m.QueueOffset, message.PropKeys, rollbackKey(m)))
 	return err
 }
 

@@ -92,9 +92,13 @@ func TestHalfMessageWaitsAlone(t *testing.T) {
 	})
 	slow.Go(func() { must(r.sendHalf(halfOf("slow"))) })
 	<-syncing
-	must(r.sendHalf(halfOf("quick", message.PropWait, "false")))
+	sendQuickly := func(body string) {
+		half := must(Wrap(halfOf(body)))
+		r.want(r.Begin(&half, func() (store.PutResult, error) { return r.env.Store.PutAside(&half) }), nil)
+	}
+	sendQuickly("quick")
 	r.save()
-	must(r.sendHalf(halfOf("after the save", message.PropWait, "false")))
+	sendQuickly("after the save")
 	if off, ok := r.env.Offsets.Query(metadata.TransactionGroup, message.HalfTopic, 0); !ok || off != 0 {
 		t.Errorf("saved offset %d (%v), want 0", off, ok)
 	}

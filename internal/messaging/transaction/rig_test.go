@@ -105,7 +105,7 @@ func (r *rig) open() {
 	}
 	r.Coordinator = New(Env{
 		Store: st, StoreHost: o.StoreHost, Topics: topics, Offsets: must(metadata.OpenOffsets(o.FS, dir, o.Logger)), Settings: r.cfg.Load, Now: o.Now, Log: o.Logger,
-		FindProducer: r.findProducer, CheckMaster: func() error { return nil }, MakeReadable: makeReadable, Put: st.PutAgain,
+		FindProducer: r.findProducer, CheckMaster: func() error { return nil }, MakeReadable: makeReadable, Put: st.PutAside,
 		TopicsChanged: func(context.Context) {}, Ended: func(string, bool, int64) {},
 		NamedMessage: func(at message.PhysicalOffset) (message.Ext, error) {
 			if err := makeReadable(at); err != nil {

@@ -112,11 +112,11 @@ func (t *table) openLocked(h *half) {
 
 // putCopy stores a new copy of a claimed half message at the end of its queue. m is the previous
 // copy, and is modified into the new one.
-func (t *table) putCopy(ctx context.Context, h *half, m *message.Message, due func(storeTime int64) int64) (store.PutResult, error) {
+func (t *table) putCopy(h *half, m *message.Message, due func(storeTime int64) int64) (store.PutResult, error) {
 	m.StoreHost = t.env.StoreHost
 	m.Properties = m.Properties.Set(propFirst, strconv.FormatInt(int64(h.first), 10)).Set(message.PropWait, "false")
 	defer t.endPut(t.beginPut())
-	res, err := t.env.Put(ctx, m)
+	res, err := t.env.Put(m)
 	if err != nil {
 		return res, err
 	}
@@ -132,7 +132,7 @@ func (t *table) putCopy(ctx context.Context, h *half, m *message.Message, due fu
 // finds the transaction open and checks it again.
 func (t *table) putOp(h *half, props ...string) {
 	defer t.endPut(t.beginPut())
-	res, err := t.env.Put(context.Background(), t.opMessage(h.offset, props...))
+	res, err := t.env.Put(t.opMessage(h.offset, props...))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err != nil {

@@ -73,7 +73,7 @@ func (l *Log) SetFlush(mode FlushMode, timeout time.Duration) {
 }
 
 // RequestFlush starts a flush and does not wait for it: for a put that wants
-// FlushSync but no confirmation (property WAIT=false).
+// FlushSync but no confirmation.
 func (l *Log) RequestFlush() { base.Signal(l.wakeFlusher) }
 
 func (l *Log) waitFlushed(ctx context.Context, end message.PhysicalOffset, timeout time.Duration) error {

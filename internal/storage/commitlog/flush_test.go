@@ -286,8 +286,7 @@ func TestAsyncFlushIntervals(t *testing.T) {
 	}
 }
 
-// TestSyncModeFlushesUnasked: records are flushed although no put waits
-// (WAIT=false).
+// TestSyncModeFlushesUnasked: records are flushed although no put waits.
 func TestSyncModeFlushesUnasked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _, _ := startFlushLog(t, 8192, syncMode)

@@ -126,7 +126,7 @@ func (g *group) newSend(m *model.Message, properties string, spaces int) *remoti
 func (g *group) sendForResponse(c *client, addr string, m *model.Message, properties string, spaces int) (resp remoting.SendMessageResponse, err error) {
 	err = g.record(m, func() (model.Place, error) {
 		err := c.exchange(addr, g.newSend(m, properties, spaces), &resp)
-		if call.Code(err) == remoting.CodeFlushSlaveTimeout {
+		if call.Code(err) == remoting.CodeServiceNotAvailable && strings.Contains(err.Error(), remoting.ResponseName(remoting.CodeFlushSlaveTimeout)) {
 			g.unreplicated.Add(1)
 		}
 		if err != nil {
