@@ -48,6 +48,32 @@ func TestSettingsOfARunningBroker(t *testing.T) {
 	}
 }
 
+func TestNotesOnDurability(t *testing.T) {
+	for _, tc := range []struct {
+		values map[string]string
+		remote bool
+		want   string // a part of the only note
+	}{
+		{map[string]string{"brokerRole": "ASYNC_MASTER"}, false, ""},
+		{map[string]string{"flushDiskType": "SYNC_FLUSH"}, true, ""},
+		{map[string]string{"flushDiskType": "ASYNC_FLUSH"}, false, "a power loss can lose"},
+		{map[string]string{"flushDiskType": "ASYNC_FLUSH"}, true, "unless broker.conf has"},
+		{map[string]string{"brokerRole": "SYNC_MASTER"}, false, "fails sends"},
+		{map[string]string{"brokerRole": "SYNC_MASTER", "inSyncReplicas": "1"}, false, ""},
+		{map[string]string{"brokerRole": "SYNC_MASTER", "inSyncReplicas": "1"}, true, "fails sends"}, // it is RocketMQ's default
+	} {
+		s := &survey{remote: tc.remote}
+		s.seeSettings(tc.values)
+		isRight := len(s.Findings) == 0
+		if tc.want != "" {
+			isRight = len(s.Findings) == 1 && strings.Contains(s.Findings[0].Detail, tc.want)
+		}
+		if !isRight || Judge(s.Report) != Yes {
+			t.Errorf("%v, remote %t: %v", tc.values, tc.remote, s.Findings)
+		}
+	}
+}
+
 func TestAttributes(t *testing.T) {
 	s := new(survey)
 	s.seeTables(map[string]remoting.TopicConfig{

@@ -71,6 +71,7 @@ func (s *survey) seeSettings(values map[string]string) (broker.Options, []settin
 		s.replicated = true
 	}
 	s.seeIgnored(values)
+	s.seeDurability(values, &o.Config)
 	return o, rejected
 }
 
@@ -98,6 +99,23 @@ func (s *survey) seeEngine(name, value string) {
 		s.rocksDB = true
 	}
 	s.addf(Change, engine, "%s=%s: the directory has to be converted", name, value)
+}
+
+// seeDurability notes the settings by which a send may fail or be lost after the move. A running
+// broker also shows the values that nobody has set, and for those Gantry has other defaults.
+func (s *survey) seeDurability(values map[string]string, c *broker.Config) {
+	worksAlone := values["inSyncReplicas"] == "1" && !s.remote
+	if c.BrokerRole == broker.SyncMaster && !c.EnableControllerMode && !isTrue(values[dledgerSwitch]) && !worksAlone {
+		s.add(Note, "brokerRole", "without its slave, Gantry's SYNC_MASTER fails sends, where RocketMQ's stores them and lets its clients return normally; "+
+			"set inSyncReplicas=1 to work with one copy while the slave is away")
+	}
+	const accepts = "a power loss can lose the messages that were acknowledged shortly before it"
+	switch isAsync := strings.EqualFold(values["flushDiskType"], "ASYNC_FLUSH"); {
+	case isAsync && s.remote:
+		s.add(Note, "flushDiskType", "Gantry syncs each message before it acknowledges it, unless broker.conf has flushDiskType=ASYNC_FLUSH; with that line, "+accepts)
+	case isAsync:
+		s.add(Note, "flushDiskType", "with flushDiskType=ASYNC_FLUSH, "+accepts+"; remove the line to get Gantry's default, SYNC_FLUSH")
+	}
 }
 
 // seeIgnored finds the settings that a broker only lists as unused, but that matter for a move.
