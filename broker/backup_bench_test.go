@@ -50,7 +50,7 @@ func benchBackup(b *testing.B, frames [][]byte, on bool) {
 	place := b.TempDir()
 	br := startTCP(b, func(o *Options) {
 		o.FS, o.Dir = nil, b.TempDir()
-		o.Store = store.Options{CommitLogFileSize: 256 << 20, DiskWarningPercent: 100}
+		o.Store = store.Options{Flush: store.FlushAsync, CommitLogFileSize: 256 << 20, DiskWarningPercent: 100}
 		if on && o.Set("backupLocation", place) != nil {
 			b.Fatal("no such setting")
 		}

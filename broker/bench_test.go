@@ -25,7 +25,7 @@ func startBench(b *testing.B) (*Broker, *remoting.Client) {
 	b.Helper()
 	br := startTCP(b, func(o *Options) {
 		o.FS, o.Dir = nil, b.TempDir()
-		o.Store = store.Options{CommitLogFileSize: 256 << 20, DiskWarningPercent: 100}
+		o.Store = store.Options{Flush: store.FlushAsync, CommitLogFileSize: 256 << 20, DiskWarningPercent: 100}
 	})
 	client := remoting.NewClient(remoting.ClientOptions{Timeout: time.Minute})
 	b.Cleanup(func() { client.Close() })

@@ -14,7 +14,7 @@ func BenchmarkIdleArchive(b *testing.B) {
 	const topics, queues, logFile = 250, 8, 1 << 20
 	br := startTCP(b, func(o *Options) {
 		o.FS, o.Dir = nil, b.TempDir()
-		o.Store = store.Options{CommitLogFileSize: logFile, DiskWarningPercent: 100, Reserved: 10 * time.Second}
+		o.Store = store.Options{Flush: store.FlushAsync, CommitLogFileSize: logFile, DiskWarningPercent: 100, Reserved: 10 * time.Second}
 	})
 	var configs []remoting.TopicConfig
 	for i := range topics {

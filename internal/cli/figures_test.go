@@ -143,7 +143,7 @@ func BenchmarkLongPoll(b *testing.B) {
 	bench := newBench(b)
 	bench.fs, bench.network = vfs.OS(), vnet.OS()
 	s := bench.server("serve", "--data", filepath.Join(b.TempDir(), "data"), "--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0",
-		"--set", "defaultTopicQueueNums=1")
+		"--set", "defaultTopicQueueNums=1", "--set", "flushDiskType=ASYNC_FLUSH")
 	sender, receiver := newTestClient(b, s.at.NameServer), newTestClient(b, s.at.NameServer)
 	p, err := client.NewProducer(sender, client.ProducerOptions{Group: "p"})
 	if err != nil {

@@ -142,7 +142,7 @@ func gb(n int64) float64 { return float64(n) / 1e9 }
 // a unique key, a key and a tag, in 400 queues of 50 topics.
 func makeLargeStore(t testing.TB, dir string) {
 	t.Helper()
-	s, err := store.Open(t.Context(), dir, &store.Options{DiskWarningPercent: 100, DiskCleanForciblyPercent: 100, CleanInterval: -1})
+	s, err := store.Open(t.Context(), dir, &store.Options{Flush: store.FlushAsync, DiskWarningPercent: 100, DiskCleanForciblyPercent: 100, CleanInterval: -1})
 	if err != nil {
 		t.Fatal(err)
 	}

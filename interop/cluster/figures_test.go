@@ -36,7 +36,7 @@ func BenchmarkSendCPU(b *testing.B) {
 func sendCPU(t testing.TB, k kind) (took time.Duration, rate int) {
 	t.Helper()
 	const seconds = 8
-	p := newPair(t, k, brokerConfig{set: map[string]string{"mappedFileSizeCommitLog": "1073741824"}})
+	p := newPair(t, k, brokerConfig{set: map[string]string{"mappedFileSizeCommitLog": "1073741824", "flushDiskType": "ASYNC_FLUSH"}})
 	for _, s := range p.servers {
 		if k != gantry {
 			s.asInProduction(t)

@@ -33,7 +33,7 @@ var grpcWarmUp = flag.Duration("grpc-warm-up", 90*time.Second, "how long Benchma
 // modes, with the broker inside ("local") and beside it ("cluster"). It listens on all
 // addresses. The name server counts for Gantry only.
 func BenchmarkGRPCCPU(b *testing.B) {
-	p, endpoint := startGRPCPair(b)
+	p, endpoint := startGRPCPair(b, "--set", "flushDiskType=ASYNC_FLUSH") // as Java's broker has
 	ours := grpcCPU(b, p, endpoint, time.Second)
 	for _, mode := range []string{"local", "cluster"} {
 		b.Run(mode, func(b *testing.B) {

@@ -22,7 +22,7 @@ var (
 // BenchmarkHeldMessages measures the log and the CPU time that it takes to keep messages invisible
 // for a push consumer that has stalled, and then how long the server takes to start after a kill.
 func BenchmarkHeldMessages(b *testing.B) {
-	p, endpoint := startGRPCPair(b)
+	p, endpoint := startGRPCPair(b, "--set", "flushDiskType=ASYNC_FLUSH")
 	createGRPCScenarios(b, p.broker, "raw", "1", "held")
 	c := newRawClient(b, endpoint, "consumer", "held")
 	for batch := range slices.Chunk(slices.Repeat([][]byte{[]byte("m")}, *heldMessages), 1000) {

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"testing"
 	"time"
@@ -22,7 +23,9 @@ func BenchmarkLMQs(b *testing.B) {
 	const messages = 1_000_000
 	for _, queues := range []int{1000, 100_000} {
 		b.Run(fmt.Sprint("queues=", queues), func(b *testing.B) {
-			p := newPair(b, gantry, brokerConfig{set: withLMQs})
+			set := maps.Clone(withLMQs)
+			set["flushDiskType"] = "ASYNC_FLUSH"
+			p := newPair(b, gantry, brokerConfig{set: set})
 			report := func(what string, began time.Time, cpu time.Duration) {
 				b.Logf("%s: %v, %v of CPU time", what, time.Since(began).Round(time.Millisecond), cpu.Round(time.Millisecond))
 			}

@@ -18,7 +18,7 @@ var backlog = flag.Int("backlog", 200_000, "how many messages BenchmarkPopRate r
 // pulling and popping in turns. The client pauses when it holds too many messages, so it
 // runs with its default limits and without them.
 func BenchmarkPopRate(b *testing.B) {
-	p := newPair(b, gantry, brokerConfig{set: map[string]string{"mappedFileSizeCommitLog": "1073741824"}})
+	p := newPair(b, gantry, brokerConfig{set: map[string]string{"mappedFileSizeCommitLog": "1073741824", "flushDiskType": "ASYNC_FLUSH"}})
 	p.start(b)
 	client := newJavaClient(b, java540.version(), p.namesrv, "-XX:TieredStopAtLevel=4")
 	const topic = "Backlog"

@@ -94,7 +94,7 @@ func BenchmarkReplication(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			names := newNamesrv(b, gantry)
 			names.start(b)
-			set := map[string]string{"mappedFileSizeCommitLog": "1GiB", "maxMessageSize": "4MiB"}
+			set := map[string]string{"mappedFileSizeCommitLog": "1GiB", "maxMessageSize": "4MiB", "flushDiskType": "ASYNC_FLUSH"}
 			measure(b, newLogHolder(b, gantry, names, set), newLogHolder(b, gantry, names, set))
 		})
 	}

@@ -42,8 +42,8 @@ const (
 	maxAmplification = 3
 )
 
-// backlogSettings has log files that the scrub takes for closed.
-var backlogSettings = []string{"mappedFileSizeCommitLog=" + strconv.Itoa(backlogBytes/3)}
+// backlogSettings has log files that the scrub takes for closed. Without syncs, the time of a send shows only what the readers cost it.
+var backlogSettings = []string{"mappedFileSizeCommitLog=" + strconv.Itoa(backlogBytes/3), "flushDiskType=ASYNC_FLUSH"}
 
 func backlogMessages() int { return backlogBytes / (*bodySize + 200) }
 
@@ -51,7 +51,7 @@ func backlogKeys() int { return backlogMessages() / perKey }
 
 // writeBacklog fills the queues of the topic Old in turn. The messages of a key lie far apart.
 func writeBacklog(t *testing.T, dir string) {
-	s, err := store.Open(t.Context(), dir, &store.Options{CommitLogFileSize: backlogBytes / 3})
+	s, err := store.Open(t.Context(), dir, &store.Options{Flush: store.FlushAsync, CommitLogFileSize: backlogBytes / 3})
 	must(t, err)
 	body := make([]byte, *bodySize)
 	rand.NewChaCha8([32]byte{}).Read(body)

@@ -24,7 +24,7 @@ import (
 func BenchmarkBatchCPU(b *testing.B) {
 	const anyPort, messagesPerTurn = "127.0.0.1:0", 16_000
 	server := exec.Command(must(gantrybin.Build(b.TempDir())), "serve", "--json", "--data", b.TempDir(),
-		"--listen", anyPort, "--namesrv-listen", anyPort, "--http", anyPort, "--http-messages")
+		"--listen", anyPort, "--namesrv-listen", anyPort, "--http", anyPort, "--http-messages", "--set", "flushDiskType=ASYNC_FLUSH")
 	out := json.NewDecoder(must(server.StdoutPipe()))
 	start(b, server)
 	var ready struct{ NameServer, HTTP string }

@@ -28,7 +28,7 @@ var guardCase = Case{Messages: 1 << 16, Size: 1024, Writers: 1, Batch: 1, Querie
 // guardStore has an index that fits the caches of any processor.
 var guardStore = store.Options{
 	CommitLogFileSize: 1 << 30, ConsumeQueueFileSize: 6_000_000, IndexSlots: 250_000, IndexEntries: 1_000_000,
-	CleanInterval: -1, DiskWarningPercent: 100, BusyTimeout: time.Hour,
+	Flush: store.FlushAsync, CleanInterval: -1, DiskWarningPercent: 100, BusyTimeout: time.Hour,
 }
 
 // A round holds one result of every load and yardstick.

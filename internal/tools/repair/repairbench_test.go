@@ -112,7 +112,7 @@ func BenchmarkRebuild(b *testing.B) {
 			dir, total := benchStore(b, n, size)
 			crcAll(b, dir) // warm
 			b.SetBytes(total)
-			o := store.Options{FS: vfs.OS(), IndexSlots: 500_000, IndexEntries: 2_000_000}
+			o := store.Options{FS: vfs.OS(), Flush: store.FlushAsync, IndexSlots: 500_000, IndexEntries: 2_000_000}
 			for b.Loop() {
 				sum, err := Rebuild(b.Context(), RebuildOptions{Dir: dir, Store: o})
 				if err != nil || sum.Messages != n || sum.Units != n || sum.IndexEntries != 3*n {

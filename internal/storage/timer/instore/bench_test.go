@@ -22,6 +22,7 @@ type benchStore struct {
 
 func openBench(b *testing.B, dir string, o store.Options) benchStore {
 	o.Timers, o.NoIndex, o.CleanInterval, o.BusyTimeout = true, true, -1, time.Minute
+	o.Flush = store.FlushAsync
 	s, err := store.Open(b.Context(), dir, &o)
 	bs := benchStore{s, b}
 	bs.must(err)
