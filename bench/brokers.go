@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,17 +48,21 @@ func listens(addr string) func(context.Context, *runner) bool {
 // A setup is how a broker differs from its defaults.
 type setup struct {
 	queues    int
-	syncFlush bool
+	syncFlush bool  // it syncs before it acknowledges; otherwise it does not, whatever its default is
 	retention bool  // it deletes old files all the time
 	space     int64 // bytes that it will store
+	// The last so many servers store the messages; 0 means all.
+	replicas     int
+	onCloudDisks bool
 	// For Gantry and RocketMQ:
 	logFileSize int64 // 0: the default
 	backup      bool  // Gantry backs itself up all the time
+	profiles    bool  // Gantry's first server has them on profileAddr
 }
 
 const (
-	brokerHost, brokerPort = "127.0.0.1", "10911" // free, since bench/run makes a new network
-	brokerAddr             = brokerHost + ":" + brokerPort
+	brokerHost = "127.0.0.1"
+	brokerAddr = brokerHost + ":10911" // free, since bench/run makes a new network
 
 	// keep is the age at which the peers delete messages. RocketMQ's settings know only
 	// hours, so there a file is deleted once it is full.
@@ -66,11 +71,11 @@ const (
 
 var (
 	floorBroker     = broker{"floor", rocketMQ{}, "in the page cache; nothing is checked", false, []server{{floorCommand, listens(brokerAddr)}}}
-	gantryBroker    = broker{ourName, rocketMQ{}, "in the page cache; keys are indexed", false, []server{{gantryCommand, listens(brokerAddr)}}}
+	gantryBroker    = broker{ourName, rocketMQ{}, "in the page cache (`ASYNC_FLUSH`); keys are indexed", false, []server{{gantryCommand, listens(brokerAddr)}}}
 	natsBroker      = broker{"NATS 2.15.3", nats{"default", 1}, "in the page cache; no keys", false, []server{{natsCommand, listens(brokerAddr)}}}
 	natsAsyncBroker = broker{"NATS 2.15.3 async", nats{"async", 1}, "only in the process's memory; no keys", false, []server{{natsCommand, listens(brokerAddr)}}}
 	kafkaBroker     = broker{"Kafka 4.4.0", kafka{}, "in the page cache; no keys", true, []server{{kafkaCommand, listens(brokerAddr)}}}
-	rocketMQBroker  = broker{"RocketMQ 5.4.0", rocketMQ{}, "in the page cache; keys are indexed", true, []server{{rocketMQCommand, listens(brokerAddr)}}}
+	rocketMQBroker  = broker{"RocketMQ 5.4.0", rocketMQ{}, "in the page cache (`ASYNC_FLUSH`); keys are indexed", true, []server{{rocketMQCommand, listens(brokerAddr)}}}
 
 	brokers = []broker{gantryBroker, natsBroker, natsAsyncBroker, kafkaBroker, rocketMQBroker, floorBroker}
 )
@@ -82,6 +87,8 @@ func (s setup) conf() string {
 		"maxTransferCountOnMessageInDisk=1024\nmaxTransferBytesOnMessageInDisk=2097152\n"
 	if s.syncFlush {
 		conf += "flushDiskType=SYNC_FLUSH\n"
+	} else {
+		conf += "flushDiskType=ASYNC_FLUSH\n"
 	}
 	if s.logFileSize > 0 {
 		conf += fmt.Sprintf("mappedFileSizeCommitLog=%d\n", s.logFileSize)
@@ -114,15 +121,32 @@ func (r *runner) gantryServer(ctx context.Context, dir string, s setup, command 
 	if s.backup {
 		args = append(args, "--set", "backupLocation="+filepath.Join(dir, "backup"))
 	}
+	if s.profiles && command[0] == "serve" {
+		args = append(args, "--pprof", "--http", profileAddr)
+	}
 	return exec.CommandContext(ctx, r.gantry, args...), writeFile(conf, []byte(s.conf()))
 }
 
-func natsCommand(ctx context.Context, r *runner, dir string, _ setup) (*exec.Cmd, error) {
-	return exec.CommandContext(ctx, r.tool("nats-server"), "--jetstream", "--store_dir", dir, "--addr", brokerHost, "--port", brokerPort), nil
+func natsCommand(ctx context.Context, r *runner, dir string, s setup) (*exec.Cmd, error) {
+	return r.natsServer(ctx, dir, s, fmt.Sprintf("listen: %q\n", brokerAddr))
+}
+
+// natsServer adds the store and the setup to some lines of a NATS server's configuration.
+func (r *runner) natsServer(ctx context.Context, dir string, s setup, text string) (*exec.Cmd, error) {
+	store := fmt.Sprintf("store_dir: %q", dir)
+	if s.syncFlush {
+		store += ", sync_interval: always"
+	}
+	conf := filepath.Join(dir, "nats.conf")
+	return exec.CommandContext(ctx, r.tool("nats-server"), "--config", conf), writeFile(conf, []byte(text+"jetstream { "+store+" }\n"))
 }
 
 func rocketMQCommand(ctx context.Context, r *runner, dir string, s setup) (*exec.Cmd, error) {
-	conf, err := r.writeJavaBrokerConf(dir, s.conf())
+	return r.rocketMQServer(ctx, dir, s.conf())
+}
+
+func (r *runner) rocketMQServer(ctx context.Context, dir, settings string) (*exec.Cmd, error) {
+	conf, err := r.writeJavaBrokerConf(dir, settings)
 	return r.java(ctx, "java-5.4.0", "2g", "org.apache.rocketmq.broker.BrokerStartup", "-c", conf), err
 }
 
@@ -138,12 +162,11 @@ var nameServer = server{func(ctx context.Context, r *runner, dir string, _ setup
 	return exec.CommandContext(ctx, r.tool("gantry"), "namesrv", "--data", dir, "--listen", javaNameServer), nil
 }, listens(javaNameServer)}
 
-// kafkaConf is for one process that is broker and controller. Without the two socket
-// settings, Kafka would keep the kernel from enlarging its buffers.
-const kafkaConf = `process.roles=broker,controller
-node.id=1
-listeners=PLAINTEXT://` + brokerAddr + `,CONTROLLER://127.0.0.1:10912
-controller.listener.names=CONTROLLER
+// kafkaFirstNode is a process that is broker and controller.
+const kafkaFirstNode = "process.roles=broker,controller\nnode.id=1\nlisteners=PLAINTEXT://" + brokerAddr + ",CONTROLLER://127.0.0.1:10912\n"
+
+// kafkaConf is for every node. Without the two socket settings, Kafka would keep the kernel from enlarging its buffers.
+const kafkaConf = `controller.listener.names=CONTROLLER
 controller.quorum.voters=1@127.0.0.1:10912
 socket.receive.buffer.bytes=-1
 socket.send.buffer.bytes=-1
@@ -158,9 +181,13 @@ log.segment.delete.delay.ms=1000
 `
 
 func kafkaCommand(ctx context.Context, r *runner, dir string, _ setup) (*exec.Cmd, error) {
+	return r.kafkaServer(ctx, dir, kafkaFirstNode)
+}
+
+func (r *runner) kafkaServer(ctx context.Context, dir, node string) (*exec.Cmd, error) {
 	const jars, clusterID = "kafka-4.4.0", "R2FudHJ5QmVuY2hLYWZrYQ"
 	conf := filepath.Join(dir, "server.properties")
-	if err := writeFile(conf, []byte(kafkaConf+"log.dirs="+filepath.Join(dir, "store")+"\n")); err != nil {
+	if err := writeFile(conf, []byte(node+kafkaConf+"log.dirs="+filepath.Join(dir, "store")+"\n")); err != nil {
 		return nil, err
 	}
 	if out, err := r.java(ctx, jars, "256m", "-XX:TieredStopAtLevel=1", "kafka.tools.StorageTool", "format", "-t", clusterID, "-c", conf).CombinedOutput(); err != nil {
@@ -214,6 +241,14 @@ func (b *running) start(ctx context.Context, r *runner) error {
 
 func (b *running) serverDir(i int) string { return filepath.Join(b.dir, strconv.Itoa(i)) }
 
+// storeDirs returns the directories of the servers that store the messages.
+func (b *running) storeDirs() (dirs []string) {
+	for i := len(b.servers) - cmp.Or(b.replicas, len(b.servers)); i < len(b.servers); i++ {
+		dirs = append(dirs, b.serverDir(i))
+	}
+	return dirs
+}
+
 // with runs f beside a new broker, on warm memory.
 func (r *runner) with(ctx context.Context, b broker, s setup, f func(*running) error) error {
 	output, err := os.Create(filepath.Join(r.dir, "output"))
@@ -223,14 +258,20 @@ func (r *runner) with(ctx context.Context, b broker, s setup, f func(*running) e
 	defer output.Close()
 	err = bench.InScratch(r.dir, func(dir string) error {
 		run := &running{broker: b, setup: s, dir: dir, output: output}
-		defer func() { run.kill() }() // that of the last start
-		if err := run.start(ctx, r); err != nil {
-			return err
+		var cloudDirs []string
+		if s.onCloudDisks {
+			cloudDirs = run.storeDirs()
 		}
-		if err := b.createTopic(s); err != nil {
-			return err
-		}
-		return r.withRoom(ctx, s.space, func() error { return f(run) })
+		return r.withCloudDisks(cloudDirs, func() error {
+			defer func() { run.kill() }() // that of the last start
+			if err := run.start(ctx, r); err != nil {
+				return err
+			}
+			if err := b.createTopic(s); err != nil {
+				return err
+			}
+			return r.withRoom(ctx, s.space, func() error { return f(run) })
+		})
 	})
 	if err != nil {
 		said, _ := os.ReadFile(output.Name())

@@ -214,13 +214,13 @@ type leanClients struct {
 
 // connectLean connects clients of the broker's own protocol.
 func connectLean(_ context.Context, _ *runner, b *running, l steadyLoad) (steadyClients, error) {
-	return newLeanClients(b, l, brokerAddr, b.protocol, 1024, 1)
+	return newLeanClients(b, l, steadyGroup, brokerAddr, b.protocol, 1024, 1)
 }
 
-func newLeanClients(b *running, l steadyLoad, addr string, p steadyProtocol, inFlight, consumers int) (steadyClients, error) {
-	followers, err := connect(addr, consumers, func(c *wire.Conn, _ int) (wire.Consumer, error) { return p.follower(c, steadyGroup, l.queues, l.acks) })
+func newLeanClients(b *running, l steadyLoad, group, addr string, p steadyProtocol, inFlight, consumers int) (leanClients, error) {
+	followers, err := connect(addr, consumers, func(c *wire.Conn, _ int) (wire.Consumer, error) { return p.follower(c, group, l.queues, l.acks) })
 	if err != nil {
-		return nil, err
+		return leanClients{}, err
 	}
 	return leanClients{bench.Follow(followers...), addr, p, l.queues, b.steadySends(l.rate, inFlight)}, nil
 }

@@ -36,7 +36,7 @@ func proxyCommand(ctx context.Context, r *runner, dir string, s setup) (*exec.Cm
 }
 
 func connectGRPC(_ context.Context, r *runner, b *running, l steadyLoad) (steadyClients, error) {
-	return newLeanClients(b, l, grpcAddr, grpcProtocol{}, grpcwire.MaxInFlight, r.grpcConsumers)
+	return newLeanClients(b, l, steadyGroup, grpcAddr, grpcProtocol{}, grpcwire.MaxInFlight, r.grpcConsumers)
 }
 
 // grpcSends are the ways to send over gRPC at full speed.

@@ -9,7 +9,10 @@ import (
 )
 
 // kafka is Kafka's protocol. A queue is a partition, and a popper is a member of a share group.
-type kafka struct{}
+type kafka struct {
+	syncs        bool // the topic has flush.messages=1
+	isReplicated bool
+}
 
 const (
 	kafkaWait     = 500 // ms; the default of Kafka's clients for a fetch
@@ -26,37 +29,76 @@ func untilReady(try func() error) error {
 	}
 }
 
-func (kafka) createTopic(c *wire.Conn, queues int, keep time.Duration) error {
-	w := kafkaCreateTopics.begin(c.Out, 0).array(1).string(topic).int(4, int64(queues)).int(2, 1).array(0)
+func (p kafka) createTopic(c *wire.Conn, queues int, keep time.Duration) error {
+	var settings []string
 	if ms := strconv.FormatInt(keep.Milliseconds(), 10); keep > 0 {
 		// Only a closed segment is deleted. The jitter keeps the partitions from closing theirs at once.
-		w.array(3).string("retention.ms").string(ms).string("segment.ms").string(strconv.FormatInt(2*keep.Milliseconds(), 10)).string("segment.jitter.ms").string(ms)
-	} else {
-		w.array(0)
+		settings = append(settings, "retention.ms", ms, "segment.ms", strconv.FormatInt(2*keep.Milliseconds(), 10), "segment.jitter.ms", ms)
+	}
+	if p.syncs {
+		settings = append(settings, "flush.messages", "1")
+	}
+	if p.isReplicated {
+		settings = append(settings, "min.insync.replicas", "2")
+		// The leader of this topic coordinates the groups, and the clients know only the first member.
+		if err := untilReady(func() error { return p.create(c, "__consumer_offsets", 1, nil) }); err != nil {
+			return err
+		}
+	}
+	if err := p.create(c, topic, queues, settings); err != nil {
+		return err
+	}
+	return untilReady(func() error { return newFetcher(c, 0, queues, 1).Receive(func([]byte) {}) })
+}
+
+// create creates a topic whose partitions the first member leads. The settings are names and values in turn.
+func (p kafka) create(c *wire.Conn, name string, partitions int, settings []string) error {
+	const asAssigned = -1
+	nodes := 1
+	if p.isReplicated {
+		nodes = replicas
+	}
+	w := kafkaCreateTopics.begin(c.Out, 0).array(1).string(name).int(4, asAssigned).int(2, asAssigned).array(partitions)
+	for partition := range partitions {
+		w.int(4, int64(partition)).array(nodes)
+		for i := range nodes {
+			w.int(4, int64(i+1))
+		}
+	}
+	w.array(len(settings) / 2)
+	for _, text := range settings {
+		w.string(text)
 	}
 	r := kafkaCreateTopics.call(c, w.int(4, time.Minute.Milliseconds()).int(1, 0))
 	r.take(4)
 	r.array()
 	r.string()
-	if r.errorCode(); r.err != nil {
-		return r.err
-	}
-	return untilReady(func() error { return newFetcher(c, 0, queues, 1).Receive(func([]byte) {}) })
+	r.errorCode()
+	return r.err
 }
 
-// A kafkaProducer sends with acks=1.
 type kafkaProducer struct {
 	*wire.Conn
 	queues int
 	body   []byte
+	acks   int64
 }
 
-func (kafka) producer(c *wire.Conn, queues int) (wire.Producer, error) {
-	return kafkaProducer{c, queues, randomBody()}, nil
+// newProducer sends with acks=1, or to replicas with acks=all.
+func (p kafka) newProducer(c *wire.Conn, queues int) kafkaProducer {
+	const leader, all = 1, -1
+	if p.isReplicated {
+		return kafkaProducer{c, queues, randomBody(), all}
+	}
+	return kafkaProducer{c, queues, randomBody(), leader}
+}
+
+func (p kafka) producer(c *wire.Conn, queues int) (wire.Producer, error) {
+	return p.newProducer(c, queues), nil
 }
 
 func (p kafkaProducer) Append(dst []byte, s wire.Send) []byte {
-	w := kafkaProduce.begin(dst, s.ID).length(2, -1).int(2, 1).int(4, time.Minute.Milliseconds())
+	w := kafkaProduce.begin(dst, s.ID).length(2, -1).int(2, p.acks).int(4, time.Minute.Milliseconds())
 	return w.array(1).string(topic).array(1).int(4, int64(s.Queue%p.queues)).records(s.Count, p.body, func(int) int64 { return s.Stamp }).end()
 }
 

@@ -10,11 +10,12 @@ import (
 // kafkaInFlight is the default of max.in.flight.requests.per.connection.
 const kafkaInFlight = 5
 
-// A gatherer makes one request of all single sends that are due, as Kafka's own client does without
+// A gatherer makes one request of all sends that are due, as Kafka's own client does without
 // linger.ms. Kafka handles a connection's requests one at a time, so it could not keep up otherwise.
 type gatherer struct {
 	kafkaProducer
 	due       []wire.Send
+	stamps    []int64
 	out       []byte
 	requests  chan []wire.Send // that Await has not begun with
 	failed    chan struct{}    // closed after err is set
@@ -22,8 +23,8 @@ type gatherer struct {
 	confirmed []wire.Send // that Await has yet to return
 }
 
-func (kafka) steadyProducer(c *wire.Conn, queues int) (wire.Producer, error) {
-	return &gatherer{kafkaProducer: kafkaProducer{c, queues, randomBody()}, requests: make(chan []wire.Send, kafkaInFlight-1), failed: make(chan struct{})}, nil
+func (p kafka) steadyProducer(c *wire.Conn, queues int) (wire.Producer, error) {
+	return &gatherer{kafkaProducer: p.newProducer(c, queues), requests: make(chan []wire.Send, kafkaInFlight-1), failed: make(chan struct{})}, nil
 }
 
 // Append only marks dst as having something to write.
@@ -44,9 +45,15 @@ func (g *gatherer) Write([]byte) error {
 			partitions, first = append(partitions, sends[first:i]), i
 		}
 	}
-	w := kafkaProduce.begin(g.out[:0], 0).length(2, -1).int(2, 1).int(4, time.Minute.Milliseconds()).array(1).string(topic).array(len(partitions))
+	w := kafkaProduce.begin(g.out[:0], 0).length(2, -1).int(2, g.acks).int(4, time.Minute.Milliseconds()).array(1).string(topic).array(len(partitions))
 	for _, p := range partitions {
-		w.int(4, int64(p[0].Queue)).records(len(p), g.body, func(i int) int64 { return p[i].Stamp })
+		g.stamps = g.stamps[:0]
+		for _, s := range p {
+			for range s.Count {
+				g.stamps = append(g.stamps, s.Stamp)
+			}
+		}
+		w.int(4, int64(p[0].Queue)).records(len(g.stamps), g.body, func(i int) int64 { return g.stamps[i] })
 	}
 	g.out = w.end()
 	select {

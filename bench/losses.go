@@ -22,8 +22,10 @@ type comparison struct{ our, other row }
 func (rs records) comparisons(modes string) (all []comparison) {
 	for mode := range strings.FieldsSeq(modes) {
 		rows := rs.rowsWithCold(mode)
+		_, _, isDurable := durableRowOf(mode)
 		for _, other := range slices.Concat(rows, rs.standIns(steadyLoadOf(mode))) {
-			if other.kind != ours && other.name != floorBroker.name {
+			isUnequal := isDurable && !isRival(other.name)
+			if other.kind != ours && other.name != floorBroker.name && !isUnequal {
 				all = append(all, comparison{find(rows, ourName), other})
 			}
 		}

@@ -34,6 +34,7 @@ type options struct {
 	withoutPeers        bool
 	withoutJVMs         bool
 	large               largeOptions
+	durable             durableOptions
 }
 
 func main() {
@@ -43,9 +44,9 @@ func main() {
 	flag.StringVar(&o.dir, "dir", "/var/tmp", "a `directory` on the disk to measure")
 	flag.StringVar(&o.out, "out", "docs", "the `directory` under which project/ and internals/ get the pages and the results")
 	flag.Float64Var(&o.scale, "scale", 1, "multiply the number of messages, and the rate of an everyday load; 0.01 tries the steps out")
-	flag.DurationVar(&o.timeout, "timeout", 10*time.Minute, "the longest time for one step, besides -everyday, -endurance and what the step large needs")
+	flag.DurationVar(&o.timeout, "timeout", 10*time.Minute, "the longest time for one step, or for one broker of the step durable, besides -everyday, -endurance and what the step large needs")
 	flag.StringVar(&o.gantry, "gantry", "", "measure this `program` instead of the one that bench/run builds; -version names it")
-	flag.StringVar(&o.gantryFlags, "gantry-flags", "", "more `flags` for gantry serve in the steps gantry, sync-flush, everyday, endurance, cold-* and large")
+	flag.StringVar(&o.gantryFlags, "gantry-flags", "", "more `flags` for gantry serve in the steps durable, gantry, sync-flush, everyday, endurance, cold-* and large")
 	flag.IntVar(&o.rounds, "rounds", 3, "repetitions in the tables of brokers, and of each start after a kill")
 	flag.IntVar(&o.grpcConsumers, "grpc-consumers", 1, "the consumers of everyday-grpc, each with a connection and a waiting receive")
 	flag.Func("rows", "measure only these `rows` of the table of brokers: send-1,send-conns,send-64,send-1024,send-batch,pull,pull-1024,pop", func(list string) error {
@@ -66,6 +67,7 @@ func main() {
 	flag.BoolVar(&o.withoutPeers, "no-peers", false, "measure everyday loads and cold replays at Gantry and the floor only")
 	flag.BoolVar(&o.withoutJVMs, "no-jvms", false, "leave the brokers that run in a JVM out of everyday loads and cold replays; their warm-up takes most of the time")
 	o.large.defineFlags()
+	o.durable.defineFlags()
 	flag.Usage = func() {
 		fmt.Fprintf(os.Stderr, "usage: bench/run [FLAG]... [STEP]...\nSteps: %v\n"+
 			"Without steps, all run and all earlier results are dropped. \"report\" only rewrites the pages.\n", stepNames())
@@ -75,7 +77,7 @@ func main() {
 	if o.rounds < 1 || o.grpcConsumers < 1 || o.warmUp <= 0 || o.warmUpLimit <= 0 || o.steadyTime <= 0 || o.enduranceTime <= 0 || o.coldTime <= 0 {
 		log.Fatal("-rounds, -grpc-consumers, -warm-up, -warm-up-limit, -everyday, -endurance and -cold-time must be above 0")
 	}
-	if err := o.large.check(); err != nil {
+	if err := errors.Join(o.large.check(), o.durable.check()); err != nil {
 		log.Fatal(err)
 	}
 	o.gantry = cmp.Or(o.gantry, filepath.Join(o.tools, "gantry"))
@@ -106,19 +108,26 @@ func (o options) run(ctx context.Context, steps []step, names []string) (failure
 			return err
 		}
 	}
+	save := func() error { return errors.Join(all.save(file), writeReport(o.out, all)) }
+	saveRow := func(row record) error {
+		all.extend(row)
+		return save()
+	}
 	for _, s := range steps {
 		if len(names) > 0 && !slices.Contains(names, s.name) {
 			continue
 		}
-		rec := o.runStep(ctx, s)
+		rec := o.runStep(ctx, s, saveRow)
 		if ctx.Err() != nil {
 			break
 		}
 		if rec.Error != "" {
 			failures = errors.Join(failures, fmt.Errorf("step %s: %s", s.name, rec.Error))
 		}
-		all.replace(rec)
-		if err := errors.Join(all.save(file), writeReport(o.out, all)); err != nil {
+		if s.name != durableStep {
+			all.replace(rec)
+		}
+		if err := save(); err != nil {
 			return err
 		}
 	}

@@ -99,6 +99,9 @@ func about(mode string) string {
 	if w, ok := wayOf(mode); ok {
 		return w.about
 	}
+	if s, l, ok := durableRowOf(mode); ok {
+		return fmt.Sprintf("with syncs, %v, %s", s, l.about)
+	}
 	if l := steadyLoadOf(mode); l.about != "" {
 		return "everyday load, " + l.about
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -15,10 +16,11 @@ import (
 	"github.com/gantrymq/gantry/internal/cli/bench"
 )
 
-// A record is the last run of one step, and one line of results.jsonl.
+// A record is the last run of one step, or the runs of one row of the step durable. It is one line of results.jsonl.
 type record struct {
 	Step     string         `json:"step"`
-	Setting  string         `json:"setting"` // date, versions and machine
+	Setting  string         `json:"setting"`         // date, versions and machine
+	Build    string         `json:"build,omitempty"` // a hash of Gantry's program and flags, in a row of Gantry
 	Scale    float64        `json:"scale"`
 	Load     string         `json:"load"` // the average of the minute before
 	Seconds  float64        `json:"seconds"`
@@ -55,6 +57,21 @@ func (rs *records) replace(r record) {
 	} else {
 		*rs = append(*rs, r)
 	}
+}
+
+// extend adds the runs of a row to its earlier ones. Those of another program or scale are dropped, since a median must not mix them.
+func (rs *records) extend(r record) {
+	i := slices.IndexFunc(*rs, func(old record) bool { return old.Step == r.Step && old.Build == r.Build && old.Scale == r.Scale })
+	if i >= 0 {
+		old := (*rs)[i]
+		warmths := make(map[int]warmth)
+		maps.Copy(warmths, old.Warmth)
+		for at, w := range r.Warmth {
+			warmths[len(old.Results)+at] = w
+		}
+		r.Results, r.Warmth, r.Seconds = slices.Concat(old.Results, r.Results), warmths, old.Seconds+r.Seconds
+	}
+	rs.replace(r)
 }
 
 func (rs records) save(file string) error {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"time"
 )
@@ -26,7 +25,9 @@ func members(member func(i int) server) (all []server) {
 }
 
 // memberAddr returns the address of a member's clients, or one that is so many ports higher.
-func memberAddr(i, higher int) string { return fmt.Sprint(brokerHost, ":", 10911+100*i+higher) }
+func memberAddr(i, higher int) string { return fmt.Sprint(brokerHost, ":", memberPort(i)+higher) }
+
+func memberPort(i int) int { return 10911 + 100*i }
 
 // gantryMember has the settings that the manual gives a group of three. The first member also
 // runs the name server and the controller, and is the master because it is ready before the others start.
@@ -46,18 +47,53 @@ func gantryMember(i int) server {
 	return server{command, inSync}
 }
 
+// rocketMQMember is a master that waits for one of its two slaves. A slave responds before it has synced.
+// It needs a name server to find its master, because RocketMQ 5.4.0 ignores haMasterAddress.
+func rocketMQMember(i int) server {
+	settings := fmt.Sprintf("namesrvAddr=%s\nbrokerIP2=%s\nbrokerId=%d\nlistenPort=%d\n", javaNameServer, brokerHost, i, memberPort(i))
+	if i == 0 {
+		settings += "brokerRole=SYNC_MASTER\ntotalReplicas=3\ninSyncReplicas=2\n"
+	} else {
+		settings += "brokerRole=SLAVE\n"
+	}
+	command := func(ctx context.Context, r *runner, dir string, s setup) (*exec.Cmd, error) {
+		return r.rocketMQServer(ctx, dir, s.conf()+settings)
+	}
+	if i < replicas-1 {
+		return server{command, listens(memberAddr(i, 0))}
+	}
+	hasSlaves := func(ctx context.Context, r *runner) bool {
+		if !listens(memberAddr(i, 0))(ctx, r) {
+			return false
+		}
+		status, _ := exec.CommandContext(ctx, r.gantry, "admin", "haStatus", "-b", brokerAddr).Output()
+		_, slaves, _ := bytes.Cut(status, []byte("#SlaveAddr"))
+		return bytes.Count(slaves, []byte(brokerHost)) == replicas-1
+	}
+	return server{command, hasSlaves}
+}
+
+// kafkaMember has the id i+1. Only the first member is a controller too.
+func kafkaMember(i int) server {
+	node := kafkaFirstNode
+	if i > 0 {
+		node = fmt.Sprintf("process.roles=broker\nnode.id=%d\nlisteners=PLAINTEXT://%s\n", i+1, memberAddr(i, 0))
+	}
+	return server{func(ctx context.Context, r *runner, dir string, _ setup) (*exec.Cmd, error) {
+		return r.kafkaServer(ctx, dir, node)
+	}, listens(memberAddr(i, 0))}
+}
+
 func natsMemberName(i int) string { return fmt.Sprint("n", i) }
 
 func natsMember(i int) server {
-	command := func(ctx context.Context, r *runner, dir string, _ setup) (*exec.Cmd, error) {
+	command := func(ctx context.Context, r *runner, dir string, s setup) (*exec.Cmd, error) {
 		var routes []string
 		for other := range replicas {
 			routes = append(routes, "nats://"+memberAddr(other, 1))
 		}
-		conf := filepath.Join(dir, "nats.conf")
-		text := fmt.Appendf(nil, "server_name: %s\nlisten: %q\njetstream { store_dir: %q }\ncluster { name: bench, listen: %q, routes: [%s] }\n",
-			natsMemberName(i), memberAddr(i, 0), dir, memberAddr(i, 1), strings.Join(routes, ", "))
-		return exec.CommandContext(ctx, r.tool("nats-server"), "--config", conf), writeFile(conf, text)
+		return r.natsServer(ctx, dir, s, fmt.Sprintf("server_name: %s\nlisten: %q\ncluster { name: bench, listen: %q, routes: [%s] }\n",
+			natsMemberName(i), memberAddr(i, 0), memberAddr(i, 1), strings.Join(routes, ", ")))
 	}
 	if i < replicas-1 {
 		return server{command, listens(memberAddr(i, 0))}

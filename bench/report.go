@@ -38,6 +38,9 @@ var figures = map[string]bench.Figure{
 	"read":    {Name: "read from the disk, to delivered", Of: func(r bench.Result) float64 { return ratio(float64(r.DiskRead), float64(r.Bytes)) }, Format: format("%.2f ×")},
 	"asks":    {Name: "requests to the disk for 1000 messages", Of: func(r bench.Result) float64 { return 1000 * ratio(float64(r.DiskRequests), float64(r.Messages)) }, Format: format("%.1f")},
 	"bytes":   {Name: "bytes", Of: func(r bench.Result) float64 { return float64(r.Bytes) / 1e9 }, Format: format("%.1f GB")},
+	"perSync": {Name: "messages for each sync", Of: func(r bench.Result) float64 { return ratio(float64(r.Messages), float64(r.Syncs)) }, Format: format("%.1f")},
+	"writes":  {Name: "writes for each sync", Of: func(r bench.Result) float64 { return ratio(float64(r.DiskWrites), float64(r.Syncs)) }, Format: format("%.2f")},
+	"written": {Name: "bytes written, to sent", Of: func(r bench.Result) float64 { return ratio(float64(r.DiskWritten), float64(r.Messages)*bodySize) }, Format: format("%.1f ×")},
 	"perGiB":  {Name: "per GiB", Of: func(r bench.Result) float64 { return ratio(bench.Time.Of(r), float64(r.Bytes)/(1<<30)) }, Format: bench.Time.Format},
 }
 

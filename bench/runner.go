@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,25 +23,27 @@ import (
 type runner struct {
 	options
 	record
+	// saveRow adds to the saved results at once. A step that uses it has no record of its own.
+	saveRow func(record) error
 }
 
 // runStep gives the step its own directory, so that a killed program leaves nothing.
-func (o options) runStep(ctx context.Context, s step) record {
+func (o options) runStep(ctx context.Context, s step, saveRow func(record) error) record {
 	longest := o.timeout + time.Duration(o.rounds*len(brokers))*(o.warmUp+o.warmUpLimit+o.steadyTime)
 	switch s.name {
 	case enduranceMode:
 		longest = o.timeout + o.enduranceTime
 	case largeStep:
 		longest = o.timeout + o.large.longest()
+	case durableStep:
+		longest = math.MaxInt64 // each turn has a limit of its own
 	}
 	ctx, cancel := context.WithTimeout(ctx, longest)
 	defer cancel()
-	r := runner{o, record{Step: s.name, Setting: o.setting(), Scale: o.scale}}
+	r := runner{o, record{Step: s.name, Setting: o.setting(), Scale: o.scale, Load: loadAverage()}, saveRow}
 	if s.name == grpcMode && o.grpcConsumers > 1 {
 		r.Setting += fmt.Sprintf("; %d consumers over gRPC", o.grpcConsumers)
 	}
-	load, _ := os.ReadFile("/proc/loadavg")
-	r.Load, _, _ = strings.Cut(string(load), " ")
 	log.Printf("step %s, load %s", s.name, r.Load)
 	began := time.Now()
 	err := bench.InScratch(o.dir, func(dir string) error {
@@ -53,6 +56,12 @@ func (o options) runStep(ctx context.Context, s step) record {
 		log.Printf("step %s FAILED: %s", s.name, r.Error)
 	}
 	return r.record
+}
+
+func loadAverage() string {
+	text, _ := os.ReadFile("/proc/loadavg")
+	load, _, _ := strings.Cut(string(text), " ")
+	return load
 }
 
 func (o options) setting() string {

@@ -21,6 +21,7 @@ type step struct {
 // steps are run in this order. Repetitions come late, so that a run that is cut short
 // lacks little. queues is last because removing its files keeps the disk busy.
 var steps = slices.Concat([]step{
+	{durableStep, runDurable},
 	{"gantry", besideFloor},
 	{"nats", inRounds(natsBroker, natsAsyncBroker)},
 	{"kafka", warmedUp(kafkaBroker)},
@@ -116,7 +117,7 @@ func create(mode string, n int) []load {
 
 func ourBroker(loads []load) action {
 	return func(ctx context.Context, r *runner) error {
-		return bench.WithServer(ctx, r.gantry, r.dir, func(s bench.Server) error { return r.loadBroker(ctx, ourName, s, loads) })
+		return bench.WithServer(ctx, r.gantry, r.dir, func(s bench.Server) error { return r.loadBroker(ctx, ourName, s, loads) }, "--set", "flushDiskType=ASYNC_FLUSH")
 	}
 }
 

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,9 @@ var ErrMissing = errors.New("messages are missing")
 
 // A Follower receives messages while they are sent.
 type Follower struct {
+	// Patience is how long Measure waits for messages after the last send. 0 means a minute.
+	Patience time.Duration
+
 	consumers []wire.Consumer
 	receiving sync.WaitGroup
 	arrived   chan struct{}
@@ -72,7 +76,6 @@ func (f *Follower) Close() {
 // lasts from the time at which a message was due until the consumer has read it. One that
 // retention has deleted before has no stamp, and so counts as later than all others.
 func (f *Follower) Measure(ctx context.Context, s Sends, p wire.Producer) (Result, error) {
-	const patience = time.Minute
 	before := usageOf(s.PIDs...)
 	f.mu.Lock()
 	f.began = int64(before.at.Sub(origin))
@@ -82,7 +85,7 @@ func (f *Follower) Measure(ctx context.Context, s Sends, p wire.Producer) (Resul
 	if err != nil {
 		return Result{}, err
 	}
-	late := time.After(patience)
+	late := time.After(cmp.Or(f.Patience, time.Minute))
 	for err == nil && f.received() < sent.Messages {
 		select {
 		case <-f.arrived:

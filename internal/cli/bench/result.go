@@ -46,6 +46,11 @@ type Result struct {
 	Disk        int64   `json:"diskBytes,omitempty"`         // the most that its directory took
 	Deleted     int64   `json:"deletedBytes,omitempty"`      // of the files that its retention deleted
 
+	// These count all that reaches the broker's disk, and the syncs of all files on it.
+	DiskWrites  int64 `json:"diskWrites,omitempty"`
+	DiskWritten int64 `json:"diskWrittenBytes,omitempty"`
+	Syncs       int64 `json:"syncs,omitempty"`
+
 	// These are measured only in a store that is larger than the memory.
 	DiskRead     int64     `json:"diskReadBytes,omitempty"`
 	DiskRequests int64     `json:"diskReadRequests,omitempty"`

@@ -16,11 +16,12 @@ type Server struct {
 }
 
 // WithServer runs f beside "program serve", which listens on free loopback ports
-// and has a temporary directory inside parent.
-func WithServer(ctx context.Context, program, parent string, f func(Server) error) error {
+// and has a temporary directory inside parent. Without flags it has the default settings.
+func WithServer(ctx context.Context, program, parent string, f func(Server) error, flags ...string) error {
 	return InScratch(parent, func(dir string) error {
 		cmd := exec.CommandContext(ctx, program, "serve", "--json", "--data", dir,
 			"--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0", "--grpc-listen", "off")
+		cmd.Args = append(cmd.Args, flags...)
 		cmd.Env = append(cmd.Environ(), "NAMESRV_ADDR=") // it must not join the user's cluster
 		var log bytes.Buffer
 		cmd.Stderr = &log
