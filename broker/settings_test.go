@@ -81,9 +81,6 @@ func TestSyncFlushAppliesToTheNextSend(t *testing.T) {
 		r.CreateTopic("T", 1)
 		r.Send("T", 0, "before")
 		r.updateSettings("flushDiskType=SYNC_FLUSH")
-		if r.b.api.Inline(remoting.NewRequest(remoting.ReqSendMessageV2, SendHeader("T", 0))) {
-			t.Error("a send would wait for its sync on the goroutine that reads the connection")
-		}
 		r.Peer.Send("T", 0, "after")
 		r.crash(memfs.LoseUnsynced)
 		if got := r.Bodies("T", 0, 0); !slices.Equal(got, []string{"before", "after"}) {

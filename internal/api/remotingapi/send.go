@@ -30,8 +30,25 @@ func (a *API) sendMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 	}
 	sends := a.Ops.BeginSends(ctx, []*ops.SendRequest{req})
 	a.noteRefused(c, cmd, sends.Outcomes[0].Err)
-	sends.AwaitFlush(ctx)
-	return a.respondToSend(c, cmd, sends), nil
+	return a.respondWhenFlushed(ctx, c, cmd, sends), nil
+}
+
+// respondWhenFlushed returns the response to a single send, or sends it when the disk and the slaves have the
+// message. So the goroutine that reads a connection can store its sends in their order, and read on.
+func (a *API) respondWhenFlushed(ctx context.Context, c *remoting.Conn, cmd *remoting.Command, sends *ops.Sends) *remoting.Command {
+	// As in ServeRun, a planned switch must wait until the quorum knows the send. If one has just
+	// begun, only the caller's own entry can hold it up.
+	if !sends.AwaitsFlush() || a.Agent != nil && !a.Replica.Enter() {
+		sends.AwaitFlush(ctx)
+		return a.respondToSend(c, cmd, sends)
+	}
+	sends.WhenFlushed(func() {
+		defer a.leave()
+		if resp := a.respondToSend(c, cmd, sends); resp != remoting.Later {
+			_ = c.Reply(cmd, resp) // it fails when the connection has closed
+		}
+	})
+	return remoting.Later
 }
 
 // respondToSend returns the response to a single send that is flushed, or sends it when the slaves have the message.

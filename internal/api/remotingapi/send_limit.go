@@ -87,17 +87,5 @@ func (s *limitedSend) store(ctx context.Context, c *remoting.Conn, cmd *remoting
 		s.limit.Refund(s.cost)
 		return s.refuse(c, cmd, err)
 	}
-	// As in ServeRun, a planned switch must wait until the quorum knows the send. If one has just
-	// begun, only the caller's own entry can hold it up.
-	if !sends.AwaitsFlush() || a.Agent != nil && !a.Replica.Enter() {
-		sends.AwaitFlush(ctx)
-		return a.respondToSend(c, cmd, sends)
-	}
-	sends.WhenFlushed(func() {
-		defer a.leave()
-		if resp := a.respondToSend(c, cmd, sends); resp != remoting.Later {
-			_ = c.Reply(cmd, resp) // it fails when the connection has closed
-		}
-	})
-	return remoting.Later
+	return a.respondWhenFlushed(ctx, c, cmd, sends)
 }

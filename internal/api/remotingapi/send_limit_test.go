@@ -17,7 +17,7 @@ func limited(attributes string) func(*remoting.CreateTopicRequest) {
 }
 
 func TestLimitedSendsWaitInOrderAndHoldUpNoOtherTopic(t *testing.T) {
-	for _, flush := range []func(*broker.Options){func(*broker.Options) {}, syncFlush} {
+	for _, flush := range []func(*broker.Options){asyncFlush, syncFlush} {
 		synctest.Test(t, func(t *testing.T) {
 			r := startRig(t, flush)
 			r.CreateTopic("T", 1, limited("+send.rate=2"))

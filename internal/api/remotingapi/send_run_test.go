@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/broker"
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -20,7 +21,8 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-func syncFlush(o *broker.Options) { o.Store.Flush = store.FlushSync }
+func syncFlush(o *broker.Options)  { o.Store.Flush = store.FlushSync }
+func asyncFlush(o *broker.Options) { o.Store.Flush = store.FlushAsync }
 
 // everyKindOfSend returns sends that succeed or fail in each layer, with the code that each gets.
 func everyKindOfSend(t *testing.T) (reqs []*remoting.Command, codes []int32) {
@@ -65,6 +67,7 @@ func sendInRuns(t *testing.T, seed uint64, length int, change ...func(*broker.Op
 		reqs, codes := everyKindOfSend(t)
 		order, p := rand.New(rand.NewPCG(seed, 0)).Perm(len(reqs)), NewPipeline(t, r.b.server)
 		seen = make([]string, len(reqs))
+		isInOrder := r.b.Store.Tuning().Flush == store.FlushAsync // a rejection does not wait for a sync
 		for part := range slices.Chunk(order, length) {
 			var run []*remoting.Command
 			for _, i := range part {
@@ -73,7 +76,7 @@ func sendInRuns(t *testing.T, seed uint64, length int, change ...func(*broker.Op
 			p.Write(run...)
 			for _, req := range run {
 				resp := p.Read()
-				if resp.Code != codes[order[resp.Opaque-1]] || resp.Opaque != req.Opaque && len(change) == 0 {
+				if resp.Code != codes[order[resp.Opaque-1]] || resp.Opaque != req.Opaque && isInOrder {
 					t.Errorf("%v in place of opaque %d", resp, req.Opaque)
 				}
 				seen[resp.Opaque-1] = fmt.Sprint(resp, resp.Header, resp.Ext)
@@ -89,7 +92,7 @@ func sendInRuns(t *testing.T, seed uint64, length int, change ...func(*broker.Op
 // Whatever stands beside a send in a run, it is stored, answered and counted as it is alone.
 func TestRunEqualsItsSendsOneByOne(t *testing.T) {
 	for seed := range uint64(2) {
-		for _, flush := range [][]func(*broker.Options){nil, {syncFlush}} {
+		for _, flush := range [][]func(*broker.Options){{asyncFlush}, {syncFlush}} {
 			together, alone := sendInRuns(t, seed, 7, flush...), sendInRuns(t, seed, 1, flush...)
 			for i := range alone {
 				if together[i] != alone[i] {
@@ -161,6 +164,32 @@ func TestSendsThatWaitForTheDiskTakeNoGoroutines(t *testing.T) {
 		stacks := make([]byte, 1<<20)
 		if got := strings.Count(string(stacks[:runtime.Stack(stacks, true)]), "AwaitFlush("); got > 0 || r.b.server.Stats().InFlight != n {
 			t.Errorf("%d goroutines wait for %d sends", got, r.b.server.Stats().InFlight)
+		}
+	})
+}
+
+// Large sends join no run. They too are stored in the order of their connection, and share a sync.
+func TestLargeSendsKeepTheirOrderWhileTheyWaitForTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t, withFaults, largeLog)
+		r.CreateTopic("T", 1)
+		r.Send("T", 0, "first")
+		r.nextSync(time.Second, nil)
+		p, began := NewPipeline(t, r.b.server), time.Now()
+		var sends []*remoting.Command
+		for range 8 {
+			sends = append(sends, SendOf("T", 0, strings.Repeat("x", base.LargeRequest+1)))
+		}
+		p.Write(sends...)
+		synctest.Wait()
+		if stored, running := r.b.Store.Stats().Puts, r.b.server.Stats().InFlight; stored != 9 || running > 0 || time.Since(began) > 0 {
+			t.Errorf("after %v, %d messages are stored, and %d requests run", time.Since(began), stored, running)
+		}
+		for range sends {
+			resp := p.Read()
+			if resp.Code != remoting.CodeSuccess || resp.Ext.Value("queueOffset") != fmt.Sprint(resp.Opaque) || time.Since(began) != time.Second {
+				t.Errorf("after %v: %v with %v", time.Since(began), resp, resp.Ext)
+			}
 		}
 	})
 }

@@ -178,8 +178,8 @@ func TestSendOneway(t *testing.T) {
 	})
 }
 
-// TestInline: the goroutine that reads a connection handles only sends that have
-// nothing to wait for.
+// TestInline: the goroutine that reads a connection handles only sends for which
+// it need not wait.
 func TestInline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, flush := range []store.FlushMode{store.FlushAsync, store.FlushSync} {
@@ -206,7 +206,7 @@ func TestInline(t *testing.T) {
 				if c.code == remoting.ReqSendMessage {
 					cmd = remoting.NewRequest(c.code, &v1)
 				}
-				if got := r.b.api.Inline(cmd); got != (c.want && flush == store.FlushAsync) {
+				if got := r.b.api.Inline(cmd); got != c.want {
 					t.Errorf("flush %v: request %d to %q: %v", flush, c.code, c.topic, got)
 				}
 			}
