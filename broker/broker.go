@@ -87,6 +87,9 @@ type Options struct {
 	// NoDirectPuts promises that the program puts no message into Store itself. The broker then knows
 	// every message that it has acknowledged, and need not keep the others in diverged/ after a clean stop.
 	NoDirectPuts bool
+	// Disposable says that nobody needs the data after a power loss, as in a test. The broker then does not
+	// log what its flush mode risks or costs.
+	Disposable bool
 	// MetricsAddr is where the program serves Collector, host:port. The broker
 	// only shows it among its settings.
 	MetricsAddr string

@@ -66,7 +66,7 @@ func TestFailOverUnderController(t *testing.T) {
 func TestMasterWhoseDiskHangsIsReplaced(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		_, settings := g.startController()
-		settings += " brokerHeartbeatInterval=20"
+		settings += " brokerHeartbeatInterval=20" + unsynced // or no send would return from the hanging disk
 		o := g.options(nil, settings)
 		disk := faultfs.New(o.FS)
 		o.FS = disk

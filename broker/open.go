@@ -39,7 +39,9 @@ func (b *Broker) open(ctx context.Context) (err error) {
 	defer func() {
 		if err != nil {
 			// The clean close takes the signs of a crash from the store, and a Java broker leaves no other.
-			if r := b.store.Recovery(); !b.opts.Store.ReadOnly && (r.Lost > 0 || !r.CleanStop && b.store.Tuning().Flush != store.FlushSync) {
+			r := b.store.Recovery()
+			mayHaveLostUnflushed := !r.CleanStop && (r.ForeignWriter || b.store.Tuning().Flush != store.FlushSync)
+			if !b.opts.Store.ReadOnly && (r.Lost > 0 || mayHaveLostUnflushed) {
 				err = errors.Join(err, replica.NoteCrash(b.opts.FS, b.opts.Dir))
 			}
 			err = errors.Join(err, b.store.Close(), b.peers.Close())
@@ -86,6 +88,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 		return errors.Join(err, b.closeReplica(ctx))
 	}
 	b.ops.LogUnreadAtStart()
+	b.explainFlushMode()
 	b.keeper.Prune()
 	return nil
 }

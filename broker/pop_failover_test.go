@@ -124,7 +124,7 @@ func TestFailOverKeepsAResetWhoseOffsetWasNotCopied(t *testing.T) {
 
 func TestPowerCutLeavesASlaveNoOffsetWithoutItsCheckPoint(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
-		a, b := g.start(nil, asControlled), g.start(nil, asControlled+" flushIntervalCommitLog=3600000")
+		a, b := g.start(nil, asControlled), g.start(nil, asControlled+unsynced+" flushIntervalCommitLog=3600000")
 		a.lead(1, 1)
 		a.CreateTopic("T", 1)
 		a.Send("T", 0, "a")

@@ -92,7 +92,7 @@ var lossyFailOvers = map[string]func(g *replicaGroup) (*groupMember, string){
 		return b, asControlled
 	},
 	"a power cut": func(g *replicaGroup) (*groupMember, string) {
-		return g.start(g.crashedAtFork(""), ""), ""
+		return g.start(g.crashedAtFork(unsynced), unsynced), unsynced
 	},
 	"a snapshot under SYNC_FLUSH": func(g *replicaGroup) (*groupMember, string) {
 		const settings = "flushDiskType=SYNC_FLUSH"
@@ -147,7 +147,7 @@ func (g *replicaGroup) putByTool(disk *memfs.FS, isKilled bool, texts ...string)
 }
 
 func TestToolThatWritesAfterACrashHidesNoFork(t *testing.T) {
-	for _, settings := range []string{"", asAsyncMaster, "flushDiskType=SYNC_FLUSH"} {
+	for _, settings := range []string{unsynced, asAsyncMaster + unsynced, "flushDiskType=SYNC_FLUSH"} {
 		for _, isKilled := range []bool{false, true} {
 			runWithGroup(t, fmt.Sprint(settings, " killed=", isKilled), func(t *testing.T, g *replicaGroup) {
 				m := g.start(g.putByTool(g.crashedAtFork(settings), isKilled, "c", "d", "e"), settings)

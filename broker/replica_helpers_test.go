@@ -35,7 +35,12 @@ type replicaGroup struct {
 	net   *memnet.Net
 	host  *memnet.Host
 	names string
+	// common has settings that all brokers get, before their own.
+	common string
 }
+
+// unsynced is the setting under which a power loss takes the end of a log.
+const unsynced = " flushDiskType=ASYNC_FLUSH"
 
 // latency is the time that a segment takes in a group's network. Without it, a slave would have
 // a message in the instant of its send, and an election would overlap with no request.
@@ -93,7 +98,7 @@ func (g *replicaGroup) options(disk *memfs.FS, settings string) Options {
 	o.Store.CommitLogFileSize, o.Store.MaxMessageSize = replicaFileSize, replicaFileSize*3/4
 	o.Config.ListenPort, o.Config.NameServers, o.Config.SlaveTimeout = 0, []string{g.names}, Limit
 	o.Config.Controllers = o.Config.NameServers // never leads, so that a test can play the controller
-	servertest.Set(g.t, &o, strings.Fields(settings)...)
+	servertest.Set(g.t, &o, strings.Fields(g.common+" "+settings)...)
 	return o
 }
 

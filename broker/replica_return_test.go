@@ -23,6 +23,7 @@ func TestSecondMasterOfOneNameDoesNotStart(t *testing.T) {
 func TestReturningMasterFetchesItsLostEndAndOffsets(t *testing.T) {
 	for _, loss := range []string{"nothing", "end", "disk"} {
 		runWithGroup(t, loss, func(t *testing.T, g *replicaGroup) {
+			g.common = unsynced
 			master, slave := g.pair()
 			master.Send("T", 0, "a")
 			master.must(master.b.store.Sync(t.Context()))
@@ -51,6 +52,7 @@ func TestReturningMasterFetchesItsLostEndAndOffsets(t *testing.T) {
 func TestCrashedMasterOnlyServesReadsWhileItsSlaveIsAway(t *testing.T) {
 	for _, outcome := range []string{"slave returns", "slave is given up", "slave takes over"} {
 		runWithGroup(t, outcome, func(t *testing.T, g *replicaGroup) {
+			g.common = unsynced
 			master, slave := g.pair()
 			master.Send("T", 0, "flushed")
 			master.must(master.b.store.Sync(t.Context()))
@@ -138,6 +140,7 @@ func TestStrangerAtTheAddressOfASlaveDoesNotEndTheWait(t *testing.T) {
 
 func TestOfTwoWaitingMastersTheLongerLogWins(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		g.common = unsynced
 		master, ahead := g.pair()
 		master.Send("T", 0, "flushed")
 		master.must(master.b.store.Sync(t.Context()))

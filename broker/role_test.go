@@ -122,6 +122,7 @@ func TestRestartedMasterOfAnEpochFetchesItsLostEnd(t *testing.T) {
 
 func TestCrashIsRememberedUntilTheBrokerHasCaughtUp(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		g.common = unsynced
 		a, b := g.controlledPair()
 		a.Send("T", 0, "confirmed")
 		crashed := b.snapshot()
@@ -235,8 +236,10 @@ func TestCrashIsRememberedAfterAFailedStart(t *testing.T) {
 	for _, file := range []string{"/store/config/consumerFilter.json", "/store/epochFileCheckpoint"} {
 		runWithGroup(t, path.Base(file), func(t *testing.T, g *replicaGroup) {
 			m := g.start(nil, asControlled)
+			m.lead(1, 1)
+			m.fill(1)
 			disk := m.snapshot()
-			m.must(disk.Remove("/store/config/mayLackMessages")) // as after a Java broker
+			m.must(disk.Remove("/store/checkpoint")) // a Java broker leaves none that vouches for the log
 			m.must(errors.Join(disk.MkdirAll(path.Dir(file)), vfs.WriteFileAtomic(disk, file, []byte("damaged"))))
 			if _, err := g.try(g.options(disk, asControlled)); err == nil {
 				t.Fatal("the broker has started")
@@ -265,16 +268,16 @@ func TestFailedStartIsNoCrash(t *testing.T) {
 
 // The store forgets a crash when a tool opens it, and does not say how the crashed run flushed.
 func TestCrashIsRememberedWhateverComesBeforeTheNextStart(t *testing.T) {
-	const syncFlush = " flushDiskType=SYNC_FLUSH"
 	for name, c := range map[string]struct {
-		before, after string
-		crash, tool   bool
-		want          bool
+		before, after     string
+		crash, tool, java bool
+		want              bool
 	}{
-		"a tool writes":         {crash: true, tool: true, want: true},
-		"the flush mode rises":  {crash: true, after: syncFlush, want: true},
-		"every write is synced": {crash: true, before: syncFlush, after: syncFlush},
-		"no crash":              {tool: true},
+		"a tool writes":          {crash: true, before: unsynced, after: unsynced, tool: true, want: true},
+		"the flush mode rises":   {crash: true, before: unsynced, want: true},
+		"every write is synced":  {crash: true},
+		"a Java broker has left": {crash: true, java: true, want: true},
+		"no crash":               {before: unsynced, after: unsynced, tool: true},
 	} {
 		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
 			m := g.start(nil, asControlled+c.before)
@@ -284,6 +287,9 @@ func TestCrashIsRememberedWhateverComesBeforeTheNextStart(t *testing.T) {
 			disk := m.snapshot()
 			if clean := m.stop(); !c.crash {
 				disk = clean
+			}
+			if c.java { // it leaves no checkpoint that vouches for the log
+				m.must(disk.Remove("/store/checkpoint"))
 			}
 			o := g.options(disk, asControlled+c.after)
 			if c.tool {

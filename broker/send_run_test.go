@@ -16,7 +16,7 @@ import (
 
 func TestEachSendOfARunNeedsItsOwnSignatureAndRights(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startWithUsers(t)
+		r := startWithUsers(t, asyncFlush) // or the rejections would overtake the first response
 		r.CreateTopic("T", 1)
 		r.CreateTopic("U", 1)
 		r.newUser("ann", "Topic:T Pub")

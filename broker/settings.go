@@ -219,14 +219,18 @@ func (b *Broker) checkCopies(next *Config) error {
 }
 
 func (b *Broker) putInForce(st *store.Options, cfg *Config) error {
+	stopsSyncing := b.store.Tuning().Flush == store.FlushSync && st.Flush == store.FlushAsync
 	// From now on a member acknowledges bytes that a crash can take. A clean stop removes the note.
-	if b.inGroup && b.store.Tuning().Flush == store.FlushSync && st.Flush != store.FlushSync {
+	if b.inGroup && stopsSyncing {
 		if err := replica.NoteCrash(b.opts.FS, b.opts.Dir); err != nil {
 			return err
 		}
 	}
 	if err := b.store.Tune(st.Tuning()); err != nil {
 		return err
+	}
+	if stopsSyncing {
+		b.explainFlushMode()
 	}
 	b.setConfig(cfg)
 	b.replica.Reconfigured()

@@ -45,12 +45,13 @@ func TestReloadSettings(t *testing.T) {
 		for _, bad := range []string{"deleteWhen=25", "traceOn=yes", "listenPort=x", "storeType=defaultRocksDB", `x=\u12`} {
 			reload("fileReservedTime=1 "+bad, false, "fileReservedTime=100 traceOn=false")
 		}
-		reload("flushDiskType=SYNC_FLUSH regionId=file brokerName=later", true,
-			"flushDiskType=SYNC_FLUSH fileReservedTime=72 traceOn=true regionId=flag brokerName=broker-a")
+		reload("flushDiskType=ASYNC_FLUSH regionId=file brokerName=later", true,
+			"flushDiskType=ASYNC_FLUSH fileReservedTime=72 traceOn=true regionId=flag brokerName=broker-a")
 
 		// An edit undoes a change that was written to the file.
-		r.OK(remoting.ReqUpdateBrokerConfig, nil, []byte("flushDiskType=ASYNC_FLUSH"))
-		reload("flushDiskType=SYNC_FLUSH", true, "flushDiskType=SYNC_FLUSH")
+		r.OK(remoting.ReqUpdateBrokerConfig, nil, []byte("flushDiskType=SYNC_FLUSH"))
+		reload("flushDiskType=ASYNC_FLUSH", true, "flushDiskType=ASYNC_FLUSH")
+		reload("", true, "flushDiskType=SYNC_FLUSH")
 
 		// Changes kept beside the store last until their own line is edited, also over a restart.
 		r.OK(remoting.ReqUpdateBrokerConfig, nil, []byte("regionId=asked\nfileReservedTime=200\ntransactionCheckMax=3"))

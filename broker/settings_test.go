@@ -74,7 +74,7 @@ func TestSettingsInForceAreShown(t *testing.T) {
 
 func TestSyncFlushAppliesToTheNextSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t, func(o *Options) {
+		r := startRig(t, asyncFlush, func(o *Options) {
 			o.FS = memfs.NewCrashable(1)
 			o.Store.FlushInterval, o.Store.CheckpointInterval, o.Store.SyncFlushTimeout = time.Hour, time.Hour, time.Hour
 		})

@@ -36,8 +36,8 @@ type Options struct {
 	// AccessControl makes the broker check users and their rights. It begins with
 	// Pair.Root; [Pair.CreateUser] adds others.
 	AccessControl bool
-	// Store are the options of the store. By default its files are small, and a disk that is
-	// nearly full neither refuses sends nor loses messages.
+	// Store are the options of the store. By default its files are small, no send waits for
+	// a sync, and a disk that is nearly full neither refuses sends nor loses messages.
 	Store store.Options
 	// Logger receives the servers' logs; nil discards them.
 	Logger *slog.Logger
@@ -82,9 +82,10 @@ func Start(tb testing.TB, opts ...Options) *Pair {
 	if o.Store.IndexSlots == 0 {
 		o.Store.IndexSlots, o.Store.IndexEntries = 10_000, 40_000
 	}
+	o.Store.Flush = cmp.Or(o.Store.Flush, store.FlushAsync)
 	o.Store.DiskWarningPercent = cmp.Or(o.Store.DiskWarningPercent, 100)
 	o.Store.DiskCleanForciblyPercent = cmp.Or(o.Store.DiskCleanForciblyPercent, 100)
-	bo := broker.Options{Dir: o.Dir, Config: broker.NewConfig(), Store: o.Store, Logger: o.Logger}
+	bo := broker.Options{Dir: o.Dir, Config: broker.NewConfig(), Store: o.Store, Logger: o.Logger, Disposable: true}
 	bo.Config.ListenPort = 0
 	properties := make(map[string]string)
 	if o.AccessControl {

@@ -1,11 +1,16 @@
 package gantrytest
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"go.uber.org/goleak"
 
+	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -38,4 +43,24 @@ func TestStart(t *testing.T) {
 		a.Stop()
 	})
 	goleak.VerifyNone(t, before)
+}
+
+func TestPairSyncsOnlyIfItIsToldTo(t *testing.T) {
+	for want, all := range map[string][]Options{
+		"ASYNC_FLUSH": {{}},
+		"SYNC_FLUSH":  {{Store: store.Options{Flush: store.FlushSync}}, {Properties: map[string]string{"flushDiskType": "SYNC_FLUSH"}}},
+	} {
+		for _, o := range all {
+			synctest.Test(t, func(t *testing.T) {
+				var log strings.Builder
+				o.Network, o.Logger = memnet.New().Host(), slog.New(slog.NewTextHandler(&log, nil))
+				p := Start(t, o)
+				got := p.Broker.Settings().Value("flushDiskType")
+				p.Stop()
+				if got != want || strings.Contains(log.String(), "FLUSH") {
+					t.Errorf("got %s, want %s and no word of it in\n%s", got, want, &log)
+				}
+			})
+		}
+	}
 }

@@ -210,7 +210,7 @@ func options(dir string, c golden.Config) *store.Options {
 	return &store.Options{
 		CommitLogFileSize: c.CommitLogFileSize, ConsumeQueueFileSize: c.ConsumeQueueFileSize, IndexSlots: c.IndexSlots, IndexEntries: c.IndexEntries,
 		CommitLogDirs: c.CommitLogDirs(dir), PropertyCRC: c.PropertyCRC, VerifyPropertyCRC: c.PropertyCRC, LightQueues: c.LightQueues,
-		QueueExt: c.ConsumeQueueExt, IsBatchTopic: isBatchTopic, Reserved: -1, CleanInterval: -1,
+		QueueExt: c.ConsumeQueueExt, IsBatchTopic: isBatchTopic, Reserved: -1, CleanInterval: -1, Flush: store.FlushAsync,
 	}
 }
 

@@ -23,6 +23,9 @@
 //	abort           exists while the store is open: the last stop was a crash
 //	lock            held while the store is open
 //
+// Put returns when its message is on stable storage. Puts from several goroutines
+// share one sync, and so do the messages of PutBatch; see [FlushMode].
+//
 // A message becomes readable by queue and key a moment after Put returned: a
 // single goroutine, the dispatcher, carries records from the log to queues and
 // index in order. WaitReadable waits for it.

@@ -28,7 +28,7 @@ func Example() {
 	dir, remove := tempDir()
 	defer remove()
 	ctx := context.Background()
-	st, err := store.Open(ctx, dir, &store.Options{Flush: store.FlushSync})
+	st, err := store.Open(ctx, dir, nil)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -32,6 +32,7 @@ func killOptions(kind string) *Options {
 		CheckpointInterval: 20 * time.Millisecond, FlushInterval: 5 * time.Millisecond, CleanInterval: -1,
 		SyncFlushTimeout: time.Hour, // a busy disk is no failure
 	}
+	o.Flush = FlushAsync
 	if strings.HasPrefix(kind, "sync") {
 		o.Flush = FlushSync
 	}

@@ -17,17 +17,19 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// FlushMode says when Put returns relative to durability.
+// FlushMode says when Put returns relative to durability. Its zero value chooses
+// no mode, and so leaves the default.
 type FlushMode int
 
 // The flush modes (RocketMQ: flushDiskType).
 const (
+	// FlushSync: Put returns when the message is on stable storage. Concurrent puts
+	// share one sync, and so do the messages of a batch.
+	FlushSync FlushMode = iota + 1
 	// FlushAsync: Put returns when the message is in the page cache; it is on
-	// stable storage within FlushInterval or so. It survives the end of the
-	// process, not of the machine.
-	FlushAsync FlushMode = iota
-	// FlushSync: Put returns when the message is on stable storage.
-	FlushSync
+	// stable storage within FlushThoroughInterval, or after Store.Sync. Until then
+	// it survives the end of the process, not of the machine.
+	FlushAsync
 )
 
 // DamagePolicy says what opening does about records that are valid but lie
@@ -45,8 +47,8 @@ const (
 )
 
 // Options configure a store. The zero value is ready to use: zero fields have
-// the defaults named here, which are RocketMQ's own where it has one. The
-// fields that [Tuning] repeats can change while the store is open.
+// the defaults named here, which are RocketMQ's own unless they say otherwise.
+// The fields that [Tuning] repeats can change while the store is open.
 type Options struct {
 	// --- Files and directories ---
 
@@ -72,7 +74,8 @@ type Options struct {
 
 	// --- Durability ---
 
-	Flush FlushMode // zero is FlushAsync
+	// Flush says when Put returns; 0 means FlushSync, although RocketMQ does not sync by default.
+	Flush FlushMode
 	// FlushInterval and FlushThoroughInterval are the pauses between flushes
 	// of FlushLeastPages dirty pages of 4 KiB, and of everything. 0 means
 	// 500 ms, 10 s and 4.
@@ -291,6 +294,7 @@ func (o *Options) withDefaults(dir string) Options {
 	if len(d.CommitLogDirs) == 0 {
 		d.CommitLogDirs = []string{filepath.Join(dir, "commitlog")}
 	}
+	setDefault(&d.Flush, FlushSync)
 	setDefault(&d.FlushInterval, 500*time.Millisecond)
 	setDefault(&d.FlushThoroughInterval, 10*time.Second)
 	setDefault(&d.FlushLeastPages, 4)
@@ -364,6 +368,9 @@ func (o *Options) Validate() error {
 		if p.v < 0 {
 			bad("%s is %v; it must not be negative", p.name, p.v)
 		}
+	}
+	if d.Flush != FlushSync && d.Flush != FlushAsync {
+		bad("Flush is %d; it must be FlushSync or FlushAsync", d.Flush)
 	}
 	if d.IndexEntries != 0 && d.IndexEntries < 2 {
 		bad("IndexEntries is %d; a file needs at least 2, entry 0 is never used", d.IndexEntries)

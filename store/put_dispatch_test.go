@@ -11,7 +11,7 @@ import (
 
 func TestPutsThatWakeNoDispatcher(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, err := Open(t.Context(), "/store", &Options{FS: memfs.New(), CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 2000, IndexSlots: 100, IndexEntries: 4000})
+		s, err := Open(t.Context(), "/store", &Options{FS: memfs.New(), Flush: FlushAsync, CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 2000, IndexSlots: 100, IndexEntries: 4000})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -134,3 +134,22 @@ func TestTuneRetention(t *testing.T) {
 	mustTune(t, s, func(n *Tuning) { n.DiskWarningPercent = 90 })
 	mustPut(t, s, testMessage("below the limit"))
 }
+
+func TestPutIsDurableUnlessFlushAsyncIsChosen(t *testing.T) {
+	for mode, isDurable := range map[FlushMode]bool{0: true, FlushSync: true, FlushAsync: false} {
+		synctest.Test(t, func(t *testing.T) {
+			disk := memfs.NewCrashable(1)
+			s := mustOpen(t, smallOptions(disk, newClock()).with(func(o *Options) { o.Flush = mode }))
+			defer mustClose(t, s)
+			mustPut(t, s, testMessage("m"))
+			after := mustOpen(t, smallOptions(disk.CrashClone(memfs.LoseUnsynced), newClock()))
+			defer mustClose(t, after)
+			if _, end := after.Range(); (end > 0) != isDurable {
+				t.Errorf("mode %d: after a power loss the log ends at %d", mode, end)
+			}
+		})
+	}
+	if err := (&Options{Flush: FlushAsync + 1}).Validate(); err == nil {
+		t.Error("an unknown flush mode was accepted")
+	}
+}

@@ -22,7 +22,7 @@ broker:
   groups: 1 # replicated: broker-a, broker-b and so on
   replicas: 3 # replicated: brokers in each group
   minInSyncReplicas: 2 # replicated: brokers that must have a message; less than replicas
-  settings: {} # lines of broker.conf, such as flushDiskType: SYNC_FLUSH. In backupLocation, {group} is the group's name.
+  settings: {} # lines of broker.conf, such as maxMessageSize: 8388608. In backupLocation, {group} is the group's name.
   groupSettings: {} # what differs for one group, such as broker-b: {brokerPermission: 4}
   # replicated: an upgrade that adds a group gives it the users, groups and topics of the others.
   spreadToNewGroups: false

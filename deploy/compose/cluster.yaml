@@ -31,7 +31,7 @@ x-controller: &controller
   environment:
     GANTRY_CONTROLLER_DLEGER_PEERS: n1-controller-1:9878;n2-controller-2:9878;n3-controller-3:9878
 
-x-broker-settings: &broker-settings # any setting: GANTRY_FLUSH_DISK_TYPE gives flushDiskType
+x-broker-settings: &broker-settings # any setting: GANTRY_MAX_MESSAGE_SIZE gives maxMessageSize
   NAMESRV_ADDR: namesrv:9876
   GANTRY_ENABLE_CONTROLLER_MODE: "true"
   GANTRY_CONTROLLER_ADDR: controller-1:9878;controller-2:9878;controller-3:9878

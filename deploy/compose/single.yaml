@@ -19,7 +19,7 @@ services:
       - --listen=0.0.0.0:10911
       - --advertise=${GANTRY_HOST-127.0.0.1}
       - --http=0.0.0.0:5557
-    environment: # any setting: GANTRY_FLUSH_DISK_TYPE gives flushDiskType
+    environment: # any setting: GANTRY_MAX_MESSAGE_SIZE gives maxMessageSize
       GANTRY_BROKER_IP1: gantry
       GANTRY_CONSOLE_USER: ${GANTRY_CONSOLE_USER:-}
       GANTRY_CONSOLE_PASSWORD: ${GANTRY_CONSOLE_PASSWORD:-}

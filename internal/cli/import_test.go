@@ -20,6 +20,8 @@ import (
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -258,4 +260,22 @@ func TestImportRefusesUnservableTopics(t *testing.T) {
 		t.Error(got)
 	}
 	b.mustIn(exitOK, in, append(args, "--any-topic")...)
+}
+
+func TestImportIsDurableWithoutASyncForEachMessage(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const messages = 500
+		b, disk := newBench(t), memfs.NewCrashable(1)
+		counted := faultfs.New(disk)
+		b.fs = counted
+		b.mustIn(exitOK, strings.Repeat(`{"topic":"T","body":"x"}`+"\n", messages), "store", "import", "/new", "--set", "flushDiskType=SYNC_FLUSH",
+			"--set", "mappedFileSizeCommitLog=8MiB", "--set", "maxHashSlotNum=100", "--set", "maxIndexNum=4000")
+		if syncs := counted.Count(faultfs.OpSync|faultfs.OpMapFlush, "").Calls; syncs > messages/10 {
+			t.Errorf("%d syncs for %d messages", syncs, messages)
+		}
+		b.fs = disk.CrashClone(memfs.LoseUnsynced)
+		if _, all := b.export("/new"); len(all) != messages {
+			t.Errorf("%d of %d messages survive a power loss", len(all), messages)
+		}
+	})
 }

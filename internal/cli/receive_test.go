@@ -41,7 +41,7 @@ func TestNewGroupKeepsItsStartInACrash(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				b, disk := newBench(t), memfs.NewCrashable(1)
 				b.fs = disk
-				s := b.serve("--set", "flushConsumerOffsetInterval=3600000", "--set", "flushDiskType=SYNC_FLUSH")
+				s := b.serve("--set", "flushConsumerOffsetInterval=3600000")
 				s.must(exitOK, "admin", "updateTopic", "-c", "DefaultCluster", "-t", "Orders")
 				s.ask("receive", "Orders", mode, "--idle", "1ms")
 				s.must(exitOK, "send", "Orders", "--body", "one")

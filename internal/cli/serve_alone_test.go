@@ -12,7 +12,6 @@ const replicationPort = 10912
 // other two cannot copy its log until heal is called.
 func (s *rack) growWithoutCopying() (load *rackLoad, heal func()) {
 	a := s.three[0]
-	s.flags = append(s.flags, "--set", "flushDiskType=SYNC_FLUSH")
 	a.launch("serve", "--listen", a.ip+":10911", "--namesrv-listen", a.ip+":9876")
 	a.awaitReady()
 	load = s.startLoad()

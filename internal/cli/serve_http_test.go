@@ -67,7 +67,7 @@ func TestHealth(t *testing.T) {
 		}, []string{"--set", "cleanResourceInterval=10"}, "disk full"},
 		{"read-only", func(fs *faultfs.FS, _ *memfs.FS) {
 			fs.Inject(faultfs.Rule{Ops: faultfs.OpSync | faultfs.OpMapFlush, Name: "/data/commitlog/*", Err: faultfs.ErrIO})
-		}, []string{"--set", "flushDiskType=SYNC_FLUSH"}, faultfs.ErrIO.Error()},
+		}, nil, faultfs.ErrIO.Error()},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {

@@ -29,8 +29,9 @@ const (
 	testDrainTimeout = 200 * time.Millisecond
 )
 
-// testSettings keep the files of a test server small, and let it work on a disk that is nearly full.
+// testSettings make a test server quick, keep its files small, and let it work on a disk that is nearly full.
 var testSettings = []string{
+	"flushDiskType=ASYNC_FLUSH",
 	"mappedFileSizeCommitLog=16777216", "mappedFileSizeConsumeQueue=200000", "mappedFileSizeTimerLog=1048576",
 	"maxHashSlotNum=10000", "maxIndexNum=40000",
 	"diskMaxUsedSpaceRatio=100", "diskSpaceCleanForciblyRatio=100", "diskSpaceWarningLevelRatio=100",
@@ -63,8 +64,8 @@ the addresses: nameServer for remoting clients, grpc, and the URL http.
 It stops, and deletes all its data, when its standard input ends or receives a line. So
 give it a pipe: the system closes the pipe however the test's process ends.
 
-The server's files are small, and it accepts messages on a disk that is nearly full.
-It takes settings only from --set, not from the environment.`,
+The server's files are small, no send waits for a sync, and it accepts messages on a
+disk that is nearly full. It takes settings only from --set, not from the environment.`,
 		Example: "  gantry test-server --topic Orders --topic 'Payments --type transaction' --group 'billing --retries 2'",
 	}
 	fl := cmd.Flags()
@@ -103,6 +104,7 @@ func (a *app) runTestServer(ctx context.Context, f testServerFlags) (err error) 
 	if err != nil {
 		return err
 	}
+	o.Broker.Disposable = true
 	defer o.applyMemoryLimit()()
 	p := server.New(o.Options)
 	defer func() {

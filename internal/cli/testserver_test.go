@@ -68,7 +68,7 @@ func TestTestServerIsReadyWithItsTopicsAndGroups(t *testing.T) {
 			}
 		}
 		config := strings.Join(strings.Fields(r.must(exitOK, "admin", "getBrokerConfig", "-c", "DefaultCluster")), " ")
-		for _, want := range []string{"brokerName = broker-a ", "maxIndexNum = 50000 ", "diskSpaceWarningLevelRatio = 100 "} {
+		for _, want := range []string{"brokerName = broker-a ", "maxIndexNum = 50000 ", "diskSpaceWarningLevelRatio = 100 ", "flushDiskType = ASYNC_FLUSH "} {
 			if !strings.Contains(config, want) {
 				t.Errorf("%q is missing in\n%s", want, config)
 			}
@@ -82,8 +82,8 @@ func TestTestServerIsReadyWithItsTopicsAndGroups(t *testing.T) {
 			t.Errorf("a send over HTTP gets %s", resp.Status)
 		}
 		stdin.Close()
-		if out := r.wait(); out.code != exitOK {
-			t.Errorf("exit code %d\n%s", out.code, out.stderr)
+		if out := r.wait(); out.code != exitOK || strings.Contains(out.stderr, "FLUSH") {
+			t.Errorf("exit code %d, and the log must not warn of the flush mode:\n%s", out.code, out.stderr)
 		}
 	})
 }

@@ -40,7 +40,7 @@ type rule struct {
 var rules = []rule{
 	{"fileReservedTime", Keeping, atLeast, nil},
 	{"cleanFileForciblyEnable", Keeping, offers("false"), nil},
-	{"flushDiskType", Keeping, offers("SYNC_FLUSH"), nil},
+	{"flushDiskType", Keeping, offers("SYNC_FLUSH"), new("ASYNC_FLUSH")},
 	{"transientStorePoolEnable", Keeping, offers("false"), nil},
 	{"enableCompaction", Keeping, offers("true"), nil},
 	{"archiveUndoTime", Keeping, atLeast, nil},

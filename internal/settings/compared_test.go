@@ -74,7 +74,7 @@ func TestShortfalls(t *testing.T) {
 		{"fileReservedTime=720", "fileReservedTime=72", "fileReservedTime 720 72"},
 		{"fileReservedTime=72", "fileReservedTime=720", ""},
 		{"fileReservedTime=long", "fileReservedTime=72", "fileReservedTime long 72"},
-		{"flushDiskType=SYNC_FLUSH", "flushDiskType=ASYNC_FLUSH", "flushDiskType SYNC_FLUSH ASYNC_FLUSH"},
+		{"flushDiskType=SYNC_FLUSH", "flushDiskType=ASYNC_FLUSH", "flushDiskType SYNC_FLUSH ASYNC_FLUSH of defaults"},
 		{"flushDiskType=ASYNC_FLUSH", "flushDiskType=SYNC_FLUSH", ""},
 		{"messageDelayLevel=1s 60s", "messageDelayLevel=1s 1m", ""},
 		{"messageDelayLevel=1s", "messageDelayLevel=1s 1m", "messageDelayLevel 1s 1s 1m"},

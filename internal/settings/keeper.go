@@ -127,7 +127,7 @@ func (k *Keeper) restore(t Target, data []byte) error {
 			return fmt.Errorf("%s: replaces.from is %q, want %s, %s or %s", name, from, fromOverride, fromFile, fromOptions)
 		}
 		if c.Replaces != origins[name] {
-			k.Log.Warn("a setting changed at run time is dropped, because it was configured anew since", "name", name, "dropped", c.Value)
+			k.Log.Warn("a setting changed at run time is dropped, because it was configured anew since, or has a new default", "name", name, "dropped", c.Value)
 			delete(k.changes, name)
 			k.outdated = true
 			continue

@@ -46,7 +46,7 @@ func (src *Source) SkipMalformed() {
 		uncommented, _, _ := strings.Cut(value, "#")
 		uncommented = strings.TrimSpace(uncommented)
 		meant := strings.ToLower(uncommented)
-		weighty := wishIn(name) != "" || guarded[name] != "" || meant == "sync_flush"
+		weighty := wishIn(name) != "" || guarded[name] != ""
 		_, malformed := r.check(value)
 		_, stillMalformed := r.check(uncommented)
 		switch {

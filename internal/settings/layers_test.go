@@ -19,9 +19,9 @@ func TestSkipMalformed(t *testing.T) {
 	const stays = "stays"
 	for line, want := range map[string]string{
 		"diskSpaceWarningLevelRatio=0.99": "", "listenPort=10811 # moved": "", "brokerRole=ASYNC_MASTER # alone": "", "flushDiskType=ASYNC_FLUSH #fast": "",
-		"autoCreateTopicEnable=true # handy": "false", "aclEnable=false # open": "false", "enableDLegerCommitLog=false # no": "",
+		"autoCreateTopicEnable=true # handy": "false", "aclEnable=false # open": "false", "enableDLegerCommitLog=false # no": "", "flushDiskType=SYNC_FLUSH # safe": "",
 		"listenPort=1": stays, "listenPort=99999": stays, "listenPort=${PORT}": stays, "brokerName=a # b": stays, "unknown=a # b": stays,
-		"aclEnable=true # closed": stays, "brokerRole=SYNC_MASTER # safe": stays, "flushDiskType=SYNC_FLUSH # safe": stays, "inSyncReplicas=two": stays,
+		"aclEnable=true # closed": stays, "brokerRole=SYNC_MASTER # safe": stays, "inSyncReplicas=two": stays,
 	} {
 		name, value, _ := strings.Cut(line, "=")
 		src := newSource("file", map[string]string{name: value})

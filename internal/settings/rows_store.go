@@ -28,6 +28,19 @@ func option[T any](name string, k kind[T], m mode, meaning string) *Setting[T] {
 // leastPages shows 0 as the 1 that the store is given.
 var leastPages = convert(number[int](0, maxInt), func(n int) int { return n }, func(n int) string { return showInt(max(n, 1)) })
 
+// flushMode shows a mode that nobody has chosen as the SYNC_FLUSH that the store makes of it.
+var flushMode = convert(either("ASYNC_FLUSH", "SYNC_FLUSH"), func(syncs bool) store.FlushMode {
+	if syncs {
+		return store.FlushSync
+	}
+	return store.FlushAsync
+}, func(mode store.FlushMode) string {
+	if mode == store.FlushAsync {
+		return "ASYNC_FLUSH"
+	}
+	return "SYNC_FLUSH"
+})
+
 // storeFields returns the rows of the store, connected to o. The field of a live row
 // must be in store.Tuning too.
 func storeFields(o *store.Options) []Field {
@@ -51,8 +64,8 @@ func storeFields(o *store.Options) []Field {
 		option("maxIndexNum", number[int32](1, maxInt), atStart,
 			"Entries of a new index file.").At(&o.IndexEntries),
 
-		option("flushDiskType", oneOf[store.FlushMode]("ASYNC_FLUSH", "SYNC_FLUSH"), live,
-			"With `SYNC_FLUSH`, a send is acknowledged only when the message is on stable storage.").At(&o.Flush),
+		option("flushDiskType", flushMode, live,
+			"With `SYNC_FLUSH`, a send is acknowledged only when the message is on stable storage. With `ASYNC_FLUSH`, RocketMQ's default, a power loss can lose acknowledged messages.").At(&o.Flush),
 		option("syncFlushTimeout", millis(0), live,
 			"Under `SYNC_FLUSH`, the longest time that a send waits for the flush.").At(&o.SyncFlushTimeout),
 		option("flushIntervalCommitLog", millis(0), atStart,

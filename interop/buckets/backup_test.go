@@ -29,7 +29,7 @@ type backedUp struct {
 
 func (b *backedUp) start(dir, location string, settings ...string) {
 	b.t.Helper()
-	o := broker.Options{Dir: dir, Config: broker.NewConfig(), Store: store.Options{CommitLogFileSize: 10 << 20, IndexSlots: 1000, IndexEntries: 100_000, DiskWarningPercent: 100}}
+	o := broker.Options{Dir: dir, Config: broker.NewConfig(), Store: store.Options{Flush: store.FlushAsync, CommitLogFileSize: 10 << 20, IndexSlots: 1000, IndexEntries: 100_000, DiskWarningPercent: 100}}
 	o.Config.ListenPort = 0
 	for _, setting := range append(settings, "backupLocation="+location, "backupIntervalMillis=200") {
 		name, value, _ := strings.Cut(setting, "=")

@@ -71,7 +71,7 @@ func TestNamesThatIgnoreCase(t *testing.T) {
 
 	// A copy puts the queues of both topics into one folder, as earlier releases did.
 	origin := t.TempDir()
-	both, err := store.Open(t.Context(), origin, &store.Options{CommitLogFileSize: 8 << 20, ConsumeQueueFileSize: 20000, NoIndex: true})
+	both, err := store.Open(t.Context(), origin, &store.Options{CommitLogFileSize: 8 << 20, ConsumeQueueFileSize: 20000, NoIndex: true, Flush: store.FlushAsync})
 	must(t, err)
 	for id, topic := range []string{"Orders", "orders", "Orders"} {
 		m := keyed(topic, topic, []byte("x"))

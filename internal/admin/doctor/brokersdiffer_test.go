@@ -15,8 +15,8 @@ import (
 
 // Rows 4 and 8 of the operator's cases.
 var comparePlants = []plant{
-	{BrokersDiffer, "", []string{"fileReservedTime=720", "flushDiskType=SYNC_FLUSH", "messageDelayLevel=1h"}, func(r *rig) func() {
-		r.startBroker("broker-b", nil)
+	{BrokersDiffer, "", []string{"fileReservedTime=720", "messageDelayLevel=1h"}, func(r *rig) func() {
+		r.startBroker("broker-b", nil, "flushDiskType=ASYNC_FLUSH")
 		return nil
 	}, []string{"Broker broker-b keeps or delays", "fileReservedTime is 720 on broker-a, but 72 on broker-b", "settings set flushDiskType=SYNC_FLUSH", "messageDelayLevel is 1h on broker-a"}},
 	{ReplicaCannotKeep, "", nil, func(r *rig) func() {

@@ -9,11 +9,14 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 // withConsumerThatKeepsUp runs f with a client that has sent and received all messages of T, which has one queue.
 func withConsumerThatKeepsUp(t *testing.T, f func(*testing.T, *testClient, *gatheringConn)) {
 	withRig(t, func(t *testing.T, r *rig, _ *testClient) {
+		r.flush = store.FlushAsync // so that a message can be received in the moment of its send
+		r.restart()
 		r.topic("T", func(t *remoting.TopicConfig) { t.ReadQueueNums, t.WriteQueueNums = 1, 1 })
 		c, nc := r.dialGathering()
 		equal(t, "ack", c.ack(c.expect("first/1").handle()), pb.Code_OK)

@@ -11,9 +11,10 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// withStore runs f on the store in dir, which has the default options but no retention.
+// withStore runs f on the store in dir, which has the default options but no retention. Its puts wait
+// for the disk only if the case says so.
 func (c Case) withStore(ctx context.Context, dir string, f func(*store.Store) (Result, error)) (Result, error) {
-	o := store.Options{CleanInterval: -1, DiskWarningPercent: 100}
+	o := store.Options{Flush: store.FlushAsync, CleanInterval: -1, DiskWarningPercent: 100}
 	o.SyncFlushTimeout, o.BusyTimeout = time.Hour, time.Hour // a stall is a result, not an error
 	if c.Sync {
 		o.Flush = store.FlushSync

@@ -39,7 +39,7 @@ func TestSpread(t *testing.T) {
 // Row 4 of the operator's cases.
 func TestSpreadIsRefusedWithTheDifferences(t *testing.T) {
 	withRig(t, func(r *rig) {
-		r.StartBroker("broker-c")
+		r.StartBroker("broker-c", "flushDiskType=ASYNC_FLUSH")
 		for _, difference := range []string{"fileReservedTime is 720 on broker-a, but 72 on broker-c", "settings set flushDiskType=SYNC_FLUSH", "messageDelayLevel is '1h 2h' on", "--force"} {
 			r.refuses("cluster spread broker-c --wait 1h", difference)
 		}
@@ -52,7 +52,7 @@ func TestSpreadIsRefusedWithTheDifferences(t *testing.T) {
 		r.prints("cluster spread broker-c --force", "topics 1")
 		r.noted("forced: flushDiskType")
 		r.prints("cluster spread broker-c", "nothing to spread")
-	}, "fileReservedTime=720", "flushDiskType=SYNC_FLUSH", "messageDelayLevel=1h 2h")
+	}, "fileReservedTime=720", "messageDelayLevel=1h 2h")
 }
 
 func TestSpreadNamesOnlyTopicsWithASignOfOrder(t *testing.T) {

@@ -32,7 +32,7 @@ Each broker applies all of the settings or none. It saves them in its configurat
 file, or else in its data directory, so the change survives a restart. A setting that
 needs a restart is rejected. A replica that is down does not get the change, and the
 command then fails: repeat it when that replica is back.`,
-			"fileReservedTime=168\nflushDiskType=SYNC_FLUSH --broker broker-a", setSettings},
+			"fileReservedTime=168\nmaxMessageSize=8388608 --broker broker-a", setSettings},
 	},
 }
 

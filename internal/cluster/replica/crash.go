@@ -22,13 +22,14 @@ func (n *Node) MayLack() bool { return n.crashed && !n.caughtUp.Load() }
 // loadCrash sets n.crashed if the log may have lost acknowledged bytes before this run:
 //   - the marker file exists, so the last run crashed or had not yet caught up after a
 //     crash;
-//   - the store was not closed cleanly and flushes asynchronously;
+//   - the store was not closed cleanly and flushes asynchronously, or a Java broker has
+//     written it, whose flush mode is unknown;
 //   - the log is shorter than the store's checkpoint says;
 //   - the log is empty although there are epochs, so its files may have been deleted
 //     together with the checkpoint.
 func (n *Node) loadCrash() {
 	emptied := len(n.epochs.get()) > 0 && isEmpty(n.env.Log)
-	mayHaveLostUnflushed := n.env.Crashed && !n.env.Log.SyncFlush()
+	mayHaveLostUnflushed := n.env.Crashed && (n.env.FromJava || !n.env.Log.SyncFlush())
 	n.crashed = n.crashFile().Exists() || mayHaveLostUnflushed || n.env.Shrunk || emptied
 }
 

@@ -101,6 +101,8 @@ func (r *rig) try(msgs ...*message.Message) (res store.PutResult, firsts []Copy,
 		res = run[0].Result
 		return res, run[0].Err == nil
 	})
+	_, end := r.store.Range()
+	r.must(r.store.WaitFlushed(r.Context(), end))
 	return res, firsts, err
 }
 

@@ -74,6 +74,7 @@ func largeLog(o *options)  { o.CommitLogFileSize = 16 << 20 }
 
 // neverFlushed leaves it to the test to sync the store.
 func neverFlushed(o *options) {
+	o.Flush = store.FlushAsync
 	o.FlushInterval, o.FlushThoroughInterval, o.CheckpointInterval = time.Hour, time.Hour, time.Hour
 }
 

@@ -39,9 +39,10 @@ func TestRunReportsNeighboursTogether(t *testing.T) {
 		request("T", "a"), nil, batchRequest(nil), batchRequest(batchOf(t, "b", "c")), request("T", "d", message.PropDelay, "soon"),
 		request("T", "e", message.PropShardingKey, "k"), request("U", "f"),
 	})
+	sends.AwaitFlush(t.Context())
 	want := []string{
 		"received T normal 1 2", "received T fifo 1", "received U normal 1",
-		"sent T 0 false", "sent T 4 true", "sent U 1 true", "5 puts",
+		"sent T 0 false", "1 puts", "sent T 4 true", "sent U 1 true", "4 puts", // the others are reported after their sync
 	}
 	if !slices.Equal(log.calls, want) {
 		t.Errorf("got %q\nwant %q", log.calls, want)

@@ -48,6 +48,7 @@ func askedOnce(o *options) { o.checkMax = "1" }
 
 // neverFlushed leaves it to the test to sync the store.
 func neverFlushed(o *options) {
+	o.Flush = store.FlushAsync
 	o.FlushInterval, o.FlushThoroughInterval, o.CheckpointInterval = time.Hour, time.Hour, time.Hour
 }
 
@@ -328,7 +329,7 @@ func (r *rig) answerRollback(x EndRequest) { r.t.Helper(); r.end(x, false, true)
 
 // keyOf returns the unique key of a half message.
 func (r *rig) keyOf(x EndRequest) string {
-	m := must(r.env.Store.MessageAt(x.At))
+	m := must(r.env.NamedMessage(x.At))
 	return m.UniqKey()
 }
 

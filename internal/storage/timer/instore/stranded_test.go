@@ -103,6 +103,7 @@ func TestFollowerFreesACancelledTimerThatItsLeaderHasPassed(t *testing.T) {
 		f.jump(2 * time.Hour)
 
 		r.must(r.Replication().AdoptTimers(t.Context(), f.strandedAt(r)))
+		r.pass(time.Second) // until the leader has synced what it has written
 		f.wantFreed(r)
 		r.jump(2 * day)
 		r.want("")

@@ -1,0 +1,92 @@
+package broker
+
+import (
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
+	"github.com/gantrymq/gantry/store"
+)
+
+// A countingLog is a broker's log in which a test counts texts.
+type countingLog struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *countingLog) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
+
+func (l *countingLog) install(o *Options) { o.Logger = slog.New(slog.NewTextHandler(l, nil)) }
+
+func (l *countingLog) want(t *testing.T, times int, text string) {
+	t.Helper()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if got := strings.Count(l.text.String(), text); got != times {
+		t.Errorf("%q is logged %d times, want %d:\n%s", text, got, times, &l.text)
+	}
+}
+
+func asyncFlush(o *Options) { o.Store.Flush = store.FlushAsync }
+
+func TestAcknowledgedSendSurvivesAPowerLossByDefault(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t, func(o *Options) { o.FS = memfs.NewCrashable(1) })
+		r.CreateTopic("T", 1)
+		r.Peer.Send("T", 0, "acknowledged")
+		r.crash(memfs.LoseUnsynced)
+		if got := r.Bodies("T", 0, 0); !slices.Equal(got, []string{"acknowledged"}) {
+			t.Errorf("after a power loss: %q", got)
+		}
+	})
+}
+
+func TestAsyncFlushIsExplained(t *testing.T) {
+	const line = `a power loss can lose messages that were acknowledged shortly before it" window=10s`
+	synctest.Test(t, func(t *testing.T) {
+		var log countingLog
+		r := startRig(t, log.install)
+		log.want(t, 0, line)
+		r.updateSettings("flushDiskType=ASYNC_FLUSH")
+		r.updateSettings("fileReservedTime=100")
+		log.want(t, 1, line)
+		r.restart(func(o *Options) { o.Store.Flush, o.Store.Reserved = 0, 0 })
+		log.want(t, 2, line)
+
+		var ofTest countingLog
+		startRig(t, ofTest.install, asyncFlush, func(o *Options) { o.Disposable = true })
+		ofTest.want(t, 0, line)
+	})
+}
+
+// ASYNC_FLUSH was the default up to release 0.4.0. A user who tried SYNC_FLUSH there and went back has
+// only returned to the default, while one who overruled a configured SYNC_FLUSH has made a choice.
+func TestFlushModeThatAnEarlierReleaseHasKept(t *testing.T) {
+	for _, c := range []struct{ configured, kept, want string }{
+		{"", `"value": "ASYNC_FLUSH", "replaces": {"value": "ASYNC_FLUSH", "from": "options"}`, "SYNC_FLUSH"},
+		{"", `"value": "SYNC_FLUSH", "replaces": {"value": "ASYNC_FLUSH", "from": "options"}`, "SYNC_FLUSH"},
+		{"SYNC_FLUSH", `"value": "ASYNC_FLUSH", "replaces": {"value": "SYNC_FLUSH", "from": "override"}`, "ASYNC_FLUSH"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := startRig(t)
+			if err := statefile.Settings.In(r.b.opts.FS, r.b.opts.Dir).Save([]byte(`{"flushDiskType": {` + c.kept + `}}`)); err != nil {
+				t.Fatal(err)
+			}
+			r.restart(func(o *Options) {
+				if c.configured != "" && o.Set("flushDiskType", c.configured) != nil {
+					t.Fatal("the setting is rejected")
+				}
+			})
+			r.wantSettings("flushDiskType=" + c.want)
+		})
+	}
+}
