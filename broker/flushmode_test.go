@@ -7,7 +7,9 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/store"
@@ -87,6 +89,33 @@ func TestFlushModeThatAnEarlierReleaseHasKept(t *testing.T) {
 				}
 			})
 			r.wantSettings("flushDiskType=" + c.want)
+		})
+	}
+}
+
+func TestStartExplainsASlowDisk(t *testing.T) {
+	const line = `a batch and parallel sends share one" sync=4ms sequentialSendsPerSecond=250`
+	for name, c := range map[string]struct {
+		sync   time.Duration
+		change func(*Options)
+		times  int
+	}{
+		"slow":              {4 * time.Millisecond, func(*Options) {}, 1},
+		"fast":              {300 * time.Microsecond, func(*Options) {}, 0},
+		"nobody waits":      {4 * time.Millisecond, asyncFlush, 0},
+		"the log elsewhere": {4 * time.Millisecond, func(o *Options) { o.Store.CommitLogDirs = []string{"/other/commitlog"} }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var log countingLog
+				disk := faultfs.New(memfs.New())
+				disk.Inject(faultfs.Rule{Ops: faultfs.OpSync, Name: "checkpoint", Hook: func(faultfs.Call) { time.Sleep(c.sync) }})
+				r := startRig(t, log.install, c.change, func(o *Options) { o.FS = disk })
+				log.want(t, c.times, "syncs slowly")
+				r.restart()
+				log.want(t, 2*c.times, line)
+				disk.Clear()
+			})
 		})
 	}
 }

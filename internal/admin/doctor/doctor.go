@@ -108,6 +108,8 @@ var diagnoses = []diagnosis{
 	{WrongClock, perBroker(wrongClock)},
 	{MissingFiles, perBroker(missingFiles)},
 	{DiskFills, perBroker(diskFills)},
+	{SlowDisk, perBroker(slowDisk)},
+	{AsyncFlush, asyncFlush},
 	{ArchiveDisputed, perBroker(archiveDisputed)},
 	{ArchiveLacks, perBroker(archiveLacks)},
 	{ArchiveFails, perBroker(archiveFails)},

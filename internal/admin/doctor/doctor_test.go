@@ -459,6 +459,9 @@ func TestEachCauseIsFoundAlone(t *testing.T) {
 		if cause == OneCopy { // it takes three machines; see TestFormerStandaloneServerAcknowledgesAloneOnlyAtFirst in package cli
 			continue
 		}
+		if cause == AsyncFlush || cause == SlowDisk { // they are notes; see flush_test.go
+			continue
+		}
 		if cause != OpenPorts && !slices.Contains(siteCauses, cause) && !isTrouble && !slices.ContainsFunc(plants, func(p plant) bool { return p.cause == cause }) { // see TestOpenPorts
 			t.Errorf("%s is not planted", cause)
 		}

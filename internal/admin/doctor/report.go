@@ -157,7 +157,7 @@ const maxLines = 8
 
 // housekeeping are the faults of a server that neither hold up nor lose messages. Any other finding
 // about a server affects all topics of its broker, or of the cluster, unless it says which.
-var housekeeping = []Cause{OpenPorts, BackupBehind, BackupDamaged, BackupHeld, LogHeld, StandbyBehind, StandbyLearners, SiteMajority, SiteMissing}
+var housekeeping = []Cause{OpenPorts, AsyncFlush, BackupBehind, BackupDamaged, BackupHeld, LogHeld, StandbyBehind, StandbyLearners, SiteMajority, SiteMissing}
 
 // found returns the findings and the notes so far.
 func (e *exam) found() []Finding {

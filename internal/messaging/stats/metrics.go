@@ -64,6 +64,8 @@ var (
 	descWatermark    = desc("processor_watermark", "Requests that are running (all), waiting (held), or waiting pulls (held_pull). It is 0 for RocketMQ's thread pools.", "processor")
 	descDamaged      = prometheus.NewDesc("gantry_store_damaged_reads_total", "Reads that met corrupt data.", nil, nil)
 	descWriteErrors  = prometheus.NewDesc("gantry_store_write_errors_total", "Failed writes of queues, index, checkpoint or delay offsets.", nil, nil)
+	descSyncs        = prometheus.NewDesc("gantry_store_syncs_total", "Syncs of the commit log. A batch and parallel sends share one.", nil, nil)
+	descSyncTime     = prometheus.NewDesc("gantry_store_sync_seconds_total", "Time spent in syncs of the commit log. Divided by gantry_store_syncs_total, it is how long a sync takes. Under SYNC_FLUSH each send waits for one.", nil, nil)
 	descScrubPasses  = prometheus.NewDesc("gantry_store_scrub_passes_total", "Completed passes of the scrub, the background check.", nil, nil)
 	descScrubBytes   = prometheus.NewDesc("gantry_store_scrub_bytes", "Bytes that the scrub verified in this pass, or in the last one.", nil, nil)
 	descScrubDamage  = prometheus.NewDesc("gantry_store_scrub_findings", "Corrupt ranges that the scrub found in this pass, or in the last one.", nil, nil)
@@ -217,6 +219,8 @@ func (c collector) storage() {
 	}
 	c.plain(descDamaged, prometheus.CounterValue, float64(st.DamagedReads))
 	c.plain(descWriteErrors, prometheus.CounterValue, float64(st.WriteErrors))
+	c.plain(descSyncs, prometheus.CounterValue, float64(st.Syncs))
+	c.plain(descSyncTime, prometheus.CounterValue, st.SyncTime.Seconds())
 	c.plain(descScrubPasses, prometheus.CounterValue, float64(st.Scrub.Passes))
 	c.plain(descScrubBytes, prometheus.GaugeValue, float64(st.Scrub.Bytes))
 	c.plain(descScrubDamage, prometheus.GaugeValue, float64(st.Scrub.Findings))

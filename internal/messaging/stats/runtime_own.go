@@ -15,7 +15,9 @@ import (
 func (r *Reporter) AddOwnInfo(table map[string]string) {
 	table[ownfield.OpenPorts] = strings.Join(r.OpenPorts(), " ")
 	table[ownfield.ReplicationStopped] = strconv.FormatBool(r.Replica.Status().Stopped)
-	table[ownfield.Clock], table[ownfield.StoreTimesAhead] = decimal(r.Now()), decimal(r.Store.Stats().TimesAhead.Milliseconds())
+	st := r.Store.Stats()
+	table[ownfield.Clock], table[ownfield.StoreTimesAhead] = decimal(r.Now()), decimal(st.TimesAhead.Milliseconds())
+	table[ownfield.Syncs], table[ownfield.SyncTime] = decimal(st.Syncs), decimal(st.SyncTime.Microseconds())
 	if u, err := r.FS.DiskUsage(r.Dir); err == nil {
 		table[ownfield.DiskBytes] = decimal(u.Used + u.Free)
 	}

@@ -1,5 +1,7 @@
 package ownfield
 
+import "time"
+
 // WantsOwn is a field by which a request asks for the additions below. Without it the response is
 // RocketMQ's, so that its tools print what they always have. Java's brokers ignore the field.
 const WantsOwn = "gantryAdditions"
@@ -32,6 +34,10 @@ const DrainingSince = "gantryDrainingSince"
 // The request must have WantsOwn or Release.
 const Standing = "gantryStanding"
 
+// SlowSync is the time of a sync from which the start and the doctor explain it. A sender that waits for
+// each response then gets at most a thousand a second, and spends most of its time on the disk.
+const SlowSync = time.Millisecond
+
 // Entries that only Gantry has in the table of 28 GET_BROKER_RUNTIME_INFO.
 const (
 	OpenPorts          = "gantryOpenPorts"          // listeners without access control beyond loopback, separated by spaces
@@ -43,6 +49,8 @@ const (
 	CertificateExpiry  = "gantryCertificateExpiry_" // followed by the name of a file; ms since 1970
 	Clock              = "gantryClock"              // ms since 1970
 	StoreTimesAhead    = "gantryStoreTimesAhead"    // of that clock, in ms
+	Syncs              = "gantrySyncs"              // of the commit log, since the start
+	SyncTime           = "gantrySyncTime"           // of those syncs together, in µs
 	BackupAge          = "gantryBackupAge"          // of the newest whole copy, in ms
 	BackupError        = "gantryBackupError"        // of the last attempt to copy
 	BackupDamaged      = "gantryBackupDamaged"      // objects that could not be repaired

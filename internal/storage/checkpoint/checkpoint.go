@@ -48,6 +48,8 @@ type File struct {
 	values Values
 	ext    *Ext
 	failed error
+
+	quickestSync time.Duration
 }
 
 // maxAhead is how far in the future a stored time may be and still count as valid:
@@ -211,10 +213,18 @@ func (f *File) store(b []byte, off int64) error {
 	return f.sync() // step: sync-checkpoint
 }
 
+// QuickestSync returns the shortest time that a sync of the file has taken, or 0 before the first.
+// Such a sync writes one page in place, so it shows what the disk needs at least.
+func (f *File) QuickestSync() time.Duration { return f.quickestSync }
+
 func (f *File) sync() error {
+	began := time.Now()
 	if err := f.f.Sync(); err != nil {
 		f.failed = fmt.Errorf("checkpoint: %w: %w", base.ErrReadOnly, err)
 		return f.failed
+	}
+	if took := max(time.Since(began), time.Nanosecond); f.quickestSync == 0 || took < f.quickestSync {
+		f.quickestSync = took
 	}
 	return nil
 }

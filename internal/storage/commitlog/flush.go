@@ -176,7 +176,7 @@ func (l *Log) flush(leastPages int) error {
 	// In this order: then the record with this time is in front of end.
 	storeTime := l.storeTime.Load()
 	end := l.end.Load()
-	before := l.files.Flushed()
+	before, began := l.files.Flushed(), time.Now()
 	var err error
 	if l.wakeCommitter != nil && leastPages == 0 {
 		_, err = l.files.Commit(0)
@@ -200,6 +200,7 @@ func (l *Log) flush(leastPages int) error {
 	flushed := l.files.Flushed()
 	if flushed > before {
 		l.syncs.Add(1)
+		l.syncTime.Add(int64(time.Since(began)))
 	}
 	if flushed >= end {
 		l.flushedTime.Store(storeTime)
