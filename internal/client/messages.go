@@ -39,6 +39,7 @@ func (o *Options) decodeMessages(body []byte) ([]message.Ext, error) {
 			return nil, fmt.Errorf("message at byte %d of %d: %w", at, len(body), err)
 		}
 		at += len(record)
+		m.Properties = m.Properties.Delete(message.PropCRC32) // it belongs to the record, not to the message
 		budget -= inflate(&m.Message, budget)
 		if o.Trim != nil {
 			o.Trim(&m.Message)

@@ -94,7 +94,9 @@ func recordOf(m *message.Ext) record {
 	return record{m.MsgID(), m.Topic, m.QueueID, m.QueueOffset, m.BornTimestamp, m.BornHost.String(), m.StoreTimestamp, m.StoreHost.String(), m.ReconsumeTimes}
 }
 
-func propertiesOf(m *message.Message) []pair { return pairsOf(m.Properties.Map()) }
+func propertiesOf(m *message.Message) []pair {
+	return pairsOf(m.Properties.Delete(message.PropCRC32).Map())
+}
 
 // sortedProperties are the properties of a message as a page shows them: those that its sender has
 // chosen, and folded away those that clients and brokers have added.

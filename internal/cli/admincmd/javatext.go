@@ -125,7 +125,7 @@ func sentText(r client.SendResult) string {
 // propertiesText lists properties in the order of Java's hash map of 128 buckets.
 func propertiesText(p message.Properties) string {
 	var buckets [128][]string
-	for name, value := range p.All() {
+	for name, value := range p.Delete(message.PropCRC32).All() {
 		h := uint32(message.JavaHash(name))
 		b := &buckets[(h^h>>16)%uint32(len(buckets))]
 		*b = append(*b, name+"="+value)

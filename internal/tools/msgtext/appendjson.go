@@ -46,9 +46,10 @@ func AppendJSON(dst []byte, m *message.Ext, raw bool) []byte {
 	dst = append(dst, `,"msgId":"`...)
 	dst = append(dst, m.MsgID()...)
 	dst = append(dst, `","properties":`...)
-	dst = appendProperties(dst, m.Properties)
-	if !givesBack(m.Properties) {
-		binary(`,"propertiesBase64":"`, []byte(m.Properties))
+	props := propertiesOf(m)
+	dst = appendProperties(dst, props)
+	if !givesBack(props) {
+		binary(`,"propertiesBase64":"`, []byte(props))
 	}
 	b := viewBody(m.Body, m.SysFlag, raw)
 	if utf8.Valid(b.body) {
@@ -96,6 +97,10 @@ func appendHex32(dst []byte, v uint32) []byte {
 	}
 	return dst
 }
+
+// propertiesOf returns the properties of a message without the CRC of its record, which no sender has
+// set and no import can keep.
+func propertiesOf(m *message.Ext) message.Properties { return m.Properties.Delete(message.PropCRC32) }
 
 // appendProperties appends the pairs that readers see as a JSON object, in
 // their order. Of a doubled name it has the pair that counts.

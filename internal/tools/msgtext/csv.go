@@ -55,10 +55,11 @@ func AppendCSV(dst []byte, m *message.Ext, raw bool) []byte {
 		dst = append(dst, ",,,,,,"...)
 		return append(appendCell(dst, inertJSON(AppendJSON(nil, m, raw))), '\n')
 	}
-	dst = appendCell(dst, inertJSON(appendProperties(nil, m.Properties)))
+	props := propertiesOf(m)
+	dst = appendCell(dst, inertJSON(appendProperties(nil, props)))
 	dst = append(dst, ',')
-	if !givesBack(m.Properties) {
-		dst = appendBase64(dst, []byte(m.Properties))
+	if !givesBack(props) {
+		dst = appendBase64(dst, []byte(props))
 	}
 	dst = append(dst, ',')
 	b := viewBody(m.Body, m.SysFlag, raw)

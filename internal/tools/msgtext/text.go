@@ -36,7 +36,7 @@ func Text(m message.Ext, raw bool, loc *time.Location) string {
 		}
 	}
 	b.WriteByte('\n')
-	props := m.Properties.Map()
+	props := propertiesOf(&m).Map()
 	for _, name := range base.SortedKeys(props) {
 		fmt.Fprintf(&b, "  %s: %s\n", Printable(name), Printable(props[name]))
 	}

@@ -71,3 +71,15 @@ func TestText(t *testing.T) {
 		t.Errorf("a long binary body ends with %q", got[len(got)-20:])
 	}
 }
+
+func TestTheCRCOfARecordIsNotShown(t *testing.T) {
+	m := testMessage()
+	all := func() string {
+		return Text(m, false, time.UTC) + string(AppendJSON(nil, &m, false)) + string(AppendCSV(nil, &m, false))
+	}
+	want := all()
+	m.Properties = m.Properties.Set(message.PropCRC32, "3981817211")
+	if got := all(); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
