@@ -28,7 +28,7 @@ func TestBodyDoesNotPassForARecord(t *testing.T) {
 		// The next body is that record, adjusted to the position that the body will have.
 		_, end := r.b.store.Range()
 		falseAt := end + message.PhysicalOffset(bytes.Index(rec, []byte("the body")))
-		new(message.Encoder).Patch(rec, 0, falseAt, 1)
+		(&message.Encoder{PropertyCRC: true}).Patch(rec, 0, falseAt, 1)
 		p.Send("Mine", 0, string(rec))
 		if _, err := r.b.store.RecordAt(falseAt); err != nil {
 			t.Fatalf("the body does not look like a record: %v", err)

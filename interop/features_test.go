@@ -24,7 +24,7 @@ func TestFeatures(t *testing.T) {
 	}{
 		{
 			name:   "property CRC",
-			change: func(c *golden.Config) { c.PropertyCRC = true },
+			change: func(c *golden.Config) { c.PropertyCRC, c.VerifyPropertyCRC = true, true },
 			put:    plain,
 			check: func(t *testing.T, a *javastore.Answer) {
 				for _, m := range a.Messages {

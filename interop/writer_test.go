@@ -209,7 +209,7 @@ func small() golden.Config {
 func options(dir string, c golden.Config) *store.Options {
 	return &store.Options{
 		CommitLogFileSize: c.CommitLogFileSize, ConsumeQueueFileSize: c.ConsumeQueueFileSize, IndexSlots: c.IndexSlots, IndexEntries: c.IndexEntries,
-		CommitLogDirs: c.CommitLogDirs(dir), PropertyCRC: c.PropertyCRC, VerifyPropertyCRC: c.PropertyCRC, LightQueues: c.LightQueues,
+		CommitLogDirs: c.CommitLogDirs(dir), VerifyPropertyCRC: c.VerifyPropertyCRC, LightQueues: c.LightQueues,
 		QueueExt: c.ConsumeQueueExt, IsBatchTopic: isBatchTopic, Reserved: -1, CleanInterval: -1, Flush: store.FlushAsync,
 	}
 }

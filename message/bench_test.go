@@ -23,12 +23,14 @@ func BenchmarkEncode(b *testing.B) {
 				}
 				b.SetBytes(int64(n))
 				b.ReportAllocs()
+				r := m.Properties.Reserved()
 				for b.Loop() {
-					rec, err := e.Append(buf, m)
+					rec, gap, partial, err := e.AppendParts(buf, m, &r)
 					if err != nil {
 						b.Fatal(err)
 					}
-					e.Patch(rec, 1, 2, 3)
+					Patch(rec, 1, 2, 3)
+					partial.Seal(rec[:gap], rec[gap:])
 				}
 			})
 		}
@@ -39,11 +41,11 @@ func BenchmarkCheck(b *testing.B) {
 	for _, size := range []int{128, 1 << 10, 64 << 10} {
 		for _, crc := range []bool{false, true} {
 			b.Run(fmt.Sprintf("body=%d/crc=%v", size, crc), func(b *testing.B) {
-				rec := sealed(b, &Encoder{}, benchMessage(size), 1, 2, 3)
+				rec := sealed(b, &Encoder{PropertyCRC: crc}, benchMessage(size), 1, 2, 3)
 				b.SetBytes(int64(len(rec)))
 				b.ReportAllocs()
 				for b.Loop() {
-					if _, err := Check(rec, 2, CheckOptions{BodyCRC: crc}); err != nil {
+					if _, err := Check(rec, 2, CheckOptions{BodyCRC: true, PropertyCRC: true}); err != nil {
 						b.Fatal(err)
 					}
 				}

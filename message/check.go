@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/base/recordcrc"
 )
 
 // MaxHeaderSize is the length of everything before the body when both hosts are
@@ -214,14 +215,12 @@ func (v *View) parse(rec []byte) error {
 type CheckOptions struct {
 	// BodyCRC verifies the checksum of the body; an empty body has none.
 	BodyCRC bool
-	// PropertyCRC verifies the checksum of the whole record where the last
-	// property is one. Records without it pass.
+	// PropertyCRC verifies the checksum of the whole record where it has one, and then
+	// that of the body needs no pass of its own. Records without it pass. A record
+	// does not lose it by a changed byte in the property that holds it.
 	PropertyCRC bool
 	// RequirePropertyCRC verifies it and refuses records without (RocketMQ:
-	// forceVerifyPropCRC, but BodyCRC stays a choice of its own). It also
-	// accepts one that is glued to the value before, as some releases write
-	// for batches; without this option such bytes are an ordinary value,
-	// because a sender can make them up.
+	// forceVerifyPropCRC).
 	RequirePropertyCRC bool
 	// Strict refuses records that upstream's parser fails on because of a property
 	// that is no number: see View.ParserError. Upstream loses such a record, and
@@ -258,20 +257,8 @@ func (v *View) check(rec []byte, at PhysicalOffset, opt CheckOptions) error {
 	if v.PhysicalOffset != at {
 		return badFormat(fieldPhysical, int64(v.PhysicalOffset), "differs from the position,", int64(at))
 	}
-	if opt.BodyCRC && v.BodyLen > 0 && (v.BodyCRC != 0 || !opt.AllowMissingBodyCRC) {
-		if crc := BodyCRC(v.Body()); crc != v.BodyCRC {
-			return badFormat(fieldBodyCRC, int64(v.BodyCRC), "differs from that of the body,", int64(crc))
-		}
-	}
-	if opt.PropertyCRC || opt.RequirePropertyCRC {
-		switch stored, ok := v.propertyCRC(opt.RequirePropertyCRC); {
-		case ok:
-			if crc := int64(propertyCRC(rec)); crc != stored {
-				return badFormat(fieldPropsCRC, stored, "differs from that of the record,", crc)
-			}
-		case opt.RequirePropertyCRC:
-			return &FormatError{Field: fieldPropsCRC, Reason: "is missing"}
-		}
+	if err := v.checkSums(opt); err != nil {
+		return err
 	}
 	if opt.Strict {
 		return v.ParserError()
@@ -279,24 +266,40 @@ func (v *View) check(rec []byte, at PhysicalOffset, opt CheckOptions) error {
 	return nil
 }
 
-// propertyCRC returns the CRC in the last property, with glued also when that
-// property is not separated from the one before.
-func (v *View) propertyCRC(glued bool) (int64, bool) {
-	p := v.PropsBytes()
-	if len(p) < crcTailSize {
-		return 0, false
+// checkSums verifies the checksums. Where both are wrong it reports that of the body, which says more.
+func (v *View) checkSums(opt CheckOptions) error {
+	covered, tail := v.rec[:len(v.rec)-crcTailSize], v.rec[len(v.rec)-crcTailSize:]
+	mayHaveCRC := (opt.PropertyCRC || opt.RequirePropertyCRC) && recordcrc.MayBeTail(tail)
+	var sum uint32
+	if mayHaveCRC {
+		sum = recordcrc.Update(0, covered)
+		if recordcrc.Matches(tail, sum) {
+			return nil
+		}
 	}
-	n := len(p) - crcTailSize
-	if n > 0 && p[n-1] != pairSep && !glued {
-		return 0, false
+	if opt.BodyCRC && v.BodyLen > 0 && (v.BodyCRC != 0 || !opt.AllowMissingBodyCRC) {
+		if crc := BodyCRC(v.Body()); crc != v.BodyCRC {
+			return badFormat(fieldBodyCRC, int64(v.BodyCRC), "differs from that of the body,", int64(crc))
+		}
 	}
-	return parseCRCTail(p[n:])
+	if mayHaveCRC {
+		r := recordcrc.Record{Sum: sum, Tail: tail, IsProperty: v.HasPropertyCRC(), Size: int(v.Size), BodyAt: int(v.BodyOffset), BodyLen: int(v.BodyLen)}
+		if r.Verdict() != recordcrc.Absent {
+			return &FormatError{Field: fieldPropsCRC, Reason: r.Mismatch()}
+		}
+	}
+	if opt.RequirePropertyCRC {
+		return &FormatError{Field: fieldPropsCRC, Reason: "is missing, and forceVerifyPropCRC requires it"}
+	}
+	return nil
 }
 
 // HasPropertyCRC reports whether the record ends in a property CRC.
 func (v *View) HasPropertyCRC() bool {
-	_, ok := v.propertyCRC(false)
-	return ok
+	p := v.PropsBytes()
+	n := len(p) - crcTailSize
+	isSeparated := n == 0 || (n > 0 && p[n-1] == pairSep)
+	return isSeparated && recordcrc.IsTail(p[n:])
 }
 
 // ParserError returns the *FormatError that names the property upstream's

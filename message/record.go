@@ -2,7 +2,6 @@ package message
 
 import (
 	"encoding/binary"
-	"hash/crc32"
 	"math"
 	"net/netip"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/base/recordcrc"
 )
 
 // A record (RocketMQ: CommitLog, MessageExtEncoder), integers big-endian, as it
@@ -70,11 +70,8 @@ const (
 	// Everything before the body but the two hosts.
 	fixedSize = 72
 
-	crcDigits = 10
 	// crcTailSize is the length of the property that holds the property CRC.
-	crcTailSize = len(PropCRC32) + 1 + crcDigits + 1
-	// Stored CRCs are non-negative Java ints.
-	crcMask = 0x7FFFFFFF
+	crcTailSize = recordcrc.Size
 )
 
 // Limits that hold for writing.
@@ -273,22 +270,50 @@ func (e *Encoder) Append(dst []byte, m *Message) ([]byte, error) {
 // AppendReserved is Append for a message whose properties are already parsed: r is
 // m.Properties.Reserved().
 func (e *Encoder) AppendReserved(dst []byte, m *Message, r *Reserved) ([]byte, error) {
-	dst, _, err := e.encode(dst, m, r, m.Body)
+	dst, _, _, err := e.encode(dst, m, r, m.Body)
 	return dst, err
 }
 
 // AppendWithoutBody is AppendReserved for a caller that writes the body from where it
 // is: the record is out[len(dst):gap], m.Body and out[gap:]. Patch works on the part
-// before the gap, but SealCRC needs a record in one piece.
+// before the gap, but SealCRC needs a record in one piece: see AppendParts.
 func (e *Encoder) AppendWithoutBody(dst []byte, m *Message, r *Reserved) (out []byte, gap int, err error) {
-	return e.encode(dst, m, r, nil)
+	out, gap, _, err = e.encode(dst, m, r, nil)
+	return out, gap, err
 }
 
-// encode appends the record of m with body, which is m.Body or nil, at out[bodyAt:].
-func (e *Encoder) encode(dst []byte, m *Message, r *Reserved, body []byte) (out []byte, bodyAt int, err error) {
+// AppendParts is AppendWithoutBody that also computes what it can of the property CRC, so that little
+// is left to do under the append lock. The caller calls Patch and then crc.Seal.
+func (e *Encoder) AppendParts(dst []byte, m *Message, r *Reserved) (out []byte, gap int, crc PartialCRC, err error) {
+	out, gap, bodySum, err := e.encode(dst, m, r, nil)
+	if err == nil && e.PropertyCRC {
+		rest := out[gap : len(out)-crcTailSize]
+		crc = PartialCRC{recordcrc.Update(bodySum, rest), recordcrc.ShiftBy(len(m.Body) + len(rest))}
+	}
+	return out, gap, crc, err
+}
+
+// A PartialCRC is the property CRC of a record from its body on. The zero value is that of a record
+// without a property CRC.
+type PartialCRC struct {
+	sum   uint32
+	shift recordcrc.Shift // never 0 otherwise
+}
+
+// Seal is SealCRC for a record from AppendParts: head is its part before the body, and rest that
+// after the body. It does nothing for a record without a property CRC.
+func (c PartialCRC) Seal(head, rest []byte) {
+	if c.shift != 0 {
+		recordcrc.Put(rest[len(rest)-crcTailSize:], c.shift.Join(recordcrc.Update(0, head), c.sum))
+	}
+}
+
+// encode appends the record of m with body, which is m.Body or nil, at out[bodyAt:]. bodySum is the
+// CRC-32 of m.Body with its top bit.
+func (e *Encoder) encode(dst []byte, m *Message, r *Reserved, body []byte) (out []byte, bodyAt int, bodySum uint32, err error) {
 	var p plan
 	if err := e.plan(&p, m, r); err != nil {
-		return dst, 0, err
+		return dst, 0, 0, err
 	}
 	start, size := len(dst), p.size-len(m.Body)+len(body)
 	dst = slices.Grow(dst, size)[:start+size]
@@ -297,7 +322,8 @@ func (e *Encoder) encode(dst []byte, m *Message, r *Reserved, body []byte) (out 
 
 	be.PutUint32(rec[posSize:], uint32(p.size))
 	be.PutUint32(rec[posMagic:], p.magic)
-	be.PutUint32(rec[posBodyCRC:], BodyCRC(m.Body))
+	bodySum = recordcrc.Update(0, m.Body)
+	be.PutUint32(rec[posBodyCRC:], bodySum&recordcrc.Mask)
 	be.PutUint32(rec[posQueueID:], uint32(m.QueueID))
 	be.PutUint32(rec[posFlag:], uint32(m.Flag))
 	be.PutUint64(rec[posQueueOffset:], 0)
@@ -330,13 +356,12 @@ func (e *Encoder) encode(dst []byte, m *Message, r *Reserved, body []byte) (out 
 		at++
 	}
 	if e.PropertyCRC {
-		putCRCTail(rec[at:at+crcTailSize], 0)
-		at += crcTailSize
+		at += copy(rec[at:], PropCRC32+"\x010000000000\x02")
 	}
 	if at != len(rec) { // Assert's arguments would allocate on every call
 		base.Assert(false, "encoded %d bytes of %d", at, len(rec))
 	}
-	return dst, bodyAt, nil
+	return dst, bodyAt, bodySum, nil
 }
 
 // putHost writes an address and returns its size. An invalid one is 0.0.0.0:0.
@@ -357,7 +382,7 @@ func putHost(dst []byte, h netip.AddrPort) int {
 
 // BodyCRC is the checksum that a record holds of its stored body: CRC-32 (IEEE)
 // without the top bit.
-func BodyCRC(body []byte) uint32 { return crc32.ChecksumIEEE(body) & crcMask }
+func BodyCRC(body []byte) uint32 { return recordcrc.Update(0, body) & recordcrc.Mask }
 
 // Size returns what the first bytes of a record or blank say is its size, 0 if
 // there are fewer than four. The value is not checked.
@@ -419,48 +444,10 @@ func storeSize(f SysFlag) int {
 // needs another call.
 func SealCRC(rec []byte) {
 	tail := rec[len(rec)-crcTailSize:]
-	if !isCRCTail(tail) { // Assert's arguments would allocate on every call
+	if !recordcrc.IsTail(tail) { // Assert's arguments would allocate on every call
 		base.Assert(false, "no room for the property CRC in %x", tail)
 	}
-	putCRCTail(tail, propertyCRC(rec))
-}
-
-// propertyCRC computes the CRC over all of rec but its last 20 bytes.
-func propertyCRC(rec []byte) uint32 {
-	return crc32.ChecksumIEEE(rec[:len(rec)-crcTailSize]) & crcMask
-}
-
-func putCRCTail(tail []byte, crc uint32) {
-	n := copy(tail, PropCRC32)
-	tail[n] = nameSep
-	for i := range crcDigits { // the least significant digit first
-		tail[n+1+i] = byte('0' + crc%10)
-		crc /= 10
-	}
-	tail[n+1+crcDigits] = pairSep
-}
-
-func isCRCTail(tail []byte) bool {
-	n := len(PropCRC32)
-	return string(tail[:n]) == PropCRC32 && tail[n] == nameSep && tail[n+1+crcDigits] == pairSep
-}
-
-// parseCRCTail returns the CRC in the last bytes of a record; ok is false when
-// they are not that property. A value no writer produces comes back as it is,
-// so that it differs from every computed one.
-func parseCRCTail(tail []byte) (crc int64, ok bool) {
-	if !isCRCTail(tail) {
-		return 0, false
-	}
-	digits := tail[len(PropCRC32)+1:][:crcDigits]
-	for i := crcDigits - 1; i >= 0; i-- {
-		d := digits[i]
-		if d < '0' || d > '9' {
-			return -1, true
-		}
-		crc = crc*10 + int64(d-'0')
-	}
-	return crc, true
+	recordcrc.Put(tail, recordcrc.Update(0, rec[:len(rec)-crcTailSize]))
 }
 
 // AppendBlank appends the header of the blank record that fills the last size

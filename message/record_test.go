@@ -459,3 +459,27 @@ func must[T any](v T, err error) T {
 	}
 	return v
 }
+
+func TestPartsAreSealedAsOnePiece(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		e, m := Encoder{PropertyCRC: rapid.Bool().Draw(t, "crc")}, anyMessage().Draw(t, "message")
+		want, err := e.Append(nil, m)
+		if err != nil {
+			return
+		}
+		e.Patch(want, 7, 1000, 99)
+		r := m.Properties.Reserved()
+		out, gap, crc, err := e.AppendParts([]byte("abc"), m, &r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		head, rest := out[3:gap], out[gap:]
+		for _, at := range []PhysicalOffset{500, 1000} { // an append may have to try again
+			Patch(head, 7, at, 99)
+			crc.Seal(head, rest)
+		}
+		if got := string(head) + string(m.Body) + string(rest); got != string(want) {
+			t.Fatalf("got %q, want %q", got, want)
+		}
+	})
+}

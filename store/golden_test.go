@@ -42,7 +42,7 @@ func goldenOptions(m *golden.Manifest, fs vfs.FS) *Options {
 		IndexLocation:             m.Location(),
 		QueueExt:                  m.Config.ConsumeQueueExt,
 		LightQueues:               m.Config.LightQueues || m.Config.MultiDispatch,
-		PropertyCRC:               m.Config.PropertyCRC,
+		NoPropertyCRC:             !m.Config.PropertyCRC,
 		NoTagIndex:                !m.IndexesTags(),
 		NoDelay:                   true,
 		CleanInterval:             -1,

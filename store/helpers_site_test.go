@@ -413,7 +413,7 @@ func (c *site) verify(s *Store) {
 					c.t.Errorf("%s/%d: the message with offset %d is in slot %d", q.Topic, q.QueueID, m.QueueOffset, res.Records[i].QueueOffset)
 				}
 				k := queue{q.Topic, q.QueueID}
-				got[k] = append(got[k], entry{m.Topic, m.QueueID, m.QueueOffset, m.PhysicalOffset, int(m.StoreSize), m.StoreTimestamp, string(m.Body), m.Properties})
+				got[k] = append(got[k], entry{m.Topic, m.QueueID, m.QueueOffset, m.PhysicalOffset, int(m.StoreSize), m.StoreTimestamp, string(m.Body), m.Properties.Delete(message.PropCRC32)})
 			}
 			off = res.NextOffset
 		}

@@ -177,9 +177,9 @@ func toTopic(topic, body string, props ...string) *message.Message {
 	return &message.Message{Topic: topic, Body: []byte(body), Properties: message.NewProperties(props...)}
 }
 
-// sized is a message to topic T without properties whose record has n bytes.
+// sized is a message to topic T without properties whose record, with its CRC, has n bytes.
 func sized(n int) *message.Message {
-	return &message.Message{Topic: "T", Body: []byte(strings.Repeat("x", n-92))}
+	return &message.Message{Topic: "T", Body: []byte(strings.Repeat("x", n-112))}
 }
 
 func allZero(b []byte) bool {

@@ -322,7 +322,7 @@ func TestModel(t *testing.T) {
 		m.opts.IndexEntries = rapid.Int32Range(8, 60).Draw(t, "index entries")
 		m.opts.Flush = rapid.SampledFrom([]FlushMode{FlushSync, FlushAsync}).Draw(t, "flush")
 		m.opts.WriteWithoutMmap = rapid.Bool().Draw(t, "without mmap")
-		m.opts.PropertyCRC = rapid.Bool().Draw(t, "property CRC")
+		m.opts.NoPropertyCRC = !rapid.Bool().Draw(t, "property CRC")
 		m.opts.Reserved = 3 * time.Second
 		m.opts.DiskWarningPercent = 100
 		m.open()

@@ -167,8 +167,8 @@ var mutations = []mutation{
 		run:   "TestRecoverOneMissingQueue",
 	},
 	{
-		name:  "the body's checksum is not verified",
-		edits: []edit{within("verify-body", `BodyCRC:`, "$0 false &&")},
+		name:  "the checksums are not verified",
+		edits: []edit{within("verify-checksums", `s\.readCheck\(\)`, "message.CheckOptions{}")},
 		run:   "TestCrashAtEveryOperation/^(sync|async)$|TestRecoverLostSector",
 	},
 	{

@@ -340,7 +340,7 @@ func TestOpenWithMissingMiddleFile(t *testing.T) {
 	eachVariant(t, []variant{inMemory, allVariants[1], allVariants[3]}, func(t *testing.T, base *site) {
 		base.opts.CommitLogFileSize = 4096
 		s := base.open()
-		base.putMany(s, "TopicTest", 0, 110) // four files
+		base.putMany(s, "TopicTest", 0, 95) // four files
 		base.stop(s, stopClean)
 		if n := len(base.names("commitlog")); n != 4 {
 			t.Fatalf("%d files", n)
@@ -365,7 +365,7 @@ func TestOpenWithMissingMiddleFile(t *testing.T) {
 				}
 				waitDispatched(t, s)
 				got := 0
-				for off := c.acked[0].offset; off < 110; {
+				for off := c.acked[0].offset; off < 95; {
 					res, err := s.Get("TopicTest", 0, off, GetOptions{})
 					if err != nil || res.NextOffset <= off {
 						t.Fatalf("get at %d: %+v, %v", off, res, err)

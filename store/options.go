@@ -125,14 +125,21 @@ type Options struct {
 	// BusyTimeout refuses puts with ErrBusy while one append has held the lock
 	// for longer; 0 means 1 s. RocketMQ: osPageCacheBusyTimeOutMills.
 	BusyTimeout time.Duration
-	// PropertyCRC appends a CRC of the whole record to its properties, which
-	// RocketMQ reads from 5.2 on; VerifyPropertyCRC makes recovery require it.
-	PropertyCRC, VerifyPropertyCRC bool
+	// NoPropertyCRC stores records without the CRC of the whole record, so that only
+	// their bodies have a checksum. That CRC is a record's last property, __CRC32#,
+	// and takes up to 21 bytes of the limit of properties. RocketMQ:
+	// enabledAppendPropCRC=false.
+	NoPropertyCRC bool
+	// PropertyCRC has no effect: it asks for the default.
+	PropertyCRC bool
+	// VerifyPropertyCRC makes Open fail at a record without that CRC. Records that
+	// have it are verified in any case. RocketMQ: forceVerifyPropCRC.
+	VerifyPropertyCRC bool
 	// LongTopics gives every topic the 255 bytes of retry topics instead of
 	// 127. Brokers refuse such messages, but there are stores that hold some:
 	// it is for copying those.
 	LongTopics bool
-	// SkipCRC makes recovery and reading trust bodies. RocketMQ:
+	// SkipCRC makes recovery and reading trust records. RocketMQ:
 	// checkCRCOnRecover=false.
 	SkipCRC bool
 	// StoreHost is the address that records and message ids carry when the

@@ -18,6 +18,28 @@ type recordFormat struct {
 	index, tagIndex bool
 }
 
+// encoderFor returns the encoder for m. A message without room for the property CRC is rejected if it
+// is new, or the copy of a record that has one. But a message that was acknowledged without that CRC must
+// not be lost for its bytes: its copy, such as a delivery after a delay, is stored without it again.
+func (s *Store) encoderFor(m *message.Message, isNew bool) *message.Encoder {
+	const maxOverhead = 1 << 10 // more than the fixed fields, the topic and the CRC take
+	e := &s.format.Encoder
+	if isNew || !e.PropertyCRC {
+		return e
+	}
+	fileRoom := s.log.FileSize() - message.BlankSize
+	if len(m.Properties) < message.MaxPropertiesSize-maxOverhead && int64(len(m.Body)+len(m.Properties)+maxOverhead) < fileRoom {
+		return e
+	}
+	_, hadCRC := m.Properties.Get(message.PropCRC32)
+	if size, err := e.RecordSize(m); hadCRC || (err == nil && int64(size) <= fileRoom) {
+		return e
+	}
+	plain := *e
+	plain.PropertyCRC = false
+	return &plain
+}
+
 // pendingRun holds the encoded puts of one append on their way into the log. It
 // implements commitlog.Appender. Values are pooled: a put allocates nothing in the
 // steady state.
@@ -48,6 +70,7 @@ type pendingRun struct {
 // pendingRecord is a record whose bytes are buf[start:gap], its body and buf[gap:end].
 type pendingRecord struct {
 	start, gap, end int
+	crc             message.PartialCRC
 	delayed         bool // the Tags of its item is still a delay in ms
 }
 
@@ -146,24 +169,23 @@ func (p *pendingRun) add(q *dispatch.Queue, m *message.Message, r *message.Reser
 		mm.StoreHost = f.storeHost
 		m = &mm
 	}
-	rec, body := pendingRecord{start: len(p.buf)}, m.Body
-	if f.PropertyCRC { // that CRC is computed over the record in one piece
-		p.buf, err = f.AppendReserved(p.buf, m, r)
-		rec.gap, body = len(p.buf), nil
-	} else {
-		p.buf, rec.gap, err = f.AppendWithoutBody(p.buf, m, r)
-	}
+	rec := pendingRecord{start: len(p.buf)}
+	p.buf, rec.gap, rec.crc, err = p.store.encoderFor(m, p.from == sent).AppendParts(p.buf, m, r)
 	if err != nil {
 		return err
 	}
 	rec.end = len(p.buf)
+	if f.PropertyCRC && rec.crc == (message.PartialCRC{}) {
+		p.store.opts.Logger.Warn("the copy of a message has no room for the CRC of the whole record; only its body has a checksum",
+			"topic", m.Topic, "queue", m.QueueID, "propertiesBytes", len(m.Properties), "bodyBytes", len(m.Body))
+	}
 	if f.index {
 		p.Hashes = r.IndexHashes(p.Hashes, m.Topic, m.SysFlag, f.tagIndex)
 	}
 	p.Items = append(p.Items, dispatch.Item{})
 	it := &p.Items[len(p.Items)-1]
 	it.Queue, it.Tags = q, message.HashTags(r.Tags)
-	it.Size, it.Keys = int32(rec.end-rec.start+len(body)), uint16(len(p.Hashes)-keys)
+	it.Size, it.Keys = int32(rec.end-rec.start+len(m.Body)), uint16(len(p.Hashes)-keys)
 	if m.SysFlag.Queued() {
 		it.Count = count
 	}
@@ -173,7 +195,7 @@ func (p *pendingRun) add(q *dispatch.Queue, m *message.Message, r *message.Reser
 		}
 	}
 	p.records = append(p.records, rec)
-	p.parts = append(p.parts, nil, body)
+	p.parts = append(p.parts, nil, m.Body)
 	return nil
 }
 
@@ -206,9 +228,7 @@ func (p *pendingRun) Fill(at message.PhysicalOffset, storeTime, room int64) ([][
 		it.Physical, it.StoreTime = at, storeTime
 		at += message.PhysicalOffset(it.Size)
 		message.Patch(p.buf[rec.start:rec.gap], it.Offset, it.Physical, storeTime)
-		if p.format.PropertyCRC {
-			message.SealCRC(p.buf[rec.start:rec.end])
-		}
+		rec.crc.Seal(p.buf[rec.start:rec.gap], p.buf[rec.gap:rec.end])
 		p.parts[2*i], from = p.buf[from:rec.gap], rec.gap
 	}
 	p.parts = p.parts[:2*len(p.Items)]

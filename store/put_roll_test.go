@@ -25,14 +25,14 @@ func TestRollAtExactFit(t *testing.T) {
 			name  string
 			size  int
 			at    message.PhysicalOffset // of the record
-			next  message.PhysicalOffset // of one of 100 bytes behind it
+			next  message.PhysicalOffset // of one of 120 bytes behind it
 			blank message.PhysicalOffset
 		}{
 			{"exactly 8 bytes left", 48_568, 1_000_000, file, file - 8},
 			{"one byte too many", 48_569, file, file + 48_569, 1_000_000},
 			{"9 bytes left", 48_567, 1_000_000, file, file - 9},
-			{"room for one more, exactly", 48_468, 1_000_000, 1_048_468, 0},
-			{"room for one more, not quite", 48_469, 1_000_000, file, 1_048_469},
+			{"room for one more, exactly", 48_448, 1_000_000, 1_048_448, 0},
+			{"room for one more, not quite", 48_449, 1_000_000, file, 1_048_449},
 		} {
 			how := nthStop(i)
 			t.Run(tt.name+"/"+string(how), func(t *testing.T) {
@@ -46,15 +46,15 @@ func TestRollAtExactFit(t *testing.T) {
 					}
 				}
 				check(c.put(s, sized(tt.size)), tt.at)
-				check(c.put(s, sized(100)), tt.next)
+				check(c.put(s, sized(120)), tt.next)
 				c.verify(s)
 				s = c.reopen(s, how)
 				c.verify(s)
-				third := tt.next + 100
-				if third+93+8 > file && third < file {
+				third := tt.next + 120
+				if third+113+8 > file && third < file {
 					third = file
 				}
-				check(c.put(s, sized(93)), third)
+				check(c.put(s, sized(113)), third)
 				c.verify(s)
 				c.stop(s, stopClean)
 				if tt.blank > 0 {
@@ -148,7 +148,7 @@ func TestRollNotForOversizeRecord(t *testing.T) {
 		if res := c.put(s, sized(1<<20-8)); res.PhysicalOffset != 1<<20 || res.QueueOffset != 1 {
 			t.Errorf("the largest record: %+v", res)
 		}
-		if res := c.put(s, sized(100)); res.PhysicalOffset != 2<<20 || res.QueueOffset != 2 {
+		if res := c.put(s, sized(120)); res.PhysicalOffset != 2<<20 || res.QueueOffset != 2 {
 			t.Errorf("the one after: %+v", res)
 		}
 		c.verify(s)

@@ -82,7 +82,7 @@ func TestRunEqualsSinglePuts(t *testing.T) {
 	}{
 		"several appends": {3000, func(*Options) {}},
 		"many files":      {200, func(o *Options) { o.CommitLogFileSize = 2000 }},
-		"property CRC":    {200, func(o *Options) { o.PropertyCRC, o.CommitLogFileSize = true, 8000 }},
+		"no property CRC": {200, func(o *Options) { o.NoPropertyCRC, o.CommitLogFileSize = true, 8000 }},
 		"without mmap":    {200, func(o *Options) { o.WriteWithoutMmap = true }},
 		"transient pool":  {200, func(o *Options) { o.Flush, o.TransientStorePool = FlushAsync, true }},
 	} {
@@ -239,7 +239,7 @@ func TestRunOnFullDisk(t *testing.T) {
 	s := c.open()
 	mem := c.fs.(*memfs.FS)
 	c.put(s, keyed(0))
-	c.put(s, sized(100))
+	c.put(s, sized(120))
 	waitDispatched(t, s) // queues and index have their files
 	must(t, s.Sync(t.Context()))
 	mem.SetCapacity(mem.Used())

@@ -158,6 +158,9 @@ func TestPutRefusesUnparsableProperties(t *testing.T) {
 		}
 		for i, e := range c.acked { // a checksum is never the sender's
 			c.acked[i].props = e.props.Delete(message.PropCRC32)
+			if p := c.acked[i].props; p != "" && p[len(p)-1] != 2 {
+				c.acked[i].props += "\x02" // the separator before the store's own
+			}
 		}
 		if stored == 0 || refused == 0 {
 			t.Errorf("%d stored, %d refused: the test shows nothing", stored, refused)
@@ -186,7 +189,7 @@ func TestPutRefusesUnparsableProperties(t *testing.T) {
 func TestPutPropertiesWithCRC(t *testing.T) {
 	for _, crc := range []bool{false, true} {
 		c := newSite(t, inMemory)
-		c.opts.PropertyCRC = crc
+		c.opts.NoPropertyCRC = !crc
 		s := c.open()
 		with := func(n int) *message.Message { // n bytes of properties
 			return testMessage("b", "p", strings.Repeat("x", n-3))

@@ -316,6 +316,7 @@ func TestOffsetByTimeBeforeFirstMessage(t *testing.T) {
 // Upstream fault Q15.
 func TestOffsetByTimeWithFallingTimes(t *testing.T) {
 	c := newSite(t, inMemory)
+	c.opts.NoPropertyCRC = true // the records are edited
 	c.unchecked = true
 	s := c.open()
 	c.putMany(s, "TopicTest", 0, 50)

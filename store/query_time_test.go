@@ -39,6 +39,7 @@ func TestQueryAtExactStoreTime(t *testing.T) {
 // Upstream fault Q2.
 func TestQueryAfterClockSetBack(t *testing.T) {
 	c := newSite(t, inMemory)
+	c.opts.NoPropertyCRC = true // a record is edited
 	c.unchecked = true
 	s := c.open()
 	c.clock.add(10 * time.Second)

@@ -109,9 +109,9 @@ func (s *Store) isBesideWriter() bool {
 // recoveryCheck says what is verified of each record.
 func (s *Store) recoveryCheck() message.CheckOptions {
 	if s.opts.VerifyPropertyCRC {
-		return message.CheckOptions{RequirePropertyCRC: true}
+		return message.CheckOptions{BodyCRC: true, RequirePropertyCRC: true}
 	}
-	return message.CheckOptions{BodyCRC: !s.opts.SkipCRC} // step: verify-body
+	return s.readCheck() // step: verify-checksums
 }
 
 // reportRecovery logs what recovery found and sends the Recovered event.

@@ -59,7 +59,7 @@ func TestRecoverDamagedCheckpoint(t *testing.T) {
 			i := len(c.acked)
 			c.clock.add(time.Millisecond)
 			m := testMessage("", "KEYS", fmt.Sprintf("key%d", i))
-			m.Body = fmt.Appendf(nil, "%*d", 400-91-len(m.Topic)-len(m.Properties), i)
+			m.Body = fmt.Appendf(nil, "%*d", 400-111-len(m.Topic)-len(m.Properties), i)
 			c.put(s, m)
 		}
 	}

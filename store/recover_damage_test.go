@@ -22,7 +22,7 @@ func TestRecoverDamageInTheMiddle(t *testing.T) {
 	eachVariant(t, []variant{inMemory, allVariants[1], allVariants[3]}, func(t *testing.T, c *site) {
 		c.opts.CommitLogFileSize = 4096
 		s := c.open()
-		c.putMany(s, "TopicTest", 0, 140) // five files
+		c.putMany(s, "TopicTest", 0, 120) // five files
 		c.stop(s, stopClean)
 		if n := len(c.names("commitlog")); n != 5 {
 			t.Fatalf("%d files", n)
@@ -339,6 +339,7 @@ func TestRecoverBadFields(t *testing.T) {
 		for _, how := range tier.Pick([]stop{nthStop(i)}, allStops) {
 			t.Run(tt.name+"/"+string(how), func(t *testing.T) {
 				c := newSite(t, inMemory)
+				c.opts.NoPropertyCRC = true // that CRC would find the odd field first
 				c.unchecked = true
 				s := c.open()
 				for i := range 10 {
@@ -443,6 +444,7 @@ func rebuilt(t *testing.T, c *site, bad entry) {
 func TestRecoverDamagedTimeOfLastRecord(t *testing.T) {
 	for _, replayed := range []bool{false, true} {
 		c := newSite(t, inMemory)
+		c.opts.NoPropertyCRC = true // that CRC would find the wrong time first
 		c.unchecked = true
 		s := c.open()
 		c.putMany(s, "TopicTest", 0, 3)

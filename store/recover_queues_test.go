@@ -339,6 +339,7 @@ func TestRecoverQueueOfOnlyFillUnits(t *testing.T) {
 // offsets begin at 1000.
 func queueFrom1000(t testing.TB, n int) *site {
 	c := newSite(t, inMemory)
+	c.opts.NoPropertyCRC = true // the records are edited
 	s := c.open()
 	c.putMany(s, "TopicTest", 0, n)
 	c.stop(s, stopClean)
@@ -558,6 +559,7 @@ func TestCrashWhileFirstQueueFilesAreRebuilt(t *testing.T) {
 // and opens the store without its queues. The body of a message is its index.
 func rebuiltWithOffsets(t *testing.T, offsets []int64) (*site, *Store) {
 	c := newSite(t, inMemory)
+	c.opts.NoPropertyCRC = true // that CRC would find a wrong offset first
 	c.unchecked = true
 	s := c.open()
 	for i := range offsets {

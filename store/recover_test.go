@@ -17,13 +17,13 @@ import (
 )
 
 // tenMessages puts ten messages to topic T, the last one with the key k1 and
-// 139 bytes.
+// 159 bytes, of which 20 are its CRC.
 func tenMessages(c *site, s *Store) {
 	for i := range 9 {
 		c.put(s, toTopic("T", fmt.Sprintf("body-%d", i), "KEYS", fmt.Sprintf("before%d", i)))
 	}
 	res := c.put(s, toTopic("T", strings.Repeat("A", 32), "KEYS", "k1", "TAGS", "a"))
-	if res.Size != 139 {
+	if res.Size != 159 && !c.opts.NoPropertyCRC {
 		c.t.Fatalf("the last record has %d bytes", res.Size)
 	}
 	waitDispatched(c.t, s)
@@ -61,10 +61,10 @@ func tornTail(t testing.TB, c *site, again stop) {
 // The last record is torn in its size, header, body or properties, or at its last
 // byte. Package commitlog tries every byte.
 func TestRecoverTornTail(t *testing.T) {
-	const size = 139 // of the last record
+	const size = 159 // of the last record
 	for i, v := range tierVariants(t, allVariants) {
 		// A large file, or one that the last record fills.
-		logSize := []int64{1 << 20, 9*111 + size + 8}[i%2]
+		logSize := []int64{1 << 20, 9*131 + size + 8}[i%2]
 		t.Run(v.name, func(t *testing.T) {
 			base := newSite(t, v)
 			base.opts.CommitLogFileSize = logSize
@@ -72,7 +72,7 @@ func TestRecoverTornTail(t *testing.T) {
 			tenMessages(base, s)
 			stopped := base.everyStop(s)
 			name, off := base.logPlace(base.acked[9].physical)
-			for j, kept := range []int64{0, 4, 50, 100, 130, size - 1} {
+			for j, kept := range []int64{0, 4, 50, 100, 130, 139, 150, size - 1} {
 				for k, cut := range []bool{false, true} {
 					how := nthStop(i + j + k)
 					c := stopped(t, how)
@@ -99,7 +99,7 @@ func TestRecoverTornTail(t *testing.T) {
 // empty, as after a crash of the file system.
 func TestRecoverLostLastFile(t *testing.T) {
 	eachVariant(t, allVariants, func(t *testing.T, base *site) {
-		base.opts.CommitLogFileSize = 9*111 + 8 // the tenth goes to the next file
+		base.opts.CommitLogFileSize = 9*131 + 8 // the tenth goes to the next file
 		s := base.open()
 		tenMessages(base, s)
 		base.stop(s, stopClean)
@@ -147,9 +147,9 @@ func TestRecoverTornTailFarIntoFile(t *testing.T) {
 		t.Fatalf("the last message is at %d only", last.physical)
 	}
 	base.stop(s, stopClean)
-	for _, n := range []message.PhysicalOffset{0, 60, 123, 124, 130, 138} { // bytes that are left
+	for _, n := range []message.PhysicalOffset{0, 60, 123, 124, 130, 138, 158} { // bytes that are left
 		c := base.fork()
-		c.patchLog(last.physical+n, make([]byte, 139-n))
+		c.patchLog(last.physical+n, make([]byte, 159-n))
 		s, err := Open(context.Background(), c.dir, c.options())
 		must(t, err)
 		if _, end := s.Range(); end != last.physical {
@@ -329,6 +329,7 @@ func TestRecoverAfterClockSetBack(t *testing.T) {
 func TestRecordWithoutBodyCRCIsKept(t *testing.T) {
 	for _, how := range []stop{stopClean, stopAbort} {
 		c := newSite(t, inMemory)
+		c.opts.NoPropertyCRC = true // as the brokers that leave the field 0
 		s := c.open()
 		tenMessages(c, s)
 		c.stop(s, how)
@@ -348,7 +349,7 @@ func TestLastRecordWithoutPropertiesIsSetAside(t *testing.T) {
 	tenMessages(c, s)
 	c.stop(s, stopClean)
 	at := c.acked[9].physical
-	c.patchLog(at+124, make([]byte, 15))
+	c.patchLog(at+124, make([]byte, 35))
 	mustClose(t, c.open())
 	if kept := c.bytes(fmt.Sprintf("quarantine/%020d.quarantine", at)); !bytes.Contains(kept, []byte(c.acked[9].body)) {
 		t.Errorf("the body is not in %q", kept)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/storage/check/checktest"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -205,7 +206,8 @@ func TestCrashDuringARestore(t *testing.T) {
 			}
 			wantQueues(t, s, append(slices.Clip(old), "new"), []string{"idle"})
 			mustClose(t, s)
-			checkStore(t, after)
+			// A crash between the two renames of a file in config/ leaves only its .bak, which the checker notes.
+			checktest.Dir(t, after, testDir, checktest.Allow("config.json"))
 		}
 	}
 }

@@ -25,7 +25,7 @@ func (s *Store) delay(m *message.Message, isNew bool) (timerDue int64, err error
 	}
 	// Check the message as it will be delivered: a topic that is too long must
 	// be refused now, not after the sender was told that it is stored.
-	if err := s.checkDeliverable(*m, m.Topic); err != nil {
+	if err := s.checkDeliverable(*m, m.Topic, isNew); err != nil {
 		return 0, err
 	}
 	m.Properties = timer.WithoutRequest(m.Properties) // the level overrides a timer

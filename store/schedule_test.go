@@ -384,7 +384,7 @@ func TestDeliveredMessageHasItsDelayLevel(t *testing.T) {
 		s := mustOpen(t, opts)
 		mustPut(t, s, testMessage("m", "DELAY", "1"))
 		want := map[string]string{"DELAY": "1", "REAL_TOPIC": "TopicTest", "REAL_QID": "0"}
-		if got := awaitFirst(t, s).Properties.Map(); !maps.Equal(got, want) {
+		if got := awaitFirst(t, s).Properties.Delete(message.PropCRC32).Map(); !maps.Equal(got, want) {
 			t.Errorf("delivered with %q, want %q", got, want)
 		}
 		mustClose(t, s)
@@ -433,7 +433,7 @@ func TestDelayedMessageIsForwardedAtOnce(t *testing.T) {
 	for _, crc := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			fs := memfs.New()
-			s := mustOpen(t, bubbleOptions(fs).with(func(o *Options) { o.PropertyCRC, o.DropDelayLevel = crc, true }))
+			s := mustOpen(t, bubbleOptions(fs).with(func(o *Options) { o.NoPropertyCRC, o.DropDelayLevel = !crc, true }))
 			mustPut(t, s, testMessage("m", "KEYS", "k", "DELAY", "1", "MY_DELAY", "2"))
 			m := awaitFirst(t, s)
 			want := map[string]string{"KEYS": "k", "MY_DELAY": "2"}

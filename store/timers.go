@@ -106,7 +106,7 @@ func (s *Store) wrapTimer(m *message.Message, isNew bool) (due int64, err error)
 	timer.Wrap(m, r.Due, s.opts.TimerPrecision.Milliseconds())
 	largest := *m
 	largest.Properties += timer.Growth
-	return r.Due, s.checkDeliverable(largest, topic)
+	return r.Due, s.checkDeliverable(largest, topic, isNew)
 }
 
 func (s *Store) checkTimerLimits(r timer.Request, now int64, isNew bool) error {
@@ -124,7 +124,7 @@ func (s *Store) checkTimerLimits(r timer.Request, now int64, isNew bool) error {
 
 // checkDeliverable checks that m can be stored in a topic when its delay is over. It
 // must be refused now, not after the sender was told that it is stored.
-func (s *Store) checkDeliverable(m message.Message, topic string) error {
+func (s *Store) checkDeliverable(m message.Message, topic string, isNew bool) error {
 	if _, ok := m.Properties.Get(message.PropInnerNum); ok && s.opts.IsBatchTopic(topic) {
 		return illegal(message.PropInnerNum, "stands in a delayed message")
 	}
@@ -140,7 +140,7 @@ func (s *Store) checkDeliverable(m message.Message, topic string) error {
 			m.Properties += message.Properties("\x02" + message.PropInnerMultiQueueOffset + "\x01" + offsets)
 		}
 	}
-	size, err := s.format.RecordSize(&m)
+	size, err := s.encoderFor(&m, isNew).RecordSize(&m)
 	if err == nil && int64(size+message.BlankSize) > s.log.FileSize() {
 		return illegal("body", "makes a record of %d bytes at its delivery, and log files have %d", size, s.log.FileSize())
 	}

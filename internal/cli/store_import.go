@@ -339,6 +339,9 @@ func (i *importer) store(ctx context.Context, s *store.Store, m *message.Ext) er
 		}
 	}
 	res, err := s.Put(ctx, &m.Message)
+	if errors.Is(err, store.ErrPropertiesSizeExceeded) { // it may have been stored without the CRC of its record, and have no room for one
+		res, err = s.PutAgain(ctx, &m.Message)
+	}
 	if err != nil {
 		return err
 	}

@@ -58,7 +58,7 @@ var storeSamples = map[string]struct {
 	"warmMapedFileEnable":             {"TRUE", store.Options{WarmUpFiles: true, LockMemory: true}},
 	"dataReadAheadEnable":             {"false", store.Options{RandomAccess: true}},
 	"checkCRCOnRecover":               {"false", store.Options{SkipCRC: true}},
-	"enabledAppendPropCRC":            {"true", store.Options{PropertyCRC: true}},
+	"enabledAppendPropCRC":            {"false", store.Options{NoPropertyCRC: true}},
 	"forceVerifyPropCRC":              {"true", store.Options{VerifyPropertyCRC: true}},
 	"messageIndexEnable":              {"False", store.Options{NoIndex: true}},
 	"enableConsumeQueueExt":           {"true", store.Options{QueueExt: true}},

@@ -120,7 +120,7 @@ func TestLostSiteAndItsReturn(t *testing.T) {
 		s.StartWith(east)
 		time.Sleep(15 * time.Second)                                                            // until the master has asked for the members
 		dir := strings.TrimSuffix(admin.ShellWord(filepath.FromSlash("/a/diverged/2000")), "'") // the rest is a time
-		expectAtSites(t, s, "warning diverged-messages, note former-master", "gantry store export "+dir, "--from-physical 200 ")
+		expectAtSites(t, s, "warning diverged-messages, note former-master", "gantry store export "+dir, "--from-physical 220 ")
 		if _, err := s.ForgetMaster(t.Context(), "a"); err != nil {
 			t.Fatal(err)
 		}

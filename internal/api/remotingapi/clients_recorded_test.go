@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/broker"
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -111,7 +112,9 @@ func TestRecordedNewLifeClient(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				pulled := make(map[string][]string)
 				joined := make(map[string]bool)
-				for _, e := range playClient(t, startRig(t), name) {
+				// The recorded requests name positions in a log whose records had no property CRC.
+				r := startRig(t, func(o *broker.Options) { o.Store.NoPropertyCRC = true })
+				for _, e := range playClient(t, r, name) {
 					switch code := e.req.Code; {
 					case code == remoting.ReqGetConsumerListByGroup: // the client also asks before its first heartbeat
 						joined[e.req.Ext.Value("consumerGroup")] = e.resp.Err() == nil

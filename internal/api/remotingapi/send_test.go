@@ -43,7 +43,7 @@ func TestSend(t *testing.T) {
 			h.Properties = "KEYS\x01a b\x02UNIQ_KEY\x01mine\x02CLUSTER\x01other\x02POP_CK\x01x\x02own\x01v"
 		}, want: func(m *message.Ext) error {
 			want := map[string]string{"KEYS": "a b", "UNIQ_KEY": "mine", "CLUSTER": "DefaultCluster", "MSG_REGION": "DefaultRegion", "TRACE_ON": "true", "own": "v"}
-			if got := m.Properties.Map(); !maps.Equal(got, want) {
+			if got := m.Properties.Delete(message.PropCRC32).Map(); !maps.Equal(got, want) {
 				return fmt.Errorf("properties %v, want %v", got, want)
 			}
 			return nil

@@ -20,7 +20,7 @@ const (
 	tagOnly    = "TAGS\x01TagA\x02"
 	keysAndTag = upToUnique + "\x02" + tagOnly
 
-	fixedFields = 91 // bytes of a record besides topic, body and properties
+	fixedFields = 111 // bytes of a record besides topic, body and the sender's properties
 )
 
 func (c Case) properties() string {

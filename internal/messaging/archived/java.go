@@ -80,6 +80,9 @@ func (c *javaCursor) advance(from message.QueueOffset) error {
 		case v.QueueOffset >= from:
 			c.record = archive.Record{Offset: v.QueueOffset, Count: 1, Bytes: bytes.Clone(v.Record())}
 			message.Patch(c.record.Bytes, v.QueueOffset, noPosition, v.StoreTimestamp)
+			if v.HasPropertyCRC() { // it has been wrong since Java's compaction changed the position
+				message.SealCRC(c.record.Bytes)
+			}
 			return nil
 		}
 	}

@@ -250,7 +250,7 @@ func TestRetryThatCannotMoveHoldsUpNoOther(t *testing.T) {
 		r.enter(true, "T")
 		r.sendTo(pullRetries, 0, "without a topic")
 		r.sendTo(pullRetries, 0, "of another broker", propRetryTopic, "Elsewhere")
-		full := message.NewProperties(propRetryTopic, "T", "own", strings.Repeat("x", 32<<10-25))
+		full := message.NewProperties(propRetryTopic, "T", "own", strings.Repeat("x", 32<<10-45))
 		must(r.env.Store.Put(r.t.Context(), &message.Message{Topic: pullRetries, Body: []byte("large"), Properties: full}))
 		r.failPulled("T", "due", 1)
 		r.popsFor(15*time.Second, popOf("G", "T"), "due 1")

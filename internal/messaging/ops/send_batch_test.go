@@ -47,7 +47,7 @@ func TestSendBatch(t *testing.T) {
 	}
 	for i, id := range strings.Split(resp.MsgID(), ",") {
 		m, err := r.env.Store.MessageByID(id)
-		if err != nil || int64(m.QueueOffset) != int64(1+i) || m.Flag != int32(i) || m.Properties != message.NewProperties("KEYS", fmt.Sprint("k", i), "MSG_REGION", "DefaultRegion", "TRACE_ON", "true") {
+		if err != nil || int64(m.QueueOffset) != int64(1+i) || m.Flag != int32(i) || m.Properties.Delete(message.PropCRC32) != message.NewProperties("KEYS", fmt.Sprint("k", i), "MSG_REGION", "DefaultRegion", "TRACE_ON", "true") {
 			t.Errorf("message %d: %+v, %v", i, m, err)
 		}
 	}
@@ -159,7 +159,7 @@ func TestBatchSharesItsUserProperties(t *testing.T) {
 		message.NewProperties("KEYS", "k0", "traceparent", "shared", "sw8", "1-x", "MSG_REGION", "DefaultRegion", "TRACE_ON", "true"),
 		message.NewProperties("UNIQ_KEY", "second", "traceparent", "own", "sw8", "1-x", "MSG_REGION", "DefaultRegion", "TRACE_ON", "true"),
 	} {
-		if m := must(r.env.Store.MessageByID(ids[i])); m.Properties != want {
+		if m := must(r.env.Store.MessageByID(ids[i])); m.Properties.Delete(message.PropCRC32) != want {
 			t.Errorf("message %d has %q, want %q", i, m.Properties, want)
 		}
 	}

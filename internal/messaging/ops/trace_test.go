@@ -12,14 +12,14 @@ func TestBatchIsMarkedForTrace(t *testing.T) {
 	r := newRig(t)
 	r.set("regionId", "here", "traceOn", "true")
 	marks := message.NewProperties(message.PropMsgRegion, "here", message.PropTraceSwitch, "true")
-	full := message.NewProperties("k", strings.Repeat("v", message.MaxPropertiesSize-10))
+	full := message.NewProperties("k", strings.Repeat("v", message.MaxPropertiesSize-30))
 	for sent, want := range map[message.Properties]message.Properties{
 		"": marks, message.NewProperties(message.PropMsgRegion, "there"): marks, full: full,
 	} {
 		req := request("T", string(must(message.AppendBatchItem(nil, message.BatchItem{Body: []byte("x"), Properties: sent}))))
 		req.Batch = true
 		got := must(r.env.Store.MessageAt(must(r.Send(t.Context(), req)).Stored.PhysicalOffset))
-		if got.Properties != want {
+		if got.Properties.Delete(message.PropCRC32) != want {
 			t.Errorf("sent %.50q, stored %.50q", sent, got.Properties)
 		}
 	}

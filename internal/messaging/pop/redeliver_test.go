@@ -48,7 +48,7 @@ func TestRedeliveryOutlastsAFullDisk(t *testing.T) {
 func TestOddMessagesAreRedelivered(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.put("T", 0, "")
-		r.put("T", 0, "full", "k", strings.Repeat("v", message.MaxPropertiesSize-4))
+		r.put("T", 0, "full", "k", strings.Repeat("v", message.MaxPropertiesSize-24))
 		r.put("T", 0, "timer", message.PropTimerDelaySec, "1")
 		r.pass(2 * time.Second)
 		r.pop(Request{}, " full timer")
@@ -89,7 +89,7 @@ func TestLostMessageHoldsUpNothing(t *testing.T) {
 func TestMessageThatCannotBeCopiedIsRedeliveredInPlace(t *testing.T) {
 	const fileSize = 64 << 10
 	withRig(t, func(r *rig) {
-		large := strings.Repeat("x", fileSize-100)
+		large := strings.Repeat("x", fileSize-120)
 		r.put("T", 0, large)
 		r.send("b")
 		r.pop(Request{}, large+" b")

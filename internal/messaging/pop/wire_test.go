@@ -13,7 +13,7 @@ func TestClientsGetTheHandlesOfAPop(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
 		withRig(t, func(r *rig) {
 			r.send("a")
-			r.put("T", 0, "full", "k", strings.Repeat("v", message.MaxPropertiesSize-4))
+			r.put("T", 0, "full", "k", strings.Repeat("v", message.MaxPropertiesSize-24))
 			if !ordered { // an ordered pop would redeliver one message alone
 				r.pop(Request{}, "a full")
 				r.pass(10 * time.Second)

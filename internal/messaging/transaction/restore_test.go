@@ -140,7 +140,7 @@ func TestTransactionJavaCopies(t *testing.T) {
 // wrong one must not hide the ends of the transactions behind it.
 func TestTransactionDamagedStoreTime(t *testing.T) {
 	const posStoreTime = 56
-	r := startRig(t)
+	r := startRig(t, func(o *options) { o.NoPropertyCRC = true }) // that CRC would find the wrong time first
 	first, rolled := r.begin("first"), r.begin("rolled")
 	r.commitTx(first)
 	r.rollbackTx(rolled)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -157,7 +158,13 @@ func (r Record) Checked() (message.View, error) {
 	if err != nil {
 		return message.View{}, err
 	}
-	return message.Check(r.Bytes, h.PhysicalOffset, message.CheckOptions{BodyCRC: true, AllowMissingBodyCRC: true})
+	v, err := message.Check(r.Bytes, h.PhysicalOffset, logwalk.Checksums)
+	if logwalk.IsPropertyCRCError(err) && !logwalk.HasChangedByte(r.Bytes) {
+		// A Java broker may have copied the property from another record. Only the neighbours in the log
+		// could tell, and they were asked before the record was archived.
+		return message.Check(r.Bytes, h.PhysicalOffset, message.CheckOptions{BodyCRC: true, AllowMissingBodyCRC: true})
+	}
+	return v, err
 }
 
 func (e *Extent) verifyBlock(s *Segment, i int, b Block, c *content, report func(Problem)) {

@@ -241,7 +241,7 @@ func TestLargeRecord(t *testing.T) {
 		want   found
 	}{
 		{"sound", func(d *damager) {}, found{}},
-		{"body", func(d *damager) { d.in(1, atBody+logwalk.LargeRecord/2, '!') }, found{"log.propcrc": fail, "queue.pointer": fail}},
+		{"body", func(d *damager) { d.in(1, atBody+logwalk.LargeRecord/2, '!') }, found{"log.bodycrc": fail}},
 		{"flag", func(d *damager) { d.in(1, 16, 1) }, found{"log.propcrc": fail, "queue.pointer": fail}},
 		{"body length", func(d *damager) { d.in(1, atBodyLen+1, 0) }, found{"log.size": fail, "queue.pointer": fail}},
 		{"size", func(d *damager) {

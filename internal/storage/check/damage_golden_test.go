@@ -63,11 +63,10 @@ var goldenDamages = []struct {
 	// Property CRC
 	{"field under the property CRC", "5.4.0-propcrc", func(d *damager) { d.flip("commitlog/"+segmentName(0), 16) },
 		found{"log.propcrc": fail, "queue.pointer": fail, "index.key": mayBe}, ""},
-	{"property CRC not at the end", "5.4.0-propcrc", func(d *damager) {
-		// The last byte of the first record's property CRC.
+	{"last byte of the property CRC", "5.4.0-propcrc", func(d *damager) {
 		n := int64(d.get32("commitlog/"+segmentName(0), 0))
 		d.set("commitlog/"+segmentName(0), n-1, []byte("x"))
-	}, found{"log.propcrc": warn}, ""},
+	}, found{"log.propcrc": fail, "queue.pointer": fail, "index.key": mayBe}, ""},
 
 	// Multi path
 	{"the same file in two folders", "5.4.0-multipath", func(d *damager) {

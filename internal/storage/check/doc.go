@@ -44,7 +44,7 @@
 //	4    log.size            error    a record's total size equals the size that its fields add up to
 //	5    log.position        error    a record's physical offset is its position
 //	6    log.bodycrc         error    a record's body has the CRC that the record states
-//	7    log.propcrc         error    a property CRC is the record's last property and matches
+//	7    log.propcrc         error    the CRC of the whole record matches, where the record has one
 //	8    log.time            warning  store times are positive and fall by at most 1 s; birth is not far behind them
 //	9    log.topic           error    a record's topic is valid text, of at most 127 bytes in version 1
 //	10   log.properties      error    a record's properties can be parsed

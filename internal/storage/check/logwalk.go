@@ -153,8 +153,8 @@ func (w *logWorker) describe(it logwalk.Item) stop {
 		return stop{why: fmt.Sprintf("record size %d, but %d bytes are left in the file", it.To-it.From, end-it.From), rule: ruleLogSize}
 	}
 	st := stop{why: it.Why(), rule: fieldRule(it.Reason)}
-	if st.rule == ruleLogBodyCRC && w.View.HasPropertyCRC() {
-		st.rule = ruleLogPropCRC // it covers the body too, and no longer proves the other fields
+	if st.rule == ruleLogBodyCRC && w.View.HasPropertyCRC() && !w.ProvesAllButBody() {
+		st.rule = ruleLogPropCRC // other fields are corrupt too
 	}
 	// Java itself writes version 1 records with a topic of 128 to 255 bytes,
 	// whose length reads as negative. Without the sign the fields add up.

@@ -69,7 +69,7 @@ func (w *logWorker) checksums(it logwalk.Item, pos int64) {
 	r := w.r
 	if it.Reason != nil {
 		r.sink.put(ruleLogPropCRC, Finding{Severity: Warning, File: r.file, Offset: pos, Count: 1, Repair: repairNone,
-			Meaning: "the records around it have none: the property came from the sender, or a field is corrupt"}, "%v", it.Reason)
+			Meaning: "the records beside it have none, so a Java broker has copied the property from another record, as in a retry; the message is delivered"}, "%v", it.Reason)
 	}
 	if w.View.BodyCRC == 0 && w.BodyCRC() != 0 {
 		r.sink.put(ruleLogBodyCRC, Finding{Severity: Info, File: r.file, Offset: pos, Count: 1, Repair: "gantry store repair --out NEW fills the field in",
@@ -167,8 +167,8 @@ func (w *logWorker) properties(pos int64) {
 				Meaning: "Java brokers put the message into none of its light queues"}, "%v", err)
 		}
 	}
-	if props := v.PropsBytes(); bytes.IndexByte(props, '#') >= 0 { // in few; searching one byte is quick
-		if i := bytes.Index(props, []byte(message.PropCRC32)); i >= 0 && !v.HasPropertyCRC() {
+	if props := v.PropsBytes(); !v.HasPropertyCRC() && bytes.IndexByte(props, '#') >= 0 { // in few; searching one byte is quick
+		if i := bytes.Index(props, []byte(message.PropCRC32)); i >= 0 {
 			w.strayCRC(pos, i)
 		}
 	}
@@ -255,8 +255,8 @@ func (w *logWorker) strayCRC(pos int64, at int) {
 			return
 		}
 	}
-	r.sink.put(ruleLogPropCRC, Finding{Severity: Warning, File: r.file, Offset: pos, Count: 1, Repair: repairNone,
-		Meaning: "some programs take it for the record's checksum, which it is not"},
+	r.sink.put(ruleLogPropCRC, Finding{Severity: Info, File: r.file, Offset: pos, Count: 1, Repair: repairNone,
+		Meaning: "a Java broker has copied it from another record, as in a retry; it is not this record's checksum, and does no harm"},
 		"%q stands at byte %d of the properties, not at their end", message.PropCRC32, at)
 }
 

@@ -58,8 +58,7 @@ func (l *Log) cutIntoPieces(files []*mappedfile.File, from int64, opts ScanOptio
 		size := max(f.Size()/piecesPerFile, minPieceSize)
 		for at := first; at < f.End(); {
 			to := at + size
-			// The verdict on a property CRC depends on the earlier records of the file.
-			if to >= used || opts.Check.PropertyCRC {
+			if to >= used {
 				to = f.End()
 			}
 			jobs = append(jobs, pieceJob{f, at, to, at > first, make(chan pieceResult, 1)})
@@ -149,7 +148,8 @@ func (l *Log) extendTail(t *Tail, f *mappedfile.File, r *pieceResult) bool {
 		t.End = message.PhysicalOffset(f.End())
 		return true
 	}
-	t.End, t.BodyIntact = message.PhysicalOffset(r.stop.From), r.stop.Reason == logwalk.ErrTorn
+	t.End = message.PhysicalOffset(r.stop.From)
+	t.BodyIntact = r.stop.Reason == logwalk.ErrTorn || logwalk.IsPropertyCRCError(r.stop.Reason)
 	if r.stop.Reason != nil {
 		t.Reason = l.itemError(f, r.stop)
 	}

@@ -21,7 +21,7 @@ type Tail struct {
 	// front of data that did reach the disk, because pages are written in any
 	// order.
 	PowerLoss bool
-	// BodyIntact: the record at End lacks only the end of its properties.
+	// BodyIntact: the record at End lacks the end of its properties, or fails only its property CRC.
 	BodyIntact bool
 
 	// Records were found valid from where the search began up to End. Last is

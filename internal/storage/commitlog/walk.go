@@ -49,7 +49,7 @@ func walkFile(ctx context.Context, w *logwalk.Walker, p *progress, fn func(v *me
 	defer func() { p.add(w.Pos - told) }()
 	for {
 		it := w.Step()
-		if it.Kind != logwalk.Record || it.Reason != nil {
+		if it.Kind != logwalk.Record {
 			return it, ctx.Err()
 		}
 		if it.From-told >= chunkSize {

@@ -32,7 +32,7 @@ func (d *Dispatcher) Refill(topics []string, from message.PhysicalOffset) error 
 	}
 	for from < w.at.To {
 		var writeErr error
-		end, err := w.Log.Scan(context.Background(), max(from, w.Log.Min()), w.at.To, commitlog.ScanOptions{}, func(v *message.View) error {
+		end, err := w.Log.Scan(context.Background(), max(from, w.Log.Min()), w.at.To, commitlog.ForUnits, func(v *message.View) error {
 			writeErr = refill(v)
 			return writeErr
 		})

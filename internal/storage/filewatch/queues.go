@@ -129,7 +129,7 @@ func (w *Watcher) refill(ctx context.Context, queues map[base.Queue]*consumequeu
 		err := w.env.Steady(func() error {
 			records := 0
 			var refillErr, err error
-			at, err = log.Scan(ctx, max(at, log.Min()), end, commitlog.ScanOptions{}, func(v *message.View) error {
+			at, err = log.Scan(ctx, max(at, log.Min()), end, commitlog.ForUnits, func(v *message.View) error {
 				if records++; records > refillRecords {
 					return errPortionDone
 				}

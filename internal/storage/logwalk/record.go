@@ -4,10 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math"
-	"slices"
 
+	"github.com/gantrymq/gantry/internal/base/recordcrc"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -20,8 +19,8 @@ const (
 	posMagic    = 4
 	posPhysical = 28
 	maxTail     = 2*math.MaxInt16 + 4 // topic and properties with their lengths
-	propCRCSize = 20                  // the property that holds the property CRC
-	crcMask     = math.MaxInt32       // stored CRCs lack the top bit
+
+	fieldPropertyCRC = "property CRC" // in a message.FormatError
 )
 
 // ErrTorn is the Reason for a record whose end did not reach the disk. No
@@ -95,7 +94,7 @@ func (w *Walker) At(pos int64) Item {
 	case w.Limit < min(pos+message.BlankSize, w.file.To), it.Kind == Record && it.To > w.Limit:
 		it = Item{Kind: Limit, From: pos, To: pos}
 	case it.Kind == Record:
-		if it.Reason = w.load(it, w.Check); it.Reason != nil && !w.sendersCRC(it) {
+		if it.Reason = w.load(it, w.Check); it.Reason != nil && !w.passesWithoutCRC(it) {
 			it.Kind = Damage
 		} else if w.torn(it.To) {
 			it.Kind, it.Reason = Damage, ErrTorn
@@ -118,10 +117,10 @@ func (w *Walker) At(pos int64) Item {
 func (w *Walker) load(it Item, check message.CheckOptions) error {
 	if it.To-it.From > LargeRecord {
 		needsWholeRecord := w.Bodies || check.RequirePropertyCRC
-		if err := w.checkLarge(it, check); err != nil || !needsWholeRecord {
+		if err := w.checkInPieces(it, check); err != nil || !needsWholeRecord {
 			return err
 		}
-		check.BodyCRC = false
+		check.BodyCRC, check.PropertyCRC = false, false
 	}
 	return Check(&w.View, w.window(it.From, it.To-it.From), it.From, check)
 }
@@ -137,15 +136,10 @@ func (w *Walker) torn(end int64) bool {
 	return TrimZeros(size) == 0
 }
 
-// sendersCRC reports whether the only fault of a record is its property CRC,
-// while neither an earlier record of the file nor the next one has a right one.
-// Brokers before 5.2 store such a property as a sender passes it on.
-func (w *Walker) sendersCRC(it Item) bool {
-	var e *message.FormatError
-	if w.History.sealed || w.Check.RequirePropertyCRC || !errors.As(it.Reason, &e) || e.Field != "property CRC" {
-		return false
-	}
-	if next := w.Frame(it.To); next.Kind == Record && w.load(next, Checksums) == nil && w.View.HasPropertyCRC() {
+// passesWithoutCRC reports whether the only fault of a record is a property CRC that its writer has
+// copied. The record then is the View.
+func (w *Walker) passesWithoutCRC(it Item) bool {
+	if w.Check.RequirePropertyCRC || !IsPropertyCRCError(it.Reason) || !w.hasCopiedCRC(it) {
 		return false
 	}
 	check := w.Check
@@ -182,30 +176,58 @@ func (w *Walker) Outline(pos int64) error {
 	return err
 }
 
-// checkLarge checks a record without holding its body. It always verifies the
-// body CRC, which proves the size before memory is allocated by it.
-func (w *Walker) checkLarge(it Item, check message.CheckOptions) error {
+// checkInPieces checks a record without holding its body. It always verifies a
+// CRC of the body, which proves the size before memory is allocated by it.
+func (w *Walker) checkInPieces(it Item, check message.CheckOptions) error {
 	if err := w.Outline(it.From); err != nil {
 		return err
 	}
-	v := &w.View
-	if v.HasBodyCRC() {
+	v, verdict := &w.View, recordcrc.Absent
+	if check.PropertyCRC {
+		verdict = w.propertyCRC()
+	}
+	if verdict != recordcrc.Right && v.HasBodyCRC() {
 		if sum := w.BodyCRC(); sum != v.BodyCRC {
 			return badField("bodyCRC", int64(v.BodyCRC), "differs from that of the body,", int64(sum))
 		}
 	}
-	if check.PropertyCRC && v.HasPropertyCRC() {
-		sum := w.checksum(it.From, it.To-propCRCSize)
-		digits := fmt.Appendf(nil, "%010d", sum)
-		slices.Reverse(digits)
-		if stored, _ := v.GetProp(message.PropCRC32); !slices.Equal(stored, digits) {
-			return badField("property CRC", 0, "differs from that of the record", 0)
-		}
+	if verdict != recordcrc.Right && verdict != recordcrc.Absent {
+		return badField(fieldPropertyCRC, 0, "differs from that of the record", 0)
 	}
 	if check.Strict {
 		return v.ParserError()
 	}
 	return nil
+}
+
+// propertyCRC judges the property CRC of the record that Outline has read.
+func (w *Walker) propertyCRC() recordcrc.Verdict {
+	v, outline := &w.View, w.View.Record()
+	tail := outline[len(outline)-recordcrc.Size:]
+	if !recordcrc.MayBeTail(tail) {
+		return recordcrc.Absent
+	}
+	from := int64(v.PhysicalOffset)
+	return recordcrc.Record{
+		Sum: w.checksum(from, from+int64(v.Size)-int64(recordcrc.Size)), Tail: tail, IsProperty: v.HasPropertyCRC(),
+		Size: int(v.Size), BodyAt: int(v.BodyOffset), BodyLen: int(v.BodyLen),
+	}.Verdict()
+}
+
+// ProvesAllButBody reports whether the property CRC of the record that Outline has read would be
+// right with a body that has the stored body CRC. All other fields are then as they were written.
+func (w *Walker) ProvesAllButBody() bool {
+	v, outline := &w.View, w.View.Record()
+	if !v.HasPropertyCRC() {
+		return false
+	}
+	rest, tail := outline[v.BodyOffset:len(outline)-recordcrc.Size], outline[len(outline)-recordcrc.Size:]
+	from := int64(v.PhysicalOffset)
+	head := w.checksum(from, from+int64(v.BodyOffset))
+	matches := func(body uint32) bool {
+		return recordcrc.Matches(tail, recordcrc.Update(recordcrc.ShiftBy(int(v.BodyLen)).Join(head, body), rest))
+	}
+	return matches(v.BodyCRC) || matches(v.BodyCRC|^uint32(recordcrc.Mask))
 }
 
 // BodyCRC computes the CRC of the View's body, from the file if the View lacks it.
@@ -215,13 +237,13 @@ func (w *Walker) BodyCRC() uint32 {
 		return message.BodyCRC(v.Body())
 	}
 	body := int64(v.PhysicalOffset) + int64(v.BodyOffset)
-	return w.checksum(body, body+int64(v.BodyLen))
+	return w.checksum(body, body+int64(v.BodyLen)) & recordcrc.Mask
 }
 
 func (w *Walker) checksum(from, to int64) (sum uint32) {
 	const piece = 256 << 10
 	for ; from < to; from += piece {
-		sum = crc32.Update(sum, crc32.IEEETable, w.File.Window(from-w.file.From, min(to-from, piece), 0))
+		sum = recordcrc.Update(sum, w.File.Window(from-w.file.From, min(to-from, piece), 0))
 	}
-	return sum & crcMask
+	return sum
 }

@@ -15,7 +15,7 @@ func TestCheckInPiecesMatchesCheck(t *testing.T) {
 				rec := bytes.Clone(good)
 				rec[i] = value
 				_, want := message.Check(rec, 0, Checksums)
-				if got := walkerOf(rec).checkLarge(Item{To: 150}, Checksums); (got == nil) != (want == nil) {
+				if got := walkerOf(rec).checkInPieces(Item{To: 150}, Checksums); (got == nil) != (want == nil) {
 					t.Errorf("byte %d = %#x: got %v, want %v", i, value, got, want)
 				}
 			}

@@ -21,13 +21,11 @@ type History struct {
 	// time of the record before it reaches.
 	StaleBefore int64
 	last        int64 // store time of the last record
-	sealed      bool  // a record had a right property CRC
 }
 
-func (h *History) add(v *message.View, propCRCVerified bool) {
+func (h *History) add(v *message.View) {
 	h.StaleBefore = min(v.StoreTimestamp, max(h.last, v.BornTimestamp))
 	h.last = v.StoreTimestamp
-	h.sealed = h.sealed || (propCRCVerified && v.HasPropertyCRC())
 }
 
 // Passed describes the bytes that a search passed over.

@@ -39,8 +39,8 @@ type Item struct {
 	Kind     Kind
 	From, To int64
 	// Reason says why no valid record begins at From; it is nil where zeros
-	// stand. A Record has one when its property CRC is wrong in a file whose
-	// writer adds none, so that the property came from the sender.
+	// stand. A Record has one when its property CRC is wrong because its
+	// writer has copied the property from another record.
 	Reason error
 	// Whole is set for a damaged record whose lengths and position are right.
 	// After At, To is its end and Walker.View shows it without its body.
@@ -126,7 +126,7 @@ func (w *Walker) Step() Item {
 	it := w.At(w.Pos)
 	switch it.Kind {
 	case Record:
-		w.History.add(&w.View, w.Check.PropertyCRC && it.Reason == nil)
+		w.History.add(&w.View)
 		w.Pos = it.To
 	case Blank:
 		w.Pos = it.To
@@ -152,7 +152,7 @@ func (w *Walker) stepBuffered() bool {
 	if mayBeTorn {
 		return false
 	}
-	w.History.add(&w.View, w.Check.PropertyCRC)
+	w.History.add(&w.View)
 	w.Pos += size
 	return true
 }
@@ -204,7 +204,7 @@ func (w *Walker) Run(buf []byte) []byte {
 	}
 	for _, s := range last {
 		if v, err := message.Check(buf[s.From:s.To], message.PhysicalOffset(w.Pos+s.From), message.CheckOptions{}); err == nil {
-			w.History.add(&v, w.Check.PropertyCRC)
+			w.History.add(&v)
 		}
 	}
 	w.Pos += n

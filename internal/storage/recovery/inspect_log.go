@@ -9,6 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/memlimit"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/dispatch"
+	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/storage/storetime"
 	"github.com/gantrymq/gantry/message"
 )
@@ -62,7 +63,22 @@ func (p *Plan) findTail(ctx context.Context) (err error) {
 	if err == nil && p.env.IsBesideWriter {
 		err = p.settleTail(ctx)
 	}
+	if err == nil && p.env.Check.RequirePropertyCRC && p.tail.Reason != nil {
+		err = p.rejectOlderRecord()
+	}
 	return err
+}
+
+// rejectOlderRecord fails if the log seems to end at a record that was written without the property CRC
+// that the options require. Such a record is not corrupt, so it must be neither cut off nor repaired.
+func (p *Plan) rejectOlderRecord() error {
+	isValid, err := p.env.Log.IsValidAt(p.tail.End, logwalk.Checksums)
+	if !isValid {
+		return err
+	}
+	return fmt.Errorf("forceVerifyPropCRC (Options.VerifyPropertyCRC) requires a CRC of the whole record, but the record at position %d "+
+		"was written without one, by an earlier release or with enabledAppendPropCRC=false; the commit log is not corrupt there. "+
+		"Remove forceVerifyPropCRC: every record that has this CRC is verified without it", p.tail.End)
 }
 
 // hasRecordsAfter reports whether valid records follow the end of a log, or may follow it.
@@ -108,7 +124,7 @@ func (p *Plan) judgeTail() error {
 		// A record that was on the disk may have been acknowledged, so its body is kept.
 		wasOnDisk := !p.crashMayHaveTornLastRecord()
 		if tail.BodyIntact && wasOnDisk && !p.env.ReadOnly {
-			p.repaired("the last record, at %d, has lost its properties and was quarantined", tail.End)
+			p.repaired("the last record, at %d, has lost its properties or is corrupt outside its body, and was quarantined", tail.End)
 			p.quarantinesTail = true
 		}
 		return nil

@@ -62,6 +62,8 @@ func (p *Plan) checkReplayable(ctx context.Context) error {
 		return nil
 	}
 	opts := commitlog.ScanOptions{Progress: p.progress("checking the commit log")}
+	// Only this CRC covers the fields that units and index entries are made from.
+	opts.Check.PropertyCRC = p.env.Check.PropertyCRC || p.env.Check.RequirePropertyCRC
 	at, err := p.env.Log.Scan(ctx, p.replayFrom, p.checkFrom, opts, func(*message.View) error { return nil })
 	if errors.Is(err, base.ErrCorrupt) {
 		err = fmt.Errorf("queues or index have to be rebuilt, but the commit log is corrupt at %d; repair the store: %w", at, err)

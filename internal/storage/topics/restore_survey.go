@@ -91,7 +91,7 @@ func (f *survey) leaveOut(earlier unitRun) {
 // is damaged or expires meanwhile.
 func (e *Env) scanTopic(ctx context.Context, topic string, part base.Range[message.PhysicalOffset], f func(id int32, u derive.Unit) error) (isDamaged bool, err error) {
 	for from := max(part.From, e.Log.Min()); from < part.To; from = max(from, e.Log.Min()) {
-		end, err := e.Log.Scan(ctx, from, part.To, commitlog.ScanOptions{}, func(v *message.View) error {
+		end, err := e.Log.Scan(ctx, from, part.To, commitlog.ForUnits, func(v *message.View) error {
 			if string(v.TopicBytes()) != topic {
 				return nil
 			}

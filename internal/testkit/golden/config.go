@@ -33,6 +33,8 @@ type Config struct {
 	PropertyCRC     bool `json:"enabledAppendPropCRC,omitempty"`
 	Compaction      bool `json:"enableCompaction,omitempty"`
 
+	VerifyPropertyCRC bool `json:"forceVerifyPropCRC,omitempty"`
+
 	FlushDiskType                     string `json:"flushDiskType,omitempty"` // ASYNC_FLUSH, SYNC_FLUSH
 	FlushIntervalCommitLog            int64  `json:"flushIntervalCommitLog,omitempty"`
 	FlushCommitLogLeastPages          *int   `json:"flushCommitLogLeastPages,omitempty"`

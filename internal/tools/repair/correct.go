@@ -71,12 +71,13 @@ func (r *repairer) correct(q queueName, u derive.Unit, reason string) error {
 		return err
 	}
 	rec := v.Record()
+	_, unsealed := message.Check(rec, u.Physical, message.CheckOptions{RequirePropertyCRC: true})
 	if v.SysFlag&message.InnerBatch == 0 {
 		message.Patch(rec, u.Base, u.Physical, v.StoreTimestamp)
 	}
 	binary.BigEndian.PutUint32(rec[posQueueID:], uint32(q.ID))
 	copy(v.TopicBytes(), q.Topic)
-	if v.HasPropertyCRC() {
+	if unsealed == nil { // a copied CRC has proved nothing, and must not begin to
 		message.SealCRC(rec)
 	}
 	f := r.fileOf(int64(u.Physical))

@@ -82,7 +82,7 @@ func TestCorrected(t *testing.T) {
 // TestNoPlace: of two records that claim one place, with nothing to tell which is
 // right, the one that fits the others stays, and the other is put aside.
 func TestNoPlace(t *testing.T) {
-	d, at := smallStore(t, 40)
+	d, at := smallStore(t, 40, withoutCRC)
 	f := "commitlog/00000000000000000000"
 	// The 20th says that it is the 10th, and there is a message between 19 and 21
 	// already: itself, with another offset.
@@ -107,20 +107,27 @@ func now2024() int64 { return 1_704_067_200_000 }
 
 // smallStore makes a store with n messages in one queue and returns where they
 // lie in its first log file.
-func smallStore(t testing.TB, n int) (*damager, []int64) {
+func smallStore(t testing.TB, n int, change ...func(*store.Options)) (*damager, []int64) {
 	t.Helper()
 	fsys := memfs.NewCrashable(1)
-	at := fill(t, fsys, "/s", n, 20)
+	at := fill(t, fsys, "/s", n, 20, change...)
 	b := loadBase(t, "5.4.0-lmq")
 	return &damager{t, b.m, fsys, []string{"/s/commitlog"}}, at
 }
 
+// withoutCRC is for tests of wrong fields in valid records. With a property CRC such a record is corrupt.
+func withoutCRC(o *store.Options) { o.NoPropertyCRC = true }
+
 // fill puts n messages with bodies of size bytes into a new store.
-func fill(t testing.TB, fsys vfs.FS, dir string, n, size int) (at []int64) {
+func fill(t testing.TB, fsys vfs.FS, dir string, n, size int, change ...func(*store.Options)) (at []int64) {
 	t.Helper()
-	s, err := store.Open(t.Context(), dir, &store.Options{
+	o := &store.Options{
 		FS: fsys, Now: now2024, CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 20000, IndexSlots: 500, IndexEntries: 2000, CleanInterval: -1,
-	})
+	}
+	for _, f := range change {
+		f(o)
+	}
+	s, err := store.Open(t.Context(), dir, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -345,7 +352,7 @@ func TestFirstRecordBeforeOffsetZero(t *testing.T) {
 		corrected int64
 	}{{[]uint64{1000, 0, 1, 2}, 0}, {[]uint64{1000, 0, 1002, 1003}, 1}} {
 		d := &damager{tb: t, fs: memfs.New()}
-		for i, at := range fill(t, d.fs, "/s", len(tt.offsets), 20) {
+		for i, at := range fill(t, d.fs, "/s", len(tt.offsets), 20, withoutCRC) {
 			d.set64("commitlog/00000000000000000000", at+20, tt.offsets[i])
 		}
 		d.remove("consumequeue")
@@ -367,7 +374,7 @@ func TestThirdRecordDecides(t *testing.T) {
 	} {
 		const log = "commitlog/00000000000000000000"
 		d := &damager{tb: t, fs: memfs.New()}
-		at := fill(t, d.fs, "/s", len(tt.stated), 20)
+		at := fill(t, d.fs, "/s", len(tt.stated), 20, withoutCRC)
 		for i := range at {
 			d.set64(log, at[i]+20, tt.stated[i])
 		}

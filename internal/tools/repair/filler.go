@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base/recordcrc"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -28,6 +29,8 @@ import (
 //
 // A placeholder is an empty message that takes a lost message's queue offset. It
 // lies where the lost message lay, and has the property PlaceholderProperty.
+//
+// Both have a property CRC if there is room for it.
 const (
 	// fillerTopic is the topic of the records that cover damaged ranges.
 	fillerTopic = "rmq_sys_filler"
@@ -60,7 +63,6 @@ func isPlaceholder(v *message.View) bool {
 // that begins at start. The range is empty or has at least minFiller bytes.
 func writeFillers(f io.WriterAt, start, from, to, storeTime int64, topic string) (err error) {
 	const piece = message.MinRecordSize + maxFiller/2 + int64(len(fillerTopic))
-	var enc message.Encoder
 	var rec []byte
 	for at := from; at < to; at += int64(len(rec)) {
 		size := to - at
@@ -68,12 +70,16 @@ func writeFillers(f io.WriterAt, start, from, to, storeTime int64, topic string)
 			size = piece
 		}
 		room := int(size - message.MinRecordSize)
+		enc := message.Encoder{PropertyCRC: room >= len(topic)+recordcrc.Size}
+		if enc.PropertyCRC {
+			room -= recordcrc.Size
+		}
 		m := message.Message{Topic: topic[:min(len(topic), room)], Flag: fillerFlag, SysFlag: message.TxRollback, BornTimestamp: storeTime}
 		m.Body = make([]byte, room-len(m.Topic))
 		if rec, err = enc.Append(rec[:0], &m); err != nil {
 			return err
 		}
-		message.Patch(rec, 0, message.PhysicalOffset(at), storeTime)
+		enc.Patch(rec, 0, message.PhysicalOffset(at), storeTime)
 		if _, err := (sparse{f}).WriteAt(rec, at-start); err != nil {
 			return err
 		}
@@ -114,6 +120,9 @@ func placeholder(q queueName, u derive.Unit, room int64) []byte {
 	}
 	left := room - int64(base)
 	const mark = int64(len(PlaceholderProperty)) + 3 // separators and a value of one byte
+	if left >= mark+int64(recordcrc.Size) {
+		enc.PropertyCRC, left = true, left-int64(recordcrc.Size)
+	}
 	switch {
 	case left < 0:
 		return nil
@@ -129,6 +138,6 @@ func placeholder(q queueName, u derive.Unit, room int64) []byte {
 	if err != nil {
 		return nil
 	}
-	message.Patch(rec, u.Base, u.Physical, u.StoreTime)
+	enc.Patch(rec, u.Base, u.Physical, u.StoreTime)
 	return rec
 }

@@ -100,7 +100,7 @@ func relative(dir, path string) string {
 }
 
 // recoveryCheck is what opening a store verifies of each record.
-var recoveryCheck = message.CheckOptions{BodyCRC: true, AllowMissingBodyCRC: true}
+var recoveryCheck = message.CheckOptions{BodyCRC: true, PropertyCRC: true, AllowMissingBodyCRC: true}
 
 // openLog opens a log without mapping it.
 func openLog(fsys vfs.FS, dirs []string, fileSize int64) (*commitlog.Log, commitlog.Report, error) {

@@ -44,8 +44,11 @@ func must(t *testing.T, err error) {
 }
 
 func newLog(t *testing.T, fileSize int64, files int64, bodies ...int) *testLog {
+	return encodeLog(t, message.Encoder{MaxMessageSize: int(fileSize)}, fileSize, files, bodies...)
+}
+
+func encodeLog(t *testing.T, enc message.Encoder, fileSize int64, files int64, bodies ...int) *testLog {
 	l := &testLog{fileSize: fileSize, data: make([]byte, files*fileSize)}
-	enc := message.Encoder{MaxMessageSize: int(fileSize)}
 	pos := int64(0)
 	for i, n := range bodies {
 		rec, err := enc.Append(nil, &message.Message{Topic: "T", Body: bytes.Repeat([]byte("x"), n), Properties: message.NewProperties("KEYS", "k", "TAGS", "a")})
@@ -163,7 +166,7 @@ var readers = []struct {
 	}},
 }
 
-var withCRC = commitlog.ScanOptions{Check: message.CheckOptions{BodyCRC: true}}
+var withCRC = commitlog.ScanOptions{Check: message.CheckOptions{BodyCRC: true, PropertyCRC: true}}
 
 func findTail(t *testing.T, o store.Options) (*commitlog.Log, verdict) {
 	log, _, err := commitlog.Open(commitlog.Options{FS: o.FS, Dirs: []string{"/s/commitlog"}, FileSize: o.CommitLogFileSize, WriteWithoutMmap: true, CreateInline: true})
@@ -277,6 +280,30 @@ func TestReadersAgreeOnALog(t *testing.T) {
 			l.compare(t, verdict{tc.records, l.records[tc.last].To, tc.damaged})
 		})
 	}
+}
+
+func TestReadersAgreeOnThePropertyCRC(t *testing.T) {
+	sealedLog := func() *testLog {
+		return encodeLog(t, message.Encoder{PropertyCRC: true}, 4096, 3, slices.Repeat([]int{274}, 25)...)
+	}
+	for name, at := range map[string]int{"queue id": 15, "tag": 378, "separator before the CRC": 379, "name of the CRC": 383, "digit": 392, "last byte": 399} {
+		t.Run(name, func(t *testing.T) {
+			l := sealedLog()
+			l.record(5)[at] ^= 4
+			l.compare(t, verdict{24, l.records[24].To, true})
+		})
+	}
+	t.Run("what repair writes has it", func(t *testing.T) {
+		l := sealedLog()
+		l.record(5)[378] ^= 4
+		o := l.store(t)
+		_, err := repair.Repair(t.Context(), repair.Options{Dir: "/s", Out: "/repaired", Store: o})
+		must(t, err)
+		o.VerifyPropertyCRC = true
+		s, err := store.Open(t.Context(), "/repaired", &o)
+		must(t, err)
+		must(t, s.Close())
+	})
 }
 
 func TestReadersAgreeOnLargeRecords(t *testing.T) {

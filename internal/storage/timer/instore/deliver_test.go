@@ -196,10 +196,11 @@ func TestUnusableRecordsHoldUpNothing(t *testing.T) {
 	})
 }
 
-// No checksum covers the properties of a record, so a wrong digit looks like another time.
+// In a record without a property CRC, a wrong digit looks like another time.
 func TestDamagedTimeHoldsUpNothing(t *testing.T) {
 	run(t, func(r *rig) {
 		const log, before = "commitlog/00000000000000000000", "TIMER_OUT_MS\x01"
+		r.opts.NoPropertyCRC = true
 		r.open()
 		r.send("damaged", 5*time.Second)
 		r.send("a", 8*time.Second)
@@ -267,11 +268,12 @@ func TestDamagedCancellationCancelsNoOtherTimer(t *testing.T) {
 	})
 }
 
-// The first timer in an empty wheel sets the read time by its store time, which no
-// checksum covers.
+// The first timer in an empty wheel sets the read time by its store time, which only a
+// property CRC covers.
 func TestDamagedStoreTimeHoldsUpNothing(t *testing.T) {
 	run(t, func(r *rig) {
 		const storeTime = 56
+		r.opts.NoPropertyCRC = true
 		r.open()
 		r.send("first", time.Second)
 		r.pass(3 * time.Second)

@@ -1,0 +1,216 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/vfs/memfs"
+	"github.com/gantrymq/gantry/message"
+)
+
+func payment(body string) *message.Message {
+	return testMessage(body, message.PropTags, "paid", message.PropKeys, "order", "amount", "1000")
+}
+
+func mustRecord(t testing.TB, s *Store, at message.PhysicalOffset) []byte {
+	t.Helper()
+	rec, err := s.RecordAt(at)
+	must(t, err)
+	return rec
+}
+
+// changeAmount makes 9000 of the amount in a record of payment.
+func (c *site) changeAmount(at message.PhysicalOffset, rec []byte) {
+	c.patchLog(at+message.PhysicalOffset(bytes.Index(rec, []byte("\x011000\x02"))+1), []byte("9"))
+}
+
+// copyOnto appends the log of master to a new follower, and returns it with the result.
+func copyOnto(t *testing.T, master *Store) (*Store, error) {
+	slave := mustOpen(t, smallOptions(memfs.New(), newClock()).with(func(o *Options) { o.Follower = true }))
+	t.Cleanup(func() { mustClose(t, slave) })
+	log, err := master.Replication().Read(0, make([]byte, 0, 1<<16))
+	must(t, err)
+	for at := 0; at < len(log); at += int(message.Size(log[at:])) {
+		if err := slave.Replication().Append(message.PhysicalOffset(at), log[at:][:message.Size(log[at:])]); err != nil {
+			return slave, err
+		}
+	}
+	return slave, nil
+}
+
+func TestNoChangedByteIsServed(t *testing.T) {
+	for _, earlier := range []string{"none", "with a CRC", "without a CRC"} {
+		c := newSite(t, inMemory)
+		if earlier != "none" {
+			c.opts.NoPropertyCRC = earlier == "without a CRC"
+			s := c.open()
+			c.put(s, toTopic("Earlier", "a"))
+			c.stop(s, stopClean)
+			c.opts.NoPropertyCRC = false
+		}
+		s := c.open()
+		res := c.put(s, payment("b"))
+		waitDispatched(t, s)
+		for i, b := range mustRecord(t, s, res.PhysicalOffset) {
+			at := res.PhysicalOffset + message.PhysicalOffset(i)
+			for _, bits := range []byte{0x01, 0x08, 0xFF} {
+				c.patchLog(at, []byte{b ^ bits})
+				copied, _ := s.Get(res.Topic, 0, 0, GetOptions{})
+				var mapped base.Mapped
+				_, inPlace, _ := s.AppendRecords(nil, res.Topic, 0, 0, GetOptions{Mapped: &mapped})
+				mapped.Release()
+				found, _ := s.Query(t.Context(), res.Topic, "order", QueryOptions{})
+				_, err := s.MessageByID(res.MsgID())
+				if len(copied.Records)+len(inPlace.Records)+len(found) > 0 || len(copied.Damaged) != 1 || !errors.Is(err, ErrCorrupt) {
+					t.Fatalf("earlier record %s, byte %d changed by %#x: get %+v, mapped %+v, query %v, by id %v", earlier, i, bits, copied, inPlace, found, err)
+				}
+			}
+			c.patchLog(at, []byte{b})
+		}
+		c.verify(s)
+		c.stop(s, stopClean)
+	}
+}
+
+func TestChangedPropertyIsCorruption(t *testing.T) {
+	// start returns a store whose second message of three has another amount, and that record as it was.
+	start := func(t *testing.T) (c *site, s *Store, at message.PhysicalOffset, intact []byte) {
+		c = newSite(t, inMemory)
+		s = c.open()
+		c.put(s, payment("a"))
+		at = c.put(s, payment("b")).PhysicalOffset
+		c.put(s, payment("c"))
+		waitDispatched(t, s)
+		intact = mustRecord(t, s, at)
+		c.changeAmount(at, intact)
+		c.unchecked = true
+		return c, s, at, intact
+	}
+	t.Run("a replica restores it", func(t *testing.T) {
+		c, s, at, intact := start(t)
+		s.Replication().RestoreFrom(func(context.Context) []RecordSource {
+			return []RecordSource{func(context.Context, message.PhysicalOffset) []byte { return intact }}
+		})
+		c.verify(s)
+		if got := mustRecord(t, s, at); !bytes.Equal(got, intact) {
+			t.Errorf("the record is %q", got)
+		}
+		c.stop(s, stopClean)
+	})
+	t.Run("a slave rejects it", func(t *testing.T) {
+		c, s, at, _ := start(t)
+		slave, err := copyOnto(t, s)
+		if _, end := slave.Range(); !errors.Is(err, ErrCorrupt) || end != at {
+			t.Errorf("the slave's log ends at %d, want %d: %v", end, at, err)
+		}
+		c.stop(s, stopClean)
+	})
+	t.Run("recovery rejects it", func(t *testing.T) {
+		c, s, _, _ := start(t)
+		c.stop(s, stopKill)
+		holds(t, c.refused(), "corruption in the middle", "property CRC")
+	})
+}
+
+// A Java broker that adds no CRC stores the one that a retry brings along.
+func TestCopiedCRCDoesNoHarm(t *testing.T) {
+	for _, log := range []string{"pcp", "pc", "spccc", "pcs"} { // p: without a CRC, s: with one, c: with a copied one
+		c := newSite(t, inMemory)
+		var want []string
+		for _, kind := range log {
+			c.opts.NoPropertyCRC = kind != 's'
+			s, m := c.open(), payment(string(kind))
+			if kind == 'c' {
+				m.Properties = m.Properties.Set("__CRC32?", "1234567890") // the store drops the real name
+			}
+			res := mustPut(t, s, m)
+			c.stop(s, stopAbort)
+			if kind == 'c' {
+				c.patchLog(res.PhysicalOffset+message.PhysicalOffset(res.Size-13), []byte("#"))
+			}
+			want = append(want, string(kind))
+		}
+		c.unchecked = true // the checker warns
+		s := c.open()
+		if got := bodies(t, s, "TopicTest", 0, 0); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q", log, got)
+		}
+		if _, err := copyOnto(t, s); err != nil {
+			t.Errorf("%s: a slave: %v", log, err)
+		}
+		c.stop(s, stopClean)
+	}
+}
+
+func TestSentCRCIsReplaced(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.opts.VerifyPropertyCRC = true
+	s := c.open()
+	first, err := s.MessageAt(mustPut(t, s, payment("a")).PhysicalOffset)
+	must(t, err)
+	_, err = s.PutBatch(t.Context(), []*message.Message{&first.Message, &first.Message})
+	must(t, err)
+	again, err := s.MessageAt(mustPut(t, s, &first.Message).PhysicalOffset)
+	if err != nil || strings.Count(string(again.Properties), message.PropCRC32) != 1 {
+		t.Errorf("%q, %v", again.Properties, err)
+	}
+	s = c.reopen(s, stopKill)
+	if got := bodies(t, s, "TopicTest", 0, 0); len(got) != 4 {
+		t.Errorf("got %q", got)
+	}
+	c.stop(s, stopClean)
+}
+
+func TestRequiredCRCOnOlderRecords(t *testing.T) {
+	for _, how := range allStops {
+		c := newSite(t, inMemory)
+		c.opts.NoPropertyCRC = true
+		s := c.open()
+		c.put(s, payment("a"))
+		c.put(s, payment("b"))
+		c.stop(s, how)
+		c.opts.NoPropertyCRC, c.opts.VerifyPropertyCRC = false, true
+		err := c.refused()
+		holds(t, err, "forceVerifyPropCRC", "was written without one")
+		if errors.Is(err, ErrCorrupt) {
+			t.Errorf("after a stop of the kind %s, the store counts as corrupt: %v", how, err)
+		}
+	}
+}
+
+// A message that was acknowledged without a CRC may have no room for one when it is delivered.
+func TestCopyWithoutRoomForCRC(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := memfs.New()
+		s := mustOpen(t, bubbleOptions(fs).with(func(o *Options) { o.NoPropertyCRC = true }))
+		const added = len("DELAY.1.REAL_TOPIC.TopicTest.REAL_QID.0.p..")
+		m := testMessage("full", message.PropDelay, "1", "p", strings.Repeat("x", message.MaxPropertiesSize-added))
+		mustPut(t, s, m)
+		mustClose(t, s)
+
+		var logged bytes.Buffer
+		s = mustOpen(t, bubbleOptions(fs).with(func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(&logged, nil)) }))
+		if _, err := s.Put(t.Context(), m); !errors.Is(err, ErrPropertiesSizeExceeded) {
+			t.Errorf("as a new message: %v", err)
+		}
+		protected := testMessage("b", "p", strings.Repeat("x", message.MaxPropertiesSize-10), message.PropCRC32, "1234567890")
+		if _, err := s.PutAgain(t.Context(), protected); !errors.Is(err, ErrPropertiesSizeExceeded) {
+			t.Errorf("the copy of a record with a CRC: %v", err)
+		}
+		time.Sleep(2 * time.Second)
+		waitDispatched(t, s)
+		got := bodies(t, s, "TopicTest", 0, 0)
+		mustClose(t, s)
+		if !slices.Equal(got, []string{"full"}) || !strings.Contains(logged.String(), "no room for the CRC") {
+			t.Errorf("delivered %q, and logged\n%s", got, &logged)
+		}
+	})
+}
