@@ -39,6 +39,7 @@ func (s span) length() time.Duration { return max(s.to.Sub(s.from), 0) }
 // An event is a line that a program interop.Steady prints about a stream:
 //
 //	acked N, send-error TEXT   the result of a send
+//	doubtful N                 the send has returned normally, but not with SEND_OK; a send-error follows
 //	withdrawn N                the transaction will be rolled back
 //	stopped                    the producer has ended
 //	got N, read-error TEXT     what the consumer's application sees

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"io"
 	"os"
@@ -19,6 +20,7 @@ import (
 // steady is the counterpart of the Java clients' Steady: a producer and a push consumer with
 // default settings, whose topic and group are named by the suffix. The producer works until standard
 // input has a line, and the consumer until it ends. RMQ_ACCESS_KEY and RMQ_SECRET_KEY name a user, and RMQ_TLS=1 asks for TLS.
+// INTEROP_PACE is the interval after an acknowledged send, if that is not 100ms.
 func steady(k *kit) {
 	stream, names := k.suffix, primitive.NamesrvAddr(strings.Split(k.ns, ";"))
 	user := primitive.Credentials{AccessKey: os.Getenv("RMQ_ACCESS_KEY"), SecretKey: os.Getenv("RMQ_SECRET_KEY")}
@@ -39,6 +41,8 @@ func steady(k *kit) {
 	must(err)
 	must(p.Start())
 
+	pace, err := time.ParseDuration(cmp.Or(os.Getenv("INTEROP_PACE"), "100ms"))
+	must(err)
 	var stopping atomic.Bool
 	go func() {
 		for n := 0; !stopping.Load(); n++ {
@@ -46,9 +50,12 @@ func steady(k *kit) {
 			case err != nil:
 				say("send-error", err)
 			case r.Status != primitive.SendOK:
+				say("doubtful", n)
 				say("send-error", r.Status)
 			default:
 				say("acked", n)
+				time.Sleep(pace)
+				continue
 			}
 			time.Sleep(100 * time.Millisecond)
 		}

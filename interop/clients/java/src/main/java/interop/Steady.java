@@ -22,7 +22,7 @@ import org.apache.rocketmq.remoting.RPCHook;
  * "MILLIS STREAM EVENT REST"; interop/cluster/ledger_test.go lists the events.
  *
  * With INTEROP_STREAM there is only one plain stream, of that name. RMQ_ACCESS_KEY and
- * RMQ_SECRET_KEY name a user.
+ * RMQ_SECRET_KEY name a user. With INTEROP_NO_WAIT every second message has WAIT=false.
  */
 public final class Steady {
     static final int KEYS = 8;
@@ -122,9 +122,11 @@ public final class Steady {
         new Thread(() -> {
             for (int n = 0; !stopping; n++) {
                 try {
-                    SendStatus status = send.send(new Message(stream, Kit.bytes("" + n)), n).getSendStatus();
-                    if (status == SendStatus.SEND_OK) say(stream, "acked", n);
-                    else say(stream, "send-error", status);
+                    Message m = new Message(stream, Kit.bytes("" + n));
+                    m.setWaitStoreMsgOK(n % 2 == 0 || System.getenv("INTEROP_NO_WAIT") == null);
+                    SendStatus status = send.send(m, n).getSendStatus();
+                    say(stream, status == SendStatus.SEND_OK ? "acked" : "doubtful", n);
+                    if (status != SendStatus.SEND_OK) say(stream, "send-error", status);
                 } catch (Exception e) {
                     say(stream, "send-error", e + ": " + e.getCause());
                 }
