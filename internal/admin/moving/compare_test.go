@@ -12,6 +12,26 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
+func TestDefaultFlushModeOfJavaIsNoDifference(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := admintest.Start(t)
+		for _, java := range []string{c.A.Addr(), c.B.Addr()} { // first beside a Gantry broker, then without one
+			c.Must(c.Do(t.Context(), java, remoting.ReqUpdateBrokerConfig, nil, []byte("flushDiskType=ASYNC_FLUSH")))
+			c.Network = admintest.Hiding(c.Network, java, admintest.AsRocketMQ)
+			reports, err := Cluster(t.Context(), admin.New(c.Connect()))
+			c.Must(err)
+			for _, f := range reports[0].Findings {
+				if f.Feature == featureJoining && strings.Contains(fmt.Sprint(f), "flushDiskType") {
+					t.Error(f)
+				}
+			}
+			if Judge(reports...) != Yes || strings.Contains(fmt.Sprint(reports[0].Live), "flushDiskType") {
+				t.Error(reports)
+			}
+		}
+	})
+}
+
 func TestJavaBrokerIsComparedWithItsSuccessors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := admintest.Start(t)

@@ -1,6 +1,7 @@
 package nouncmd
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -177,4 +178,25 @@ func TestSpreadToJavaIsRefusedForWhatJavaIgnores(t *testing.T) {
 		r.Network = admintest.Hiding(r.Network, r.B.Addr(), admintest.AsRocketMQ)
 		r.refuses("cluster spread broker-b", "runs RocketMQ, under which this has no effect: Kept retention=30d")
 	})
+}
+
+// ASYNC_FLUSH is RocketMQ's default and SYNC_FLUSH is Gantry's, so every such move meets that difference.
+func TestDefaultFlushModesHinderNoMoveBetweenJavaAndGantry(t *testing.T) {
+	for _, isJava := range []bool{true, false} {
+		withRig(t, func(r *rig) {
+			r.prints("topic create New --broker broker-a", "created")
+			r.prints("settings set flushDiskType=ASYNC_FLUSH --broker broker-b", "")
+			if isJava {
+				r.Network = admintest.Hiding(r.Network, r.B.Addr(), admintest.AsRocketMQ)
+			}
+			for line, leadsToAsync := range map[string]bool{
+				"cluster spread broker-a": false, "cluster drain broker-b": false, "cluster spread broker-b": true, "cluster drain broker-a": true,
+			} {
+				out, err := r.run(line + " --dry-run")
+				if said := fmt.Sprint(out, err, r.notes.String()); strings.Contains(said, "flushDiskType") != (leadsToAsync && !isJava) {
+					t.Errorf("Java %t, %s: %s", isJava, line, said)
+				}
+			}
+		})
+	}
 }
