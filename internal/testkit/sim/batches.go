@@ -44,7 +44,7 @@ func (g *group) sendBatch(c *client, addr string, size int, newMessage source) (
 		item := message.BatchItem{Flag: markOf(m.ID), Body: []byte(m.ID + strings.Repeat(" ", min(drawSpaces(m), 2<<10)))}
 		sent := g.describe(m, property(message.PropKeys, m.ID)+property(message.PropUniqKey, m.ID), len(item.Body))
 		if i == 0 {
-			h.Topic, h.BornTimestamp = m.Topic, sent.born
+			h.Topic, h.BornTimestamp, h.Properties = m.Topic, sent.born, withWait(m, "")
 		}
 		sent.born = h.BornTimestamp // a batch has one for all
 		g.contents.Store(m.ID, sent)

@@ -116,10 +116,20 @@ func (g *group) newSend(m *model.Message, properties string, spaces int) *remoti
 	sent := g.describe(m, properties, len(m.ID)+spaces)
 	req := sendRequest(remoting.SendMessageRequest{
 		ProducerGroup: producerGroup, Topic: m.Topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: queues, QueueID: int32(m.Queue),
-		BornTimestamp: sent.born, Flag: markOf(m.ID), Properties: string(sent.properties),
+		BornTimestamp: sent.born, Flag: markOf(m.ID), Properties: withWait(m, sent.properties),
 	})
 	req.Body = []byte(m.ID + strings.Repeat(" ", spaces))
 	return req
+}
+
+// withWait adds WAIT=false to the properties of one message in four. Some clients always set that by mistake,
+// so such a send is promised all that any other is.
+func withWait(m *model.Message, p message.Properties) string {
+	hasExactSize := m.Topic == ballast
+	if markOf(m.ID)/8%4 == 0 && !hasExactSize {
+		p = p.Set(message.PropWait, "false")
+	}
+	return string(p)
 }
 
 // sendForResponse is send for a caller that needs the response.
