@@ -149,7 +149,7 @@ var mutations = []mutation{
 		edit("cluster/controller/group.go", `if req.Restarted {`, "req.Restarted = req.Restarted && OFF\nif req.Restarted {"),
 	}},
 	// The confirm offset follows the slaves' acks alone, so they serve messages that the master has not synced.
-	{"confirmed-before-masters-sync", "ed10ebd9", []seeded.Edit{
+	{"confirmed-before-masters-sync", "66cb4983", []seeded.Edit{
 		edit("cluster/replica/syncset.go", `own := q.log.Readable()`, "own := q.log.Readable()\nif ON { own = endOf(q.log) }"),
 	}},
 }
