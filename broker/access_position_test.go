@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
+	"github.com/gantrymq/gantry/store"
 )
 
 func TestBodyDoesNotPassForARecord(t *testing.T) {
@@ -42,6 +43,29 @@ func TestBodyDoesNotPassForARecord(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+// A check names a copy of the half message that is not flushed yet, and the producer responds at once.
+// The check of its permission has to read that copy.
+func TestUserCommitsAHalfMessageThatIsNotFlushed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startWithUsers(t, func(o *Options) { o.Store.Flush = store.FlushSync })
+		p := r.newUser("ann", "Topic:Mine All", "Group:g All")
+		_, at, _ := message.ParseOffsetID(p.Send("Mine", 0, "m", message.PropTransactionPrepared, "true", message.PropProducerGroup, "g").MsgID)
+		half, err := r.b.store.MessageAt(at)
+		if err != nil {
+			t.Fatal(err)
+		}
+		half.Properties = half.Properties.Set("TRAN_PREPARED_QUEUE_OFFSET", "0")
+		copied, err := r.b.store.PutAside(&half.Message)
+		if err != nil || r.b.store.Replication().Flushed() > copied.PhysicalOffset {
+			t.Fatalf("the copy is flushed, or not stored: %v", err)
+		}
+		p.OK(remoting.ReqEndTransaction, &remoting.EndTransactionRequest{
+			ProducerGroup: "g", CommitLogOffset: int64(copied.PhysicalOffset), TranStateTableOffset: int64(copied.QueueOffset),
+			CommitOrRollback: remoting.TransactionCommit, FromTransactionCheck: true,
+		}, nil)
 	})
 }
 

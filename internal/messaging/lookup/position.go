@@ -167,6 +167,9 @@ func (f *Finder) recordAt(ctx context.Context, at message.PhysicalOffset, read f
 
 // MessageAt is store.Store.MessageAt within the budget, for a caller that keeps no body.
 func (f *Finder) MessageAt(at message.PhysicalOffset) (message.Ext, error) {
+	if err := f.MakeReadable(at); err != nil {
+		return message.Ext{}, err
+	}
 	m, loan, err := f.OrArchived(at, "", f.env.Store.MessageAt)
 	defer loan.Return()
 	m.Body = nil
