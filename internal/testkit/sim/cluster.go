@@ -160,7 +160,6 @@ func (c *cluster) brokerSettings() string {
 	add(p.has(Archive), "archiveLocation="+c.shared("archive"))
 	add(p.has(Users), accessControl)
 	add(p.has(AsyncFlush), "flushDiskType=ASYNC_FLUSH")
-	add(p.syncs(), "flushDiskType=SYNC_FLUSH")
 	add(p.isControlled(), "enableControllerMode=true controllerAddr="+addresses(c.controllers))
 	add(p.isControlled() && !p.has(Async), "minInSyncReplicas=2")
 	add(p.isControlled() && p.has(Async), "allAckInSyncStateSet=false")
