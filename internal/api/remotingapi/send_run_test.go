@@ -149,6 +149,29 @@ func TestRunWaitsForTheDiskOnce(t *testing.T) {
 	}
 }
 
+func TestOtherWritesOfClientsFailWhenTheSyncIsLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t, withFaults, syncFlush)
+		r.CreateTopic("T", 1)
+		r.newPeer("asker").Heartbeat("PG")
+		failed, timer := r.Send("T", 0, "failed"), r.Send("T", 0, "timer", "TIMER_DELAY_SEC", "3600", "UNIQ_KEY", "K")
+		for _, c := range []struct {
+			request, want int32
+			header        remoting.Header
+		}{
+			{remoting.ReqSendReplyMessageV2, remoting.CodeServiceNotAvailable, SendHeader("T", 0, "REPLY_TO_CLIENT", "asker", "WAIT", "false")},
+			{remoting.ReqConsumerSendMsgBack, remoting.CodeSystemError, SendBack(t, failed.MsgID, "CG")},
+			{remoting.ReqRecallMessage, remoting.CodeFlushDiskTimeout, &remoting.RecallMessageRequest{Topic: "T", RecallHandle: timer.RecallHandle}},
+		} {
+			r.nextSync(6*time.Second, nil)
+			if why := r.Refused(c.want, c.request, c.header, nil); !strings.Contains(why, "in time") {
+				t.Errorf("%s: %s", remoting.RequestName(c.request), why)
+			}
+			time.Sleep(2 * time.Second) // the sync ends
+		}
+	})
+}
+
 func TestSendsThatWaitForTheDiskTakeNoGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t, withFaults, syncFlush)
