@@ -214,3 +214,18 @@ func TestCopyWithoutRoomForCRC(t *testing.T) {
 		}
 	})
 }
+
+// Opening checks only the last file, unless it has to make units of the earlier records again.
+func TestLostQueuesAreNotRebuiltFromAChangedRecord(t *testing.T) {
+	c := newSite(t, inMemory)
+	c.unchecked, c.opts.CommitLogFileSize = true, 4096
+	s := c.open()
+	at := c.put(s, payment("a")).PhysicalOffset
+	c.putMany(s, "TopicTest", 0, 200)
+	intact := mustRecord(t, s, at)
+	c.stop(s, stopClean)
+	c.changeAmount(at, intact)
+	c.stop(c.open(), stopClean)
+	c.remove("consumequeue")
+	holds(t, c.refused(), "have to be rebuilt", "property CRC")
+}
