@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -95,18 +96,20 @@ func (g *group) electID(leader *host, id int64) error {
 
 // promote is a takeover by hand. The master of a pair dies, its slave restarts as the master, and
 // the former master comes back as a slave.
-func (n *nemesis) promote(slave *host) { n.takeOver(slave, (*host).start) }
+func (n *nemesis) promote(slave *host) { n.takeOver(slave, math.MaxInt64, (*host).start) }
 
 // promoteAfterDiskLoss is promote for a master that comes back with an empty disk.
 func (n *nemesis) promoteAfterDiskLoss(slave *host) {
-	n.takeOver(slave, func(former *host) {
+	n.takeOver(slave, math.MaxInt64, func(former *host) {
 		former.emptyDisk()
 		former.start()
 	})
 	n.recover()
 }
 
-func (n *nemesis) takeOver(slave *host, startFormer func(*host)) {
+// takeOver makes the slave of a pair its master. From the position forkAt on, the slave's log may have
+// other records than the master's.
+func (n *nemesis) takeOver(slave *host, forkAt int64, startFormer func(*host)) {
 	if n.isFragile {
 		n.recover()
 	}
@@ -122,7 +125,7 @@ func (n *nemesis) takeOver(slave *host, startFormer func(*host)) {
 		startFormer(master)
 	}
 	if n.plan.has(Async) {
-		since, keptTo := n.copiedAt, slave.logEnd()-largestRecord
+		since, keptTo := n.copiedAt, min(slave.logEnd(), forkAt)-largestRecord
 		// A slave that has discarded its log has neither a timer or an open transaction from there nor, yet, the master's copy of it.
 		if start, end := slave.logStart(), slave.logEnd(); end <= master.logStart() {
 			n.ledger.ExcuseAwaited(model.AsyncFailOver, func(m *model.Message) bool {
@@ -164,7 +167,7 @@ func (n *nemesis) promoteWhileDiscarding(slave *host) {
 
 // promoteBack promotes the slave, and then the former master before that has copied anything.
 func (n *nemesis) promoteBack(slave *host) {
-	former := n.master
+	former, forkAt := n.master, slave.logEnd()
 	n.promote(slave)
 	former.kill()
 	n.pause(time.Second)
@@ -173,7 +176,7 @@ func (n *nemesis) promoteBack(slave *host) {
 	n.eventually(running, func() error { return n.operator.ask(former.Addr, remoting.ReqGetBrokerHAStatus, nil, "", nil) })
 	thaw()
 	n.isFragile = false
-	n.promote(former)
+	n.takeOver(former, forkAt, (*host).start)
 	n.recover()
 }
 
