@@ -136,7 +136,7 @@ func (p *Plan) StepsOfLoneMaster() (names []string) {
 		if isAlone {
 			names = append(names, s.Fault)
 		}
-		takesSlave := s.Target == Slave && hasWord("killed terminated stopped isolated", s.Fault)
+		takesSlave := s.Target == Slave && hasWord("killed terminated stopped switched-off isolated", s.Fault)
 		leavesMaster := s.Target == Master && hasWord("isolated slaves-killed", s.Fault)
 		isAlone = takesSlave || leavesMaster || (isAlone && !faultNamed(s.Fault).endsOutages())
 	}

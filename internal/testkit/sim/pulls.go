@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
@@ -136,7 +137,8 @@ func withWait(m *model.Message, p message.Properties) string {
 func (g *group) sendForResponse(c *client, addr string, m *model.Message, properties string, spaces int) (resp remoting.SendMessageResponse, err error) {
 	err = g.record(m, func() (model.Place, error) {
 		err := c.exchange(addr, g.newSend(m, properties, spaces), &resp)
-		if call.Code(err) == remoting.CodeServiceNotAvailable && strings.Contains(err.Error(), remoting.ResponseName(remoting.CodeFlushSlaveTimeout)) {
+		// The code has many causes, so only the remark tells. A master that stops has its own.
+		if call.Code(err) == remoting.CodeServiceNotAvailable && strings.Contains(err.Error(), replica.ErrSlaveTimeout.Error()) {
 			g.unreplicated.Add(1)
 		}
 		if err != nil {
