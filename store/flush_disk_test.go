@@ -78,3 +78,24 @@ func TestPutAsideStartsNoSync(t *testing.T) {
 		}
 	})
 }
+
+func TestRecordThatASlaveWaitsForIsFlushedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := mustOpen(t, smallOptions(memfs.New(), newClock()))
+		defer mustClose(t, s)
+		putAside := func() {
+			if _, err := s.PutAside(testMessage("aside")); err != nil {
+				t.Error(err)
+			}
+		}
+		began := time.Now()
+		putAside()
+		must(t, s.Replication().Wait(t.Context(), 0))
+		end := s.log.End()
+		time.AfterFunc(time.Millisecond, putAside)
+		must(t, s.Replication().Wait(t.Context(), end))
+		if took := time.Since(began); took > time.Millisecond {
+			t.Errorf("the slave has waited %v", took)
+		}
+	})
+}

@@ -79,10 +79,11 @@ func (s *Store) PutAgain(ctx context.Context, m *message.Message) (PutResult, er
 
 // PutAside is PutAgain for a message that no reader waits for, such as the record of an ack. It neither
 // starts a sync nor waits for one, and wakes no dispatcher. The message becomes durable and readable with
-// the next other put, within FlushInterval under FlushSync, or through WaitDispatched.
+// the next other put, within FlushInterval under FlushSync, or through WaitDispatched or Replication.Wait.
 func (s *Store) PutAside(m *message.Message) (PutResult, error) {
 	run := [1]PutItem{{Message: m}}
 	s.putRun(run[:], sentAgain, quietly)
+	s.log.FlushIfAwaited()
 	return run[0].Result, run[0].Err
 }
 

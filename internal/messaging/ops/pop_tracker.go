@@ -35,16 +35,10 @@ func (b *Broker) readQueues(topic string) int32 {
 	return 0
 }
 
-// popWritesEnd returns the position at which the tracker's last write ends.
-func (b *Broker) popWritesEnd() message.PhysicalOffset {
-	last := b.pops.LastWrite()
-	return last.PhysicalOffset + message.PhysicalOffset(last.Size)
-}
-
 // flushPopWrites syncs the log, unless all the tracker's writes are already synced.
 func (b *Broker) flushPopWrites(ctx context.Context) error {
 	log := b.env.Store.Replication()
-	if b.popWritesEnd() <= log.Flushed() {
+	if last := b.pops.LastWrite(); last.PhysicalOffset+message.PhysicalOffset(last.Size) <= log.Flushed() {
 		return nil
 	}
 	return log.Flush(ctx)

@@ -100,8 +100,17 @@ func (l *Log) waitFlushed(ctx context.Context, end message.PhysicalOffset, timeo
 // WaitConfirmed waits until Confirmed is above beyond. It returns ctx.Err() when
 // ctx ends before and base.ErrClosed when the log is closed. It costs appends
 // nothing while there is no waiter.
+// Under FlushSync it has the records flushed that it waits for; see FlushIfAwaited.
 func (l *Log) WaitConfirmed(ctx context.Context, beyond message.PhysicalOffset) error {
 	return l.waitConfirmed(ctx, &l.confirmWaiters, beyond)
+}
+
+// FlushIfAwaited follows an append that starts no flush of its own. It starts one if a caller of
+// WaitConfirmed, such as a slave that gets only what is flushed, would otherwise wait for the next interval.
+func (l *Log) FlushIfAwaited() {
+	if l.confirmWaiters.len() > 0 && l.syncMode.Load() && l.Confirmed() < l.End() {
+		l.RequestFlush()
+	}
 }
 
 // WaitAnnounced is WaitConfirmed, but may sleep through what AppendQuietly adds.
@@ -117,6 +126,7 @@ func (l *Log) waitConfirmed(ctx context.Context, list *waitList, beyond message.
 	if l.Confirmed() > beyond {
 		return list.drop(w, nil)
 	}
+	l.FlushIfAwaited() // an append before this waiter may have found none
 	return list.wait(ctx, w)
 }
 
