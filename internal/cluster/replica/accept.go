@@ -103,7 +103,7 @@ func (n *Node) admit(ctx context.Context, rs *roleState, s *sender, from netip.A
 		return err
 	}
 	n.group.hosts.note(from)
-	s.log = n.logToSend(ctx, rs)
+	s.log = n.logToSend(rs)
 	theirs, err := s.greet()
 	if err != nil {
 		return err

@@ -23,16 +23,9 @@ import "context"
 func (n *Node) SetRestartBeginsEpoch(begins bool) { n.restartBeginsEpoch.Store(begins) }
 
 // logToSend returns the log as the sender of a new connection reads it.
-func (n *Node) logToSend(ctx context.Context, rs *roleState) Log {
+func (n *Node) logToSend(rs *roleState) Log {
 	if !rs.Master || !n.restartBeginsEpoch.Load() {
 		return n.env.Log
-	}
-	// A slave that connects again may have records from its last connection which are not synced here
-	// yet. Logs are compared only in their synced part, so those records would look diverged. The slave
-	// might cut them off, although its ack for them still counts. If the sync fails, no send of theirs
-	// is acknowledged, and a slave that lags must still get what was synced before.
-	if n.env.Log.SyncFlush() {
-		_ = n.env.Log.Flush(ctx)
 	}
 	return unsyncedLog{n.env.Log}
 }

@@ -129,7 +129,7 @@ func (f *Finder) RecordAt(ctx context.Context, at message.PhysicalOffset) ([]byt
 // It finds purged ones only for a replica, which compares or repairs its log.
 func (f *Finder) AnyRecordAt(ctx context.Context, at message.PhysicalOffset, forReplica bool) ([]byte, error) {
 	if err := f.MakeReadable(at); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: %w", opserr.ErrUnreadable, err) // a replica must not conclude that there is no record
 	}
 	if forReplica {
 		return f.recordAt(ctx, at, f.env.Store.RecordAt)
