@@ -101,6 +101,9 @@ func TestSendIsNotStoredWithTooSmallAnInSyncSet(t *testing.T) {
 		if a.Refused(remoting.CodeServiceNotAvailable, remoting.ReqSendMessageV2, SendHeader("T", 0), []byte("x")); a.logEnd() != end {
 			t.Error("the message is stored")
 		}
+		a.newPeer("asker").Heartbeat("PG")
+		a.set("minInSyncReplicas", "2")
+		a.Refused(remoting.CodeSystemError, remoting.ReqSendReplyMessageV2, SendHeader("T", 0, "REPLY_TO_CLIENT", "asker"), []byte("x"))
 		g.start(nil, asControlled).follow(2, a)
 		a.agree(1, 2)
 		a.Send("T", 0, "x")

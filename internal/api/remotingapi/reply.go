@@ -34,7 +34,7 @@ func (a *API) sendReply(ctx context.Context, c *remoting.Conn, cmd *remoting.Com
 		return responses.toResult(new(ops.SendResult)), a.pushReply(ctx, &req.Message, &h)
 	}
 	sent, err := a.Ops.Reply(ctx, &req, func(m *message.Message) error { return a.pushReply(ctx, m, &h) })
-	if errors.Is(err, ops.ErrTooFewSlaves) {
+	if errors.Is(err, ops.ErrTooFewInSync) {
 		return responses.toOutcome(&ops.SendOutcome{Err: err}), nil
 	}
 	resp := responses.toResult(&sent)

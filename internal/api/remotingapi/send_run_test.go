@@ -155,6 +155,7 @@ func TestOtherWritesOfClientsFailWhenTheSyncIsLate(t *testing.T) {
 		r.CreateTopic("T", 1)
 		r.newPeer("asker").Heartbeat("PG")
 		failed, timer := r.Send("T", 0, "failed"), r.Send("T", 0, "timer", "TIMER_DELAY_SEC", "3600", "UNIQ_KEY", "K")
+		open := r.Begin("T", "half")
 		for _, c := range []struct {
 			request, want int32
 			header        remoting.Header
@@ -162,6 +163,7 @@ func TestOtherWritesOfClientsFailWhenTheSyncIsLate(t *testing.T) {
 			{remoting.ReqSendReplyMessageV2, remoting.CodeServiceNotAvailable, SendHeader("T", 0, "REPLY_TO_CLIENT", "asker", "WAIT", "false")},
 			{remoting.ReqConsumerSendMsgBack, remoting.CodeSystemError, SendBack(t, failed.MsgID, "CG")},
 			{remoting.ReqRecallMessage, remoting.CodeFlushDiskTimeout, &remoting.RecallMessageRequest{Topic: "T", RecallHandle: timer.RecallHandle}},
+			{remoting.ReqEndTransaction, remoting.CodeFlushDiskTimeout, open.End(remoting.TransactionCommit, false)},
 		} {
 			r.nextSync(6*time.Second, nil)
 			if why := r.Refused(c.want, c.request, c.header, nil); !strings.Contains(why, "in time") {

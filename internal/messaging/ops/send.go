@@ -257,7 +257,7 @@ func (b *Broker) Reply(ctx context.Context, req *SendRequest, push func(*message
 	if settings.StoreReplyMessage.Of(b.env.Settings()) {
 		res, err := b.replicateSend(ctx, func() (store.PutResult, error) { return b.put(ctx, m, messageKind(&props)) })
 		b.env.Observer.Sent(m.Topic, res.Count, res.Size, err == nil)
-		if errors.Is(err, ErrTooFewSlaves) && pushErr == nil {
+		if errors.Is(err, ErrTooFewInSync) && pushErr == nil {
 			return SendResult{}, err
 		}
 		if isStored(err) && pushErr == nil {

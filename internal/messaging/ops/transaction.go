@@ -6,7 +6,6 @@ import (
 	"errors"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
-	"github.com/gantrymq/gantry/internal/messaging/opserr"
 	"github.com/gantrymq/gantry/internal/messaging/transaction"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/message"
@@ -75,7 +74,7 @@ func (b *Broker) deliverCommitted(ctx context.Context, m *message.Message) (stor
 	}
 	res, err := b.replicate(ctx, func() (store.PutResult, error) { return b.putAgain(ctx, m) })
 	b.env.Observer.Sent(m.Topic, res.Count, res.Size, err == nil)
-	return isStored(err), cmp.Or(putError(err), opserr.Unreplicated(err))
+	return isStored(err), cmp.Or(putError(err), err) // a commit that is stored but not safe fails too
 }
 
 // makeReachable makes sure that consumers can read the committed message c. Since the half message

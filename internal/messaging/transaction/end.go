@@ -78,7 +78,7 @@ func (c *Coordinator) End(ctx context.Context, req EndRequest) (wasOver bool, er
 	if !h.late || !wasOver {
 		t.count(h, req.Commit, age)
 	}
-	return wasOver, err // a commit that lacks slaves' acks has still ended the transaction here
+	return wasOver, err // a commit that lacks its sync or the slaves' acks has still ended the transaction here
 }
 
 // load reads the half message that a request names and compares it with the request.
