@@ -23,7 +23,7 @@ import (
 // changedSettings.json in Dir. Either way a request is one atomic write.
 //
 // The later decision wins: an entry of changedSettings.json holds only while the
-// server is started with the value that the entry replaced.
+// server is started with the value that the entry replaced, or without that line of its file.
 //
 // Call Restore first. The caller serialises all calls.
 type Keeper struct {
@@ -56,6 +56,14 @@ const (
 	fromFile     = "file"
 	fromOptions  = "options" // a default, or a field that the program has set
 )
+
+// overrules reports whether a start with the origin o is a later decision than a change that has replaced
+// old. A line that has left the file decides nothing: a new image may bring a file without it, and the
+// default could then shorten a retention that the operator had raised.
+func (o origin) overrules(old origin) bool {
+	isLineRemoved := old.From == fromFile && o.From == fromOptions
+	return o != old && !isLineRemoved
+}
 
 func (k *Keeper) file() *statefile.File { return statefile.Settings.InDir(k.FS, k.Dir) }
 
@@ -126,7 +134,7 @@ func (k *Keeper) restore(t Target, data []byte) error {
 		if from := c.Replaces.From; from != fromOverride && from != fromFile && from != fromOptions {
 			return fmt.Errorf("%s: replaces.from is %q, want %s, %s or %s", name, from, fromOverride, fromFile, fromOptions)
 		}
-		if c.Replaces != origins[name] {
+		if origins[name].overrules(c.Replaces) {
 			k.Log.Warn("a setting changed at run time is dropped, because it was configured anew since, or has a new default", "name", name, "dropped", c.Value)
 			delete(k.changes, name)
 			k.outdated = true

@@ -21,7 +21,7 @@ func newKeeper(fs vfs.FS) *Keeper {
 func TestLaterDecisionWins(t *testing.T) {
 	// A run is one start of a server. All texts are values of deleteWhen.
 	type run struct {
-		edit, set string // written into the file before the start; given by --set
+		edit, set string // written into the file before the start, where "none" leaves it empty; given by --set
 		want      string // after the start
 		update    string // requested then
 	}
@@ -35,6 +35,7 @@ func TestLaterDecisionWins(t *testing.T) {
 		{"file edited back", 0o600, []run{{"1", "", "1", "2"}, {"1", "", "1", ""}}, "1"},
 		{"read-only file", 0o400, []run{{"1", "", "1", "2"}, {"", "", "2", "3"}, {"", "", "3", ""}}, "1"},
 		{"read-only file replaced", 0o400, []run{{"1", "", "1", "2"}, {"3", "", "3", ""}, {"1", "", "1", ""}}, "1"},
+		{"line removed", 0o400, []run{{"1", "", "1", "2"}, {"none", "", "2", ""}, {"3", "", "3", ""}}, "3"},
 		{"same --set", 0o600, []run{{"1", "2", "2", "3"}, {"", "2", "3", ""}, {"", "4", "4", ""}}, "1"},
 		{"new --set", 0o400, []run{{"1", "", "1", "2"}, {"", "1", "1", ""}}, "1"},
 		{"no file", 0, []run{{"", "", "", "2"}, {"", "", "2", ""}, {"", "3", "3", ""}, {"", "", "", ""}}, ""},
@@ -44,7 +45,7 @@ func TestLaterDecisionWins(t *testing.T) {
 			for i, r := range c.runs {
 				if r.edit != "" {
 					file = filepath.Join(t.TempDir(), "broker.conf")
-					must(t, os.WriteFile(file, []byte("deleteWhen="+r.edit), c.mode))
+					must(t, os.WriteFile(file, []byte(strings.TrimPrefix("deleteWhen="+r.edit, "deleteWhen=none")), c.mode))
 				}
 				src, err := Read(file)
 				must(t, err)
