@@ -288,6 +288,9 @@ func (v *View) checkSums(opt CheckOptions) error {
 			return &FormatError{Field: fieldPropsCRC, Reason: r.Mismatch()}
 		}
 	}
+	if props := v.PropsBytes(); opt.PropertyCRC && recordcrc.IsZeroed(props) {
+		return &FormatError{Field: fieldPropsCRC, Reason: "is lost: the properties end in zeros"}
+	}
 	if opt.RequirePropertyCRC {
 		return &FormatError{Field: fieldPropsCRC, Reason: "is missing, and forceVerifyPropCRC requires it"}
 	}

@@ -80,6 +80,32 @@ func TestNoChangedByteIsServed(t *testing.T) {
 	}
 }
 
+// A sector that reads as zeros can begin within the properties of a record, and take its CRC along.
+func TestRecordWithAZeroedEndIsNotServed(t *testing.T) {
+	for _, zeros := range []int{2, 12, 20, 24} {
+		for _, ofNext := range []int{0, 30} {
+			c := newSite(t, inMemory)
+			s := c.open()
+			c.put(s, payment("a"))
+			res := c.put(s, payment("b"))
+			c.put(s, payment("c"))
+			waitDispatched(t, s)
+			intact := mustRecord(t, s, res.PhysicalOffset)
+			end := res.PhysicalOffset + message.PhysicalOffset(len(intact))
+			next := mustRecord(t, s, end)
+			c.patchLog(end-message.PhysicalOffset(zeros), make([]byte, zeros+ofNext))
+			got, _ := s.Get(res.Topic, 0, 1, GetOptions{Max: 1})
+			_, err := s.MessageByID(res.MsgID())
+			isServed := len(got.Records) > 0 && got.Records[0].QueueOffset == 1
+			if isServed || len(got.Damaged) == 0 || !errors.Is(err, ErrCorrupt) {
+				t.Errorf("%d zeros, and %d in the next record: get %+v, by id %v", zeros, ofNext, got, err)
+			}
+			c.patchLog(res.PhysicalOffset, append(intact, next...))
+			c.stop(s, stopClean)
+		}
+	}
+}
+
 func TestChangedPropertyIsCorruption(t *testing.T) {
 	// start returns a store whose second message of three has another amount, and that record as it was.
 	start := func(t *testing.T) (c *site, s *Store, at message.PhysicalOffset, intact []byte) {

@@ -61,6 +61,10 @@ func MayBeTail(tail []byte) bool {
 	return string(tail[:len(Name)]) == Name || (tail[len(Name)] == nameSep && Number(tail) >= 0)
 }
 
+// IsZeroed reports whether the properties of a record end in a zero byte, as no writer ends them. A sector
+// that reads as zeros may have taken the CRC and more, so that counts as a Wrong CRC, and not as none.
+func IsZeroed(props []byte) bool { return len(props) > 0 && props[len(props)-1] == 0 }
+
 // Number returns the number in a tail, or -1 if one of its digits is none.
 func Number(tail []byte) int64 {
 	n := int64(0)

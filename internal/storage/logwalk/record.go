@@ -127,8 +127,7 @@ func (w *Walker) load(it Item, check message.CheckOptions) error {
 
 // torn reports whether ErrTorn applies to the View, which ends at end.
 func (w *Walker) torn(end int64) bool {
-	props := w.View.PropsBytes()
-	if len(props) == 0 || props[len(props)-1] != 0 || end+posMagic > w.Limit {
+	if !recordcrc.IsZeroed(w.View.PropsBytes()) || end+posMagic > w.Limit {
 		return false
 	}
 	size := make([]byte, posMagic)
@@ -137,14 +136,14 @@ func (w *Walker) torn(end int64) bool {
 }
 
 // passesWithoutCRC reports whether the only fault of a record is a property CRC that its writer has
-// copied. The record then is the View.
+// copied, or that it is torn, which the caller reports. The record then is the View.
 func (w *Walker) passesWithoutCRC(it Item) bool {
-	if w.Check.RequirePropertyCRC || !IsPropertyCRCError(it.Reason) || !w.hasCopiedCRC(it) {
+	if w.Check.RequirePropertyCRC || !IsPropertyCRCError(it.Reason) {
 		return false
 	}
 	check := w.Check
 	check.PropertyCRC = false
-	return w.load(it, check) == nil
+	return w.load(it, check) == nil && (w.torn(it.To) || w.hasCopiedCRC(it))
 }
 
 // Outline reads the record at pos into View without its body, and checks all
@@ -204,6 +203,9 @@ func (w *Walker) checkInPieces(it Item, check message.CheckOptions) error {
 func (w *Walker) propertyCRC() recordcrc.Verdict {
 	v, outline := &w.View, w.View.Record()
 	tail := outline[len(outline)-recordcrc.Size:]
+	if recordcrc.IsZeroed(v.PropsBytes()) {
+		return recordcrc.Wrong
+	}
 	if !recordcrc.MayBeTail(tail) {
 		return recordcrc.Absent
 	}
