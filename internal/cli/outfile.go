@@ -21,12 +21,12 @@ type outFile struct {
 
 const partSuffix = ".part"
 
-// createOut begins a new file. It replaces none.
+// createOut begins a new file. It replaces none. Only its owner can read it, because it holds messages.
 func createOut(name string) (*outFile, error) {
 	if _, err := os.Lstat(name); err == nil {
 		return nil, fmt.Errorf("%s is there already: remove it, or continue it with --resume", name)
 	}
-	f, err := os.OpenFile(name+partSuffix, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o644)
+	f, err := os.OpenFile(name+partSuffix, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return nil, fmt.Errorf("%s is there, of an export that did not come to its end: continue it with --resume %s, or remove it", name+partSuffix, name)
 	}

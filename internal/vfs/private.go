@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 )
 
 // Private returns a view of fsys in which only their owner can read what Create and Mkdir
@@ -20,6 +21,28 @@ type privateFS struct{ osFS }
 func (privateFS) Create(name string) (File, error) { return createOS(name, 0o600) }
 
 func (privateFS) Mkdir(dir string) error { return diskFull(os.Mkdir(dir, 0o700)) }
+
+// forOthers are the permissions of the accounts that are neither the owner nor in the group.
+const forOthers = 0o007
+
+// IsOpenToOthers reports whether every account has some permission on dir. It reports false on a
+// system without such permissions, and for a directory like /tmp, whose sticky bit says that it is shared.
+func IsOpenToOthers(fsys FS, dir string) bool {
+	if _, ok := fsys.(osFS); !ok || runtime.GOOS == "windows" {
+		return false
+	}
+	info, err := os.Stat(dir)
+	return err == nil && info.Mode()&forOthers != 0 && info.Mode()&os.ModeSticky == 0
+}
+
+// CloseToOthers takes those permissions from a directory for which IsOpenToOthers holds.
+func CloseToOthers(dir string) error {
+	info, err := os.Stat(dir)
+	if err != nil {
+		return err
+	}
+	return os.Chmod(dir, info.Mode()&^forOthers)
+}
 
 // ReplaceFile replaces an operator's file, atomically and durably. Unlike
 // WriteFileAtomic it preserves permissions, owner and a symbolic link to the file.
