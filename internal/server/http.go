@@ -85,13 +85,19 @@ func startHTTP(p *Process) (*httpServer, error) {
 func (h *httpServer) routes(p *Process) http.Handler {
 	o := &p.opts
 	users := h.users(o)
+	require := func(code int32, next http.Handler) http.Handler {
+		if users.Login == nil {
+			return h.underOwnName(o, next)
+		}
+		return users.Require(code, next)
+	}
 	withoutConsole := http.NewServeMux()
-	withoutConsole.Handle("GET /{$}", users.Require(remoting.ReqGetBrokerRuntimeInfo, h.index(o)))
+	withoutConsole.Handle("GET /{$}", require(remoting.ReqGetBrokerRuntimeInfo, h.index(o)))
 	pages := http.NewServeMux()
 	pages.Handle("/", h.pages(withoutConsole))
-	pages.Handle("GET /metrics", users.Require(remoting.ReqGetBrokerRuntimeInfo, p.metrics))
+	pages.Handle("GET /metrics", require(remoting.ReqGetBrokerRuntimeInfo, p.metrics))
 	for name, profile := range o.HTTP.Profiles {
-		pages.Handle("GET /debug/pprof/"+name, users.Require(remoting.ReqUpdateBrokerConfig, profile))
+		pages.Handle("GET /debug/pprof/"+name, require(remoting.ReqUpdateBrokerConfig, profile))
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/", h.secured(o.Connections, pages))
@@ -113,6 +119,20 @@ func (h *httpServer) routes(p *Process) http.Handler {
 		probe(check)(w, r)
 	})
 	return mux
+}
+
+// underOwnName guards a page that needs no login. A loopback port rejects a request for it under a foreign
+// host name, as the console does: a web site that points its own name at 127.0.0.1 could otherwise read it.
+func (h *httpServer) underOwnName(o *Options, next http.Handler) http.HandlerFunc {
+	own, _, _ := net.SplitHostPort(o.HTTP.Listen) // the port listens on it
+	return func(w http.ResponseWriter, r *http.Request) {
+		if h.loopback && !console.IsLocalHost(r.Host, own) {
+			h.noteRefusal(r, "the Host header names another machine")
+			http.Error(w, "This page needs no login, so it responds only as localhost or 127.0.0.1. To use another name, switch on access control.", http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	}
 }
 
 // secured refuses a request whose connection lacks the TLS or the client certificate

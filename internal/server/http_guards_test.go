@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -196,5 +197,31 @@ func TestHTTPBodyMayTakeAsLongAsASlowLinkNeeds(t *testing.T) {
 		}
 		s.same(statusAt(24), "HTTP/1.1 200") // 128 s in all
 		s.same(statusAt(1), "HTTP/1.1 408")
+	})
+}
+
+// Metrics name topics and groups, and need no login unless access control is on.
+func TestLoopbackPortHasItsPagesOnlyUnderItsOwnName(t *testing.T) {
+	withWebSite(t, func(s *webSite) {
+		status := func(from, url, host string) int {
+			req, _ := http.NewRequestWithContext(s.ctx, "GET", url, nil)
+			req.Host = host
+			resp, err := (&http.Transport{DialContext: s.host(from).Dial, DisableKeepAlives: true}).RoundTrip(req)
+			s.must(err)
+			resp.Body.Close()
+			return resp.StatusCode
+		}
+		s.serve("a", nil)
+		s.same(status(s.from, s.url+"/metrics", "mq.example"), 200)
+
+		s.serve("b", func(o *Options) {
+			o.HTTP.Listen, o.HTTP.User, o.HTTP.Password = "127.0.0.1:80", "console", "console-hush"
+			o.HTTP.Profiles = map[string]http.HandlerFunc{"heap": http.RedirectHandler("/", http.StatusFound).ServeHTTP}
+		})
+		for path, want := range map[string]int{"/metrics": 200, "/": 200, "/debug/pprof/heap": 302} {
+			s.same(status(brokerIPs["b"], "http://127.0.0.1"+path, "localhost:80"), want)
+			s.same(status(brokerIPs["b"], "http://127.0.0.1"+path, "rebound.example"), 403)
+		}
+		s.same(status(brokerIPs["b"], "http://127.0.0.1/healthz", "rebound.example"), 200)
 	})
 }

@@ -8,4 +8,4 @@ func (u Users) IsOwn(name, password string) bool {
 }
 
 // AdmitsHost reports whether a request with this Host header is served. For own see Options.Host.
-func (u Users) AdmitsHost(header, own string) bool { return u.Any() || isLocalHost(header, own) }
+func (u Users) AdmitsHost(header, own string) bool { return u.Any() || IsLocalHost(header, own) }

@@ -102,11 +102,8 @@ func (u Users) identify(w http.ResponseWriter, r *http.Request) (user, bool) {
 }
 
 // Require restricts next to the users that may send a request with the code. It
-// restricts nothing while access control is off.
+// is only for access control, so Login must be set.
 func (u Users) Require(code int32, next http.Handler) http.Handler {
-	if u.Login == nil {
-		return next
-	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		visitor, ok := u.identify(w, r)
 		if !ok {
@@ -126,9 +123,9 @@ func sameSecret(a, b string) bool {
 	return subtle.ConstantTimeCompare(x[:], y[:]) == 1
 }
 
-// isLocalHost reports whether a Host header names this machine. A foreign site that
+// IsLocalHost reports whether a Host header names this machine. A foreign site that
 // points its own name at 127.0.0.1 could otherwise read the pages.
-func isLocalHost(header, own string) bool {
+func IsLocalHost(header, own string) bool {
 	host := (&url.URL{Host: header}).Hostname()
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return ip.IsLoopback()
