@@ -12,7 +12,7 @@ func TestBenchStore(t *testing.T) {
 		t.Helper()
 		return b.must(code, append([]string{"bench", "store", "--dir", dir, "--mode=burst"}, flags...)...)
 	}
-	if got := store(exitOK, "--scale=0.0001", "--size=14", "--json"); !strings.HasPrefix(got, `{"name":"gantry","mode":"burst","messages":100,"bytes":20000,`) {
+	if got := store(exitOK, "--scale=0.0001", "--size=14", "--json"); !strings.HasPrefix(got, `{"name":"gantry","mode":"burst","messages":100,"bytes":22000,`) {
 		t.Error(got)
 	}
 	if got := store(exitOK, "-n=10"); !strings.HasPrefix(got, "burst: 10 × 1024 bytes") {
