@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
@@ -96,6 +97,7 @@ func TestMessageInAnotherTopicEndsTheWait(t *testing.T) {
 			time.AfterFunc(2*time.Second, func() { producer.trySend(producer.message("m")) })
 			c.askInTurn(1, time.Minute)
 			equal(t, "time until the message is received", time.Since(began).Round(100*time.Millisecond), 2*time.Second)
+			synctest.Wait() // for the response to the send
 		}
 	})
 }
