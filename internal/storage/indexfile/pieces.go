@@ -42,6 +42,11 @@ func (w *writer) cuts() (cuts []int64) {
 	for at := entriesEnd - dirtyEntries + piece; at < entriesEnd; at += piece {
 		cuts = append(cuts, at&^(smallPage-1))
 	}
+	if w.ahead != nil { // prepare has made the pages after the entries dirty, and may be making more
+		for at := w.geo.pageEnd(entriesEnd); at < min(w.reserved+maxStep, w.geo.Size()); at += hugePage {
+			cuts = append(cuts, at)
+		}
+	}
 	return cuts
 }
 

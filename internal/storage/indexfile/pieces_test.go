@@ -74,6 +74,31 @@ func TestGentleSyncLeavesTheDiskToOthers(t *testing.T) {
 	})
 }
 
+// A busy file has megabytes of pages prepared after its entries, and those are dirty too.
+func TestPreparedPagesAreSyncedInPieces(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if !vfs.FlushesRanges {
+			t.Skip("this system syncs only whole files")
+		}
+		fs := faultfs.New(newMem())
+		x, _, _ := newEnv(fs, manySlots, 2_000_000).open(t, everything(true))
+		var preparedTo int64
+		fs.Inject(faultfs.Rule{Ops: faultfs.OpMapPopulate, Hook: func(c faultfs.Call) { preparedTo = c.Off + c.N }})
+		mustPut(t, x, sequence(0, 110_000)...)
+		if synctest.Wait(); preparedTo == 0 {
+			t.Fatal("no page is prepared")
+		}
+		fs.Inject(faultfs.Rule{Ops: faultfs.OpMapFlush, Hook: func(c faultfs.Call) {
+			if dirty := min(c.Off+c.N, preparedTo) - c.Off; dirty > hugePage {
+				t.Errorf("the piece at %d has %d dirty bytes", c.Off, dirty)
+			}
+		}})
+		if _, err := x.SyncGently(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
 func TestFewKeysAreSyncedAtOnce(t *testing.T) {
 	fs := faultfs.New(newMem())
 	x, ps := busyIndex(t, fs)
