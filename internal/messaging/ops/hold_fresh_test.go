@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/store"
 )
 
 // pullWithoutWaiting starts a long poll as a connection's goroutine does, and sends its result to results.
@@ -16,9 +17,17 @@ func (r *rig) pullWithoutWaiting(offset message.QueueOffset, wait time.Duration,
 	return must(r.Pull(r.t.Context(), req, func(res PullResult, err error) { results <- must(res, err) }))
 }
 
+// stopSyncing is for tests of what a sender's goroutine delivers. It cannot deliver a message that still waits for its sync.
+func (r *rig) stopSyncing() {
+	tuning := r.env.Store.Tuning()
+	tuning.Flush = store.FlushAsync
+	r.want(r.env.Store.Tune(tuning), nil)
+}
+
 func TestSenderDeliversToTheFirstPulls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
+		r.stopSyncing()
 		r.send("the first unit of a queue needs the dispatcher")
 		synctest.Wait()
 		const pulls = freshPerMessage + 3
@@ -41,6 +50,7 @@ func TestSenderDeliversToTheFirstPulls(t *testing.T) {
 func TestSenderWaitsForNoOtherRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
+		r.stopSyncing()
 		r.send("first")
 		synctest.Wait()
 		results := make(chan PullResult, 1)

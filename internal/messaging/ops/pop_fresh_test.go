@@ -44,6 +44,7 @@ func (r *rig) holdPop(ctx context.Context) <-chan string {
 func TestSenderDeliversToAHeldPop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newPopRig(t)
+		r.stopSyncing()
 		r.keepUp()
 		got := r.holdPop(t.Context())
 		must(r.Send(t.Context(), request("T", "m")))
