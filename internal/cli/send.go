@@ -56,8 +56,9 @@ messages take the queues in turn.
 With --delay or --at it also prints a recall handle, with which gantry message
 recall cancels the timer.
 
-Exits with 1 when a broker has the message but reports a problem: that flushing it
-took too long, for instance.`,
+A send that the disk or the slaves do not acknowledge in time is tried three times, and
+then fails with exit code 3. The message may be stored all the same. A Java broker only
+reports that problem, and the exit code is then 1.`,
 		Example: "  gantry send Orders hello\n  gantry send Orders --tag new --key order-4711 --body hello\n  gantry send Orders --delay 37m --body reminder\n  tail -f app.log | gantry send Logs --lines",
 	}
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
