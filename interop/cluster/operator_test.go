@@ -149,7 +149,7 @@ func TestOperatorUpgrades(t *testing.T) {
 
 // The role moves between the releases in both directions, also by a crash, before the upgrade ends and is taken back.
 func TestOperatorMixesReleasesAndRollsBack(t *testing.T) {
-	o, earlier := newOperator(t), releasedBinary(t, "12eddb56")
+	o, earlier := newOperator(t), releasedBinary(t, "2b162693")
 	steps := printedSteps(t, "operate/upgrading.md#Upgrade a custom cluster", 4)
 	o.take(earlier)
 	load := o.startLoad(o.setUp("5.4.0", defaultBroker))
