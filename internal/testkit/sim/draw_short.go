@@ -15,7 +15,7 @@ const commonFaults = `killed killed terminated stopped isolated killed-at-write 
 	crashed-in-start crashed-in-stop restarted elected promoted promoted power-cut power-cut-at-write switched-by-election switched-by-signal drained
 	killed-at-write crashed-at-write drained slaves-killed slaves-killed disk-nearly-full power-cut-alone replaced-while-cut-off replaced-while-cut-off
 	killed-at-write crashed-at-write power-cut-alone power-cut-behind-slaves all-lose-power lagging-slave-left lagging-slave-left spread-interrupted
-	spread-interrupted spread-interrupted restrictions-changed restrictions-changed due-on-full-disk due-on-full-disk
+	spread-interrupted spread-interrupted spread-interrupted spread-interrupted restrictions-changed restrictions-changed due-on-full-disk due-on-full-disk
 	keys-without-master keys-without-master keys-without-master keys-without-master keys-without-master `
 
 // These faults disturb one kind of state. A workload names those that it aims at.
