@@ -77,7 +77,7 @@ func (p *Plan) rejectOlderRecord() error {
 		return err
 	}
 	return fmt.Errorf("forceVerifyPropCRC (Options.VerifyPropertyCRC) requires a CRC of the whole record, but the record at position %d "+
-		"was written without one, by an earlier release or with enabledAppendPropCRC=false; the commit log is not corrupt there. "+
+		"was written without one, as with enabledAppendPropCRC=false; the commit log is not corrupt there. "+
 		"Remove forceVerifyPropCRC: every record that has this CRC is verified without it", p.tail.End)
 }
 
