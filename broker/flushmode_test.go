@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,26 +14,13 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// A countingLog is a broker's log in which a test counts texts.
-type countingLog struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
+func (l *keptLog) install(o *Options) { o.Logger = slog.New(slog.NewTextHandler(l, nil)) }
 
-func (l *countingLog) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *countingLog) install(o *Options) { o.Logger = slog.New(slog.NewTextHandler(l, nil)) }
-
-func (l *countingLog) want(t *testing.T, times int, text string) {
+func (l *keptLog) want(t *testing.T, times int, text string) {
 	t.Helper()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if got := strings.Count(l.text.String(), text); got != times {
-		t.Errorf("%q is logged %d times, want %d:\n%s", text, got, times, &l.text)
+	logged := l.logText()
+	if got := strings.Count(logged, text); got != times {
+		t.Errorf("%q is logged %d times, want %d:\n%s", text, got, times, logged)
 	}
 }
 
@@ -55,7 +41,7 @@ func TestAcknowledgedSendSurvivesAPowerLossByDefault(t *testing.T) {
 func TestAsyncFlushIsExplained(t *testing.T) {
 	const line = `a power loss can lose messages that were acknowledged shortly before it" window=10s`
 	synctest.Test(t, func(t *testing.T) {
-		var log countingLog
+		var log keptLog
 		r := startRig(t, log.install)
 		log.want(t, 0, line)
 		r.updateSettings("flushDiskType=ASYNC_FLUSH")
@@ -64,7 +50,7 @@ func TestAsyncFlushIsExplained(t *testing.T) {
 		r.restart(func(o *Options) { o.Store.Flush, o.Store.Reserved = 0, 0 })
 		log.want(t, 2, line)
 
-		var ofTest countingLog
+		var ofTest keptLog
 		startRig(t, ofTest.install, asyncFlush, func(o *Options) { o.Disposable = true })
 		ofTest.want(t, 0, line)
 	})
@@ -107,7 +93,7 @@ func TestStartExplainsASlowDisk(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var log countingLog
+				var log keptLog
 				disk := faultfs.New(memfs.New())
 				disk.Inject(faultfs.Rule{Ops: faultfs.OpSync, Name: "checkpoint", Hook: func(faultfs.Call) { time.Sleep(c.sync) }})
 				r := startRig(t, log.install, c.change, func(o *Options) { o.FS = disk })

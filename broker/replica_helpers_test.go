@@ -67,20 +67,25 @@ func runWithGroup(t *testing.T, name string, test func(*testing.T, *replicaGroup
 // A groupMember is a broker of a replicaGroup, with what it has logged.
 type groupMember struct {
 	*rig
+	keptLog
+}
+
+// A keptLog holds what a broker has logged.
+type keptLog struct {
 	mu     sync.Mutex
 	logged strings.Builder
 }
 
-func (m *groupMember) Write(p []byte) (int, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.logged.Write(p)
+func (l *keptLog) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.logged.Write(p)
 }
 
-func (m *groupMember) logText() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.logged.String()
+func (l *keptLog) logText() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.logged.String()
 }
 
 const (
