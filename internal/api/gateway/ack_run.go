@@ -76,10 +76,8 @@ func (r *AckRun) Acknowledge() []error {
 		r.local.ackEach(r.gateway.life, e.group, e.topic, r.handles[first:end], r.outcomes[first:end])
 	}
 	for i, err := range r.outcomes {
-		if IsFailOver(err) {
-			r.entries[i].settling.end(err)
-		} else {
-			r.entries[i].settling.end(err)
+		r.entries[i].settling.end(err)
+		if !IsFailOver(err) {
 			r.outcomes[i] = rejectVoid(err)
 		}
 	}
