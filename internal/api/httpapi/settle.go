@@ -11,10 +11,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/api/gateway"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/human"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 )
@@ -174,27 +174,17 @@ func (r *request) reject() error {
 // Those of an ordered queue keep their order, which their dead letters would otherwise lose.
 func (r *request) atOnce(all []*settlement, settle func(*settlement)) {
 	most := gateway.MaxReceived
-	if len(all) < 2 || slices.ContainsFunc(all, func(one *settlement) bool {
+	if slices.ContainsFunc(all, func(one *settlement) bool {
 		receipt, err := gateway.ParseReceipt(one.handle, r.group(), r.topic())
 		return err == nil && receipt.Handle.Ordered()
 	}) {
 		most = 1
 	}
-	for some := range slices.Chunk(all, most) {
-		var others sync.WaitGroup
-		panics := make([]any, len(some))
-		for i, one := range some[1:] {
-			others.Go(func() {
-				defer func() { panics[i] = recover() }()
-				settle(one)
-			})
-		}
-		settle(some[0])
-		others.Wait()
-		if p := cmp.Or(panics...); p != nil { // here it ends only this request
-			panic(p)
-		}
-	}
+	_ = base.Parallel(context.Background(), most, len(all), func(_, i int) error { // each receipt gets an outcome of its own
+		defer r.gateway.RecoverInto(&all[i].err)
+		settle(all[i])
+		return nil
+	})
 }
 
 // withoutReason returns what calls f, and rejects a reason in the body of a request that would drop it.
