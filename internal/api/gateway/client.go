@@ -29,7 +29,8 @@ const (
 type Client struct {
 	gateway *Gateway
 	key     ClientKey
-	id      string // under which it is a member of groups, once memberID has chosen it; clients.mu guards it
+	id      string // under which it is a member of groups; memberID chooses it under clients.mu
+	naming  sync.Once
 	number  uint64
 	ctx     context.Context // ends when the client is gone
 	cancel  context.CancelFunc

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -88,22 +89,24 @@ func (gw *Gateway) EachClient(visit func(remoting.Language, *remoting.Heartbeat)
 }
 
 // memberID returns the id under which c joins groups. A broker gives a member's place to the
-// next client with its id, so an id under which another user has joined is made different.
+// next client with its id, so an id under which another user has joined is made different. The client also holds
+// its messages under this id, since a broker keeps them for as long as their holder is a member.
 func (c *Client) memberID() string {
+	c.naming.Do(c.chooseID)
+	return c.id
+}
+
+func (c *Client) chooseID() {
 	cs := &c.gateway.clients
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if c.id != "" {
-		return c.id
-	}
-	c.id = c.key.ID
+	c.id = popwire.HolderID(c.key.ID)
 	for n := 2; cs.ids[c.id] != nil; n++ {
 		c.id = fmt.Sprintf("%.200s (%.40s, %d)", c.key.ID, c.key.User.Name, n)
 	}
 	if cs.byKey[c.key] == c {
 		cs.ids[c.id] = c
 	}
-	return c.id
 }
 
 func (cs *clients) addLocked(c *Client) {

@@ -107,7 +107,7 @@ func (r *Receive) Init(ctx context.Context, c *Client, req *ReceiveRequest) {
 func (r *Receive) Prepare() (err error) {
 	gw, req := r.gateway, &r.req
 	r.Request = pop.Request{Group: req.Group, Topic: req.Topic, FromEnd: true, AttemptID: req.AttemptID, Borrower: req.Borrower}
-	r.Holder.ClientID, r.Holder.Push = popwire.HolderID(r.client.key.ID), req.Push
+	r.Holder.ClientID, r.Holder.Push = popwire.HolderID(r.client.memberID()), req.Push
 	if req.Push {
 		r.Invisible, err = LeaseTime, gw.leases.checkRoom()
 	} else {

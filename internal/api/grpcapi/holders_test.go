@@ -127,6 +127,31 @@ func TestConsumerKeepsItsMessagesAcrossARestart(t *testing.T) {
 	})
 }
 
+func TestConsumerWithAChangedIDKeepsItsMessagesAcrossARestart(t *testing.T) {
+	for name, id := range map[string]string{"too long": strings.Repeat("x", 300), "taken by another user": "taken"} {
+		t.Run(name, func(t *testing.T) {
+			withRig(t, func(t *testing.T, r *rig, _ *testClient) {
+				r.useAccounts(accounts + "- {accessKey: workers, secretKey: password, topicPerms: [T=SUB], groupPerms: [W=SUB]}\n")
+				r.restart()
+				r.workGroup("none", 16)
+				connect := func() (slow, quick *testClient) {
+					equal(t, "the other user", r.dial("taken").in("G", "T").as("consumer", "password").beat(), pb.Code_OK)
+					return r.worker(id, "JAVA 5.2.2").as("workers", "password"), r.worker("quick", "JAVA 5.2.2").as("workers", "password")
+				}
+				slow, _ := connect()
+				r.dial("producer").in("G", "T").as("producer", "password").send("m")
+				held := slow.fetch()
+				equal(t, "held", len(held), 1)
+				synctest.Wait()
+				r.restart()
+				slow, quick := connect()
+				slow.workBeside(quick, 10*time.Minute)
+				slow.finish(held...)
+			})
+		})
+	}
+}
+
 // dyingServer is a cluster for a server that can lose its broker without a word.
 type dyingServer struct {
 	*gateway.Local
