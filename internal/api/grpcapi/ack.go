@@ -4,10 +4,10 @@ import (
 	"context"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/gantrymq/gantry/internal/api/gateway"
 	"github.com/gantrymq/gantry/internal/api/grpctransport"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 )
@@ -19,26 +19,27 @@ func (s *Server) serveAckAgain(c *grpctransport.Call) { s.serveAckAfter(c, true)
 
 func (s *Server) serveAckAfter(c *grpctransport.Call, tried bool) {
 	req := new(pb.AckMessageRequest)
-	s.serveUnary(c, req, func() proto.Message { return service{s}.AckMessage(c, req, tried) })
+	s.serveUnary(c, req, func() { service{s}.AckMessage(c, req, tried) })
 }
 
 // AckMessage acknowledges messages, each with a status of its own. For tried see gateway.Gateway.Ack.
-func (s service) AckMessage(ctx context.Context, req *pb.AckMessageRequest, tried bool) *pb.AckMessageResponse {
-	resp := new(pb.AckMessageResponse)
-	resp.Status = s.handle(ctx, req, func(c call) error {
+func (s service) AckMessage(stream *grpctransport.Call, req *pb.AckMessageRequest, tried bool) {
+	var results []ackResult
+	st := s.handle(stream, req, func(c call) error {
 		group, topic, err := c.checkAck(req)
 		if err != nil {
 			return err
 		}
-		var fault error
-		for _, e := range req.Entries {
-			result := new(pb.AckMessageResultEntry)
-			fault = describeAck(result, e.MessageId, e.ReceiptHandle, s.gateway.Ack(ctx, group, topic, e.ReceiptHandle, tried), fault)
-			resp.Entries = append(resp.Entries, result)
+		outcomes := make([]error, len(req.Entries))
+		for i, e := range req.Entries {
+			outcomes[i] = s.gateway.Ack(stream, group, topic, e.ReceiptHandle, tried)
 		}
-		return gateway.WithCause(summarize(resp.Entries), fault)
+		for _, e := range req.Entries {
+			results = append(results, ackResult{id: e.MessageId, handle: e.ReceiptHandle})
+		}
+		return describeAcks(results, outcomes)
 	})
-	return resp
+	respondToAck(stream, st, results)
 }
 
 // checkAck returns the group and the topic of an ack that is well-formed, and allowed.
@@ -50,14 +51,32 @@ func (c call) checkAck(req *pb.AckMessageRequest) (group, topic string, err erro
 	return group, topic, err
 }
 
-// describeAck fills in the result of an entry. It returns err if that is a fault in the entry's form,
-// and otherwise the fault of the entries before it.
-func describeAck(result *pb.AckMessageResultEntry, id, handle string, err, fault error) error {
-	result.MessageId, result.ReceiptHandle, result.Status = id, handle, statusOf(err)
-	if gateway.FaultOf(err) != nil {
-		return err
+// An ackResult is an AckMessageResultEntry.
+type ackResult struct {
+	id, handle string
+	status     *pb.Status
+}
+
+// GetStatus is for summarize.
+func (r ackResult) GetStatus() *pb.Status { return r.status }
+
+// describeAcks gives each result the status of its outcome, and returns the error of the whole request.
+func describeAcks(results []ackResult, outcomes []error) error {
+	var fault error // in the form of an entry
+	for i, err := range outcomes {
+		results[i].status = statusOf(err)
+		if gateway.FaultOf(err) != nil {
+			fault = err
+		}
 	}
-	return fault
+	return gateway.WithCause(summarize(results), fault)
+}
+
+func respondToAck(stream *grpctransport.Call, st *pb.Status, results []ackResult) {
+	buf := base.GetBuffer()
+	buf.B = appendAckResponse(grpctransport.BeginMessage(buf.B), st, results)
+	grpctransport.EndMessage(buf.B, 0)
+	stream.Finish(grpctransport.Piece{Data: buf.B, Release: buf.Release}, nil)
 }
 
 // ChangeInvisibleDuration sets when a message comes again. Push consumers refuse a

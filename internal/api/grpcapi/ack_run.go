@@ -18,15 +18,8 @@ type ackRun struct {
 	callers runCallers
 	decoder ackDecoder
 	members []runAck
-	entries []runEntry // those of all members
-
-	// The response, which is the same memory each time.
-	response pb.AckMessageResponse
-	results  []*pb.AckMessageResultEntry
+	entries []ackResult // those of all members
 }
-
-// A runEntry has the texts of an entry that its result repeats.
-type runEntry struct{ id, handle string }
 
 type runAck struct {
 	call
@@ -83,7 +76,7 @@ func (r *ackRun) add(stream *grpctransport.Call) {
 		group, topic, err = c.checkAck(req)
 	}
 	if err != nil {
-		respond(stream, &pb.AckMessageResponse{Status: s.conclude(c, req, err)})
+		respondToAck(stream, s.conclude(c, req, err), nil)
 		return
 	}
 	first := len(r.entries)
@@ -95,7 +88,7 @@ func (r *ackRun) add(stream *grpctransport.Call) {
 		}
 	}
 	for _, e := range req.Entries {
-		r.entries = append(r.entries, runEntry{e.MessageId, e.ReceiptHandle})
+		r.entries = append(r.entries, ackResult{id: e.MessageId, handle: e.ReceiptHandle})
 	}
 	r.members = append(r.members, runAck{c, first, len(r.entries)})
 }
@@ -106,16 +99,8 @@ func (r *ackRun) respond(m *runAck, outcomes []error) {
 		stream.Go(s.serveAckAgain)
 		return
 	}
-	for len(r.results) < len(outcomes) {
-		r.results = append(r.results, new(pb.AckMessageResultEntry))
-	}
-	r.response.Entries = r.results[:len(outcomes)]
-	var fault error
-	for i, e := range r.entries[m.first:m.end] {
-		fault = describeAck(r.results[i], e.id, e.handle, outcomes[i], fault)
-	}
-	r.response.Status = s.conclude(m.call, (*pb.AckMessageRequest)(nil), gateway.WithCause(summarize(r.response.Entries), fault))
-	respond(stream, &r.response)
+	results := r.entries[m.first:m.end]
+	respondToAck(stream, s.conclude(m.call, (*pb.AckMessageRequest)(nil), describeAcks(results, outcomes)), results)
 	stream.Recycle()
 }
 
@@ -125,9 +110,6 @@ func (r *ackRun) release() {
 	clear(r.members)
 	clear(r.entries)
 	r.run.End()
-	for _, result := range r.results[:min(len(r.results), len(r.entries))] {
-		result.MessageId, result.ReceiptHandle = "", ""
-	}
 	r.server, r.callers = nil, runCallers{}
 	r.members, r.entries = r.members[:0], r.entries[:0]
 	ackRuns.Put(r)

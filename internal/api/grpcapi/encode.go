@@ -127,3 +127,21 @@ func appendTimestamp(dst []byte, number protowire.Number, ms int64) []byte {
 	dst = appendNumber(dst, 2, ms%1000*1e6)
 	return endField(dst, start, 0)
 }
+
+// appendAckResponse appends the encoding of an AckMessageResponse. Clients make an ack for each message, and
+// protobuf's encoder would take longer for the response than the broker takes for the ack.
+func appendAckResponse(dst []byte, st *pb.Status, results []ackResult) []byte {
+	dst = appendStatus(dst, 1, st)
+	for _, r := range results {
+		var start int
+		dst, start = beginField(dst, 2)
+		dst = appendText(appendText(dst, 1, r.id), 2, r.handle)
+		dst = endField(appendStatus(dst, 3, r.status), start, 0)
+	}
+	return dst
+}
+
+func appendStatus(dst []byte, number protowire.Number, st *pb.Status) []byte {
+	dst, start := beginField(dst, number)
+	return endField(appendText(appendNumber(dst, 1, st.Code), 2, st.Message), start, 0)
+}

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
@@ -148,5 +149,20 @@ func BenchmarkAppendDelivery(b *testing.B) {
 		var v message.View
 		must(0, gateway.ViewOf(p.Record, &v))
 		appendDelivery(buf, &p, &v, to)
+	}
+}
+
+func TestAckResponseIsProtobufs(t *testing.T) {
+	statuses := rapid.SampledFrom([]*pb.Status{statusOK, statusOf(gateway.ErrNothing), {Code: pb.Code_BAD_REQUEST, Message: strings.Repeat("é", 200)}})
+	texts := rapid.StringN(0, 200, -1)
+	results := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) ackResult {
+		return ackResult{texts.Draw(t, "id"), texts.Draw(t, "handle"), statuses.Draw(t, "status")}
+	}), 0, 3)
+	for seed := range 200 {
+		all, want := results.Example(seed), &pb.AckMessageResponse{Status: statuses.Example(seed)}
+		for _, r := range all {
+			want.Entries = append(want.Entries, &pb.AckMessageResultEntry{MessageId: r.id, ReceiptHandle: r.handle, Status: r.status})
+		}
+		equal(t, fmt.Sprint("seed ", seed), string(appendAckResponse(nil, want.Status, all)), string(must(proto.Marshal(want))))
 	}
 }

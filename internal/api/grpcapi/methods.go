@@ -49,19 +49,19 @@ func unary[Req any, P interface {
 }, Resp proto.Message](s *Server, f func(context.Context, P) Resp) *grpctransport.Method {
 	return &grpctransport.Method{Serve: func(c *grpctransport.Call) {
 		req := P(new(Req))
-		s.serveUnary(c, req, func() proto.Message { return f(c, req) })
+		s.serveUnary(c, req, func() { respond(c, f(c, req)) })
 	}}
 }
 
-// serveUnary decodes the request of a call into req, and responds with the result of f.
-func (s *Server) serveUnary(c *grpctransport.Call, req proto.Message, f func() proto.Message) {
+// serveUnary decodes the request of a call into req, and calls serve, which responds.
+func (s *Server) serveUnary(c *grpctransport.Call, req proto.Message, serve func()) {
 	loan, err := decode(c, c.Request(), req)
 	defer loan.Return()
 	if err != nil {
 		s.refuseCall(c, err)
 		return
 	}
-	respond(c, f())
+	serve()
 }
 
 // respond finishes a call with one message.

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/api/gateway"
@@ -15,7 +14,7 @@ func (s *Server) serveSend(c *grpctransport.Call) { s.serveSendTo(c, gateway.Que
 
 func (s *Server) serveSendTo(c *grpctransport.Call, chosen gateway.Queue) {
 	req := new(pb.SendMessageRequest)
-	s.serveUnary(c, req, func() proto.Message { return service{s}.SendMessage(c, req, chosen) })
+	s.serveUnary(c, req, func() { respond(c, service{s}.SendMessage(c, req, chosen)) })
 }
 
 // SendMessage stores messages of one topic. For chosen see gateway.Gateway.Send.
