@@ -120,8 +120,10 @@ func (a *Admin) Runtime(ctx context.Context, addr string) (Runtime, error) {
 
 // FullRuntime is Runtime with Gantry's additions; see ownfield.WantsOwn.
 func (a *Admin) FullRuntime(ctx context.Context, addr string) (Runtime, error) {
-	body, _, err := AskWithAdditions[remoting.KVTable](ctx, a, addr, remoting.ReqGetBrokerRuntimeInfo, nil)
-	return body.Table, err
+	return remembered(a, question{addr: addr, code: remoting.ReqGetBrokerRuntimeInfo}, func() (Runtime, error) {
+		body, _, err := AskWithAdditions[remoting.KVTable](ctx, a, addr, remoting.ReqGetBrokerRuntimeInfo, nil)
+		return body.Table, err
+	})
 }
 
 // BrokerStatus is a broker with its main figures.
@@ -172,16 +174,18 @@ func (a *Admin) StatusOf(ctx context.Context, b Broker, additions bool) BrokerSt
 
 // Config returns the settings of a server; code is the request for its kind.
 func (a *Admin) Config(ctx context.Context, addr string, code int32) (map[string]string, error) {
-	resp, err := a.Call(ctx, addr, code, nil, nil)
-	if err != nil {
-		return nil, err
-	}
-	fields, err := remoting.ParseProperties(resp.Body)
-	config := make(map[string]string, len(fields))
-	for _, f := range fields {
-		config[f.Name] = f.Value
-	}
-	return config, BadAnswer(addr, code, err)
+	return remembered(a, question{addr: addr, code: code}, func() (map[string]string, error) {
+		resp, err := a.Call(ctx, addr, code, nil, nil)
+		if err != nil {
+			return nil, err
+		}
+		fields, err := remoting.ParseProperties(resp.Body)
+		config := make(map[string]string, len(fields))
+		for _, f := range fields {
+			config[f.Name] = f.Value
+		}
+		return config, BadAnswer(addr, code, err)
+	})
 }
 
 // Traffic counts messages on one broker.

@@ -14,7 +14,7 @@ import (
 
 // Only returns an Admin that reads only from the replica groups of these brokers.
 func (a *Admin) Only(brokers []Broker) *Admin {
-	return &Admin{c: a.c, producer: a.producer, only: append([]Broker{}, brokers...)}
+	return &Admin{c: a.c, producer: a.producer, known: a.known, only: append([]Broker{}, brokers...)}
 }
 
 // UsesTLS reports whether the requests of a are encrypted.
@@ -97,7 +97,7 @@ func (a *Admin) Certificates(ctx context.Context, addr string) (chain []*x509.Ce
 }
 
 // Everywhere returns a without the restriction of Only.
-func (a *Admin) Everywhere() *Admin { return &Admin{c: a.c, producer: a.producer} }
+func (a *Admin) Everywhere() *Admin { return &Admin{c: a.c, producer: a.producer, known: a.known} }
 
 // AskSummary sends a request of package summarywire. ok is false if the caller has to use RocketMQ's
 // requests: the broker is Java's, or the user may not read the whole cluster.

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
@@ -14,14 +13,16 @@ import (
 )
 
 // GroupConfigs returns the groups of the broker at addr.
-func (a *Admin) GroupConfigs(ctx context.Context, addr string) (table remoting.GroupConfigTable, err error) {
-	table.Groups, table.DataVersion, err = allPages(func(from int32, version string) (map[string]remoting.GroupConfig, remoting.DataVersion, error) {
-		page, err := Ask[remoting.GroupConfigTable](ctx, a, addr, remoting.ReqGetAllSubscriptionGroupConfig,
-			&remoting.AllGroupConfigRequest{GroupSeq: from, MaxGroupNum: tablePage, DataVersion: version})
-		table.ForbiddenTable = page.ForbiddenTable // every page has all of it
-		return page.Groups, page.DataVersion, err
+func (a *Admin) GroupConfigs(ctx context.Context, addr string) (remoting.GroupConfigTable, error) {
+	return remembered(a, question{addr: addr, code: remoting.ReqGetAllSubscriptionGroupConfig}, func() (table remoting.GroupConfigTable, err error) {
+		table.Groups, table.DataVersion, err = allPages(func(from int32, version string) (map[string]remoting.GroupConfig, remoting.DataVersion, error) {
+			page, err := Ask[remoting.GroupConfigTable](ctx, a, addr, remoting.ReqGetAllSubscriptionGroupConfig,
+				&remoting.AllGroupConfigRequest{GroupSeq: from, MaxGroupNum: tablePage, DataVersion: version})
+			table.ForbiddenTable = page.ForbiddenTable // every page has all of it
+			return page.Groups, page.DataVersion, err
+		})
+		return table, err
 	})
-	return table, err
 }
 
 // GroupConfigAt returns a group of the broker at addr; ok is false if it has none of that name.
@@ -133,34 +134,19 @@ func (a *Admin) Producers(ctx context.Context) ([]Producer, error) {
 	}), err
 }
 
-// keepers remembers the results of KeepersAt, by address.
-type keepers struct{ byAddr sync.Map }
-
-// ForManyTopics returns an Admin that reads the groups of each broker only once while it weighs
-// changes of topics. It is for one command.
-func (a *Admin) ForManyTopics() *Admin {
-	once := *a
-	once.keepers = new(keepers)
-	return &once
-}
-
 // KeepersAt returns by topic the groups of a broker that name it in keep.unread.topics.
 func (a *Admin) KeepersAt(ctx context.Context, addr string) map[string][]string {
-	if a.keepers != nil {
-		if known, ok := a.keepers.byAddr.Load(addr); ok {
-			return known.(map[string][]string)
+	// The error is dropped, because the owner of a topic may have no permission to list groups.
+	byTopic, _ := remembered(a, question{addr: addr, derived: "keepers"}, func() (map[string][]string, error) {
+		byTopic := make(map[string][]string)
+		table, err := a.GroupConfigs(ctx, addr)
+		for name, g := range table.Groups {
+			only, _ := metadata.KeepsUnread(&g)
+			for _, topic := range only {
+				byTopic[topic] = append(byTopic[topic], name)
+			}
 		}
-	}
-	byTopic := make(map[string][]string)
-	table, err := a.GroupConfigs(ctx, addr) // the owner of a topic may have no right to list groups
-	for name, g := range table.Groups {
-		only, _ := metadata.KeepsUnread(&g)
-		for _, topic := range only {
-			byTopic[topic] = append(byTopic[topic], name)
-		}
-	}
-	if a.keepers != nil && err == nil {
-		a.keepers.byAddr.Store(addr, byTopic)
-	}
+		return byTopic, err
+	})
 	return byTopic
 }

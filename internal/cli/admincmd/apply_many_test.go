@@ -56,6 +56,35 @@ func TestApplyWritesListsAndOnlyWhatDiffers(t *testing.T) {
 	})
 }
 
+func TestApplyReadsWholeTablesAFewTimes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.write("m.yaml", manyEntries("queues: 2", "retries: 3"))
+		r.prints("apply -c DefaultCluster -f m.yaml", "50 topics, 50 groups")
+		for i := range 50 {
+			r.prints(fmt.Sprintf("resetOffsetByTime -g G%d -t T%[1]d -s now", i), "")
+		}
+		if groups, err := r.GroupsAt(t.Context(), r.B.Addr(), "T49"); len(groups) != 1 {
+			t.Fatalf("the readers of a topic are %v: %v", groups, err)
+		}
+		var reads atomic.Int32
+		r.connect = func() (*client.Client, error) {
+			return r.Watched(func(req *remoting.Command) error {
+				switch req.Code {
+				case remoting.ReqGetAllTopicConfig, remoting.ReqGetAllSubscriptionGroupConfig, remoting.ReqGetBrokerConfig, remoting.ReqGetBrokerRuntimeInfo:
+					reads.Add(1)
+				}
+				return nil
+			}).Client(), nil
+		}
+		r.write("m.yaml", manyEntries("queues: 4, retention: 2h", "retries: 5"))
+		r.prints("apply -c DefaultCluster -f m.yaml", "50 topics, 50 groups")
+		if n := reads.Load(); n >= 50 {
+			t.Errorf("%d reads of a whole table for 50 topics", n)
+		}
+	})
+}
+
 func TestApplyWritesWhatAListHasLeftOut(t *testing.T) {
 	for name, response := range map[string]error{
 		"a broker without lists":  remoting.Errorf(remoting.CodeRequestCodeNotSupported, "not supported"),

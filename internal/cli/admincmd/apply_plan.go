@@ -1,6 +1,7 @@
 package admincmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/catalog"
 	"github.com/gantrymq/gantry/internal/admin/harms"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -78,17 +80,37 @@ func planEntries[T catalog.Config](ctx context.Context, s *session, r *review, k
 			}
 		}
 		p := planned[T]{entry: e}
-		p.Steps, err = k.Steps(copies, e.wanted.Creating(copies))
-		if err == nil && weigh && slices.ContainsFunc(p.Steps, func(step catalog.Revision[T]) bool { return !step.ChangesNothing() }) {
-			p.Plan, err = k.Plan(ctx, s.Admin, copies, e.wanted.Creating(copies))
-		}
-		if err != nil {
+		if p.Steps, err = k.Steps(copies, e.wanted.Creating(copies)); err != nil {
 			return nil, e.at.wrap(err)
 		}
 		all = append(all, p)
+	}
+	if weigh {
+		if err := weighEntries(ctx, s.Remembering(), k, all); err != nil {
+			return nil, err
+		}
+	}
+	for _, p := range all {
 		addPlan(r, k.Noun, p)
 	}
 	return all, nil
+}
+
+// weighEntries completes the plans of the entries that change something. It returns the error of the first entry that has one.
+func weighEntries[T catalog.Config](ctx context.Context, a *admin.Admin, k *catalog.Kind[T], all []planned[T]) error {
+	errs := make([]error, len(all))
+	ended := base.Parallel(ctx, admin.MaxParallel, len(all), func(_, i int) (err error) {
+		p := &all[i]
+		if !slices.ContainsFunc(p.Steps, func(step catalog.Revision[T]) bool { return !step.ChangesNothing() }) {
+			return nil
+		}
+		copies := admin.Map(p.Steps, func(step catalog.Revision[T]) catalog.Copy[T] { return step.Copy })
+		if p.Plan, err = k.Plan(ctx, a, copies, p.wanted.Creating(copies)); err != nil {
+			errs[i] = p.at.wrap(err)
+		}
+		return err
+	})
+	return cmp.Or(cmp.Or(errs...), ended)
 }
 
 func addPlan[T catalog.Config](r *review, kind string, p planned[T]) {

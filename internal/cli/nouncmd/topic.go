@@ -41,11 +41,12 @@ var topics = kind[remoting.TopicConfig]{catalog.TopicKind}
 func topicDelete(f flags) action {
 	erase := f.Bool("erase", false, verbs.EraseHelp)
 	var deleted []string
+	var weighing *admin.Admin
 	remove := topics.remove(f.guard(), func(ctx context.Context, a *admin.Admin, brokers []admin.Broker, topic string) (harms.Stakes, error) {
 		if isSystem, err := a.SystemTopics(ctx, brokers[0].Addr); err == nil && isSystem(topic) { // else the broker refuses
 			return nil, fmt.Errorf("%s is a system topic and cannot be deleted", topic)
 		}
-		return deletion.WeighTopicDeletion(ctx, a, brokers, topic), nil
+		return deletion.WeighTopicDeletion(ctx, weighing, brokers, topic), nil
 	}, func(ctx context.Context, a *admin.Admin, brokers []admin.Broker, names []string) ([]string, error) {
 		if *erase {
 			return deletion.OneByOne(names, func(topic string) error {
@@ -65,7 +66,7 @@ func topicDelete(f flags) action {
 				return err
 			}
 		}
-		s.Admin = s.ForManyTopics()
+		weighing = s.Remembering()
 		err := remove(ctx, s)
 		for _, topic := range deleted {
 			s.NoteUndo(topic)
