@@ -1,7 +1,9 @@
 package server
 
 import (
+	"bytes"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -95,8 +97,14 @@ func (s *webSite) sendAs(id, body string, properties ...string) {
 	if id != "" {
 		s.must(s.ask("a", remoting.ReqHeartBeat, nil, &remoting.Heartbeat{ClientID: id, Producers: []remoting.ProducerData{{GroupName: "P"}}}).Err())
 	}
+	s.sendAgain(remoting.CurrentVersion, body, properties...)
+}
+
+// sendAgain sends a message over the connection of the last sendAs.
+func (s *webSite) sendAgain(version int32, body string, properties ...string) {
+	s.t.Helper()
 	req := remoting.NewRequest(remoting.ReqSendMessage, &remoting.SendMessageRequest{ProducerGroup: "P", Topic: "T", DefaultTopic: "T", Properties: string(message.NewProperties(properties...))})
-	req.Body = []byte(body)
+	req.Version, req.Body = version, []byte(body)
 	resp, err := s.operator.Invoke(s.t.Context(), brokerIPs["a"]+":10911", req)
 	s.must(err)
 	s.must(resp.Err())
@@ -107,10 +115,46 @@ func TestRemotingProducersMayMakeTheSameID(t *testing.T) {
 	withWebSite(t, func(s *webSite) {
 		s.serve("a", nil)
 		s.topicT(withWindow, "a")
-		for _, id := range []string{"one", "two", "", "two"} {
+		for _, id := range []string{"one", "two", "two", "", ""} { // all stay connected
 			s.sendAs(id, "+1", message.PropUniqKey, "same")
+			s.sendAgain(remoting.CurrentVersion, "+1", message.PropUniqKey, "same")
 		}
-		s.drained("+1", "+1")
+		s.drained("+1", "+1", "+1", "+1", "+1")
+	})
+}
+
+func TestRemotingProducerThatHasDisconnected(t *testing.T) {
+	const apachesGo = 317
+	withWebSite(t, func(s *webSite) {
+		s.serve("a", nil)
+		s.topicT(withWindow, "a")
+		admin := s.operator
+		for range 2 {
+			s.operator = s.client("10.0.0.99", ann)
+			s.sendAgain(remoting.CurrentVersion, "retried", message.PropUniqKey, "of a retry")
+			s.sendAgain(apachesGo, "run twice", message.PropUniqKey, "of this second")
+			s.sendAgain(apachesGo, "run twice", message.PropUniqKey, "of this second")
+			s.operator.Close()
+			synctest.Wait()
+		}
+		s.operator = admin
+		s.drained("retried", "run twice", "run twice")
+	})
+}
+
+func TestDroppedMessageWithAnotherContentIsCountedAndLogged(t *testing.T) {
+	withWebSite(t, func(s *webSite) {
+		var log bytes.Buffer
+		s.serve("a", func(o *Options) { o.Broker.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		s.topicT("", "a")
+		for _, body := range []string{"first", "first", "other"} {
+			s.sendAs("", body, message.PropKeys, "dedup:meter-7")
+		}
+		s.drained("first")
+		_, page := get(s.t, s.edge, "/metrics")
+		s.says(page, `gantry_duplicates_dropped_total{topic="T"} 2`, `gantry_duplicates_different_total{topic="T"} 1`)
+		s.stop("a") // it logs no more
+		s.says(log.String(), "a different content has its dedup key", "key=dedup:meter-7")
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/messaging/dedup"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/statictopic"
 	"github.com/gantrymq/gantry/internal/rpc/handler"
@@ -23,13 +24,20 @@ func (a *API) sendMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.C
 		return nil, err
 	}
 	a.noteNamespace(c, cmd, req.Message.Topic)
-	req.Sender = a.Clients.Producers.ClientAt(c) // the sends of a run need none; see Joins
+	req.Sender, req.Source = a.Clients.Producers.ClientAt(c), sourceOf(c, cmd) // the sends of a run need neither; see Joins
 	if limit := a.limitOf(cmd); limit != nil {
 		return a.sendLimited(ctx, c, cmd, req, limit), nil
 	}
 	sends := a.Ops.BeginSends(ctx, []*ops.SendRequest{req})
 	a.noteRefused(c, cmd, sends.Outcomes[0].Err)
 	return a.respondWhenFlushed(ctx, c, cmd, sends), nil
+}
+
+// sourceOf returns the source of a send. The ids of Apache's Go client have the time only in seconds, so two short
+// runs of a container make the same ones. No client repeats a one-way send, and its producer may have ended already.
+func sourceOf(c *remoting.Conn, cmd *remoting.Command) dedup.Source {
+	isApachesGo := cmd.Language == remoting.LanguageGo && cmd.Version < remoting.Version4_9_4
+	return dedup.Source{Conn: c, IsWholeSender: isApachesGo || cmd.IsOneway()}
 }
 
 // respondWhenFlushed returns the response to a single send, or sends it when the disk and the slaves have the

@@ -1,7 +1,7 @@
 // Package dedup drops a send that repeats a message of its topic within the topic's window.
 //
-// A message's identity is its dedup key, or else its id together with its sender and its content; identity.go has
-// the rules. The first copy is the stored message that a duplicate repeats.
+// A message's identity is its dedup key, or else its id together with its sender and its content; identity.go and
+// conns.go have the rules. The first copy is the stored message that a duplicate repeats.
 //
 // The commit log is the only lasting state. A [Filter] finds a first copy through the key index, and
 // compares the record, so a hash collision or a corrupt record drops nothing. After a crash or a
@@ -68,6 +68,7 @@ type Filter struct {
 	env     Env
 	queries base.Semaphore
 	ages    ages
+	conns   conns
 	stripes [256]stripe
 }
 
@@ -94,10 +95,13 @@ func New(env Env) *Filter {
 // have all properties with which they are stored. put reports whether it has stored them.
 //
 // An error says that duplicates may pass. put has been called all the same.
-func (f *Filter) Once(ctx context.Context, window time.Duration, msgs []*message.Message, put func() (store.PutResult, bool)) (firsts []Copy, err error) {
+func (f *Filter) Once(ctx context.Context, source Source, window time.Duration, msgs []*message.Message, put func() (store.PutResult, bool)) (firsts []Copy, err error) {
 	ids := make([]identity, len(msgs))
 	for i, m := range msgs {
 		ids[i] = identify(m)
+	}
+	if source.Conn != nil {
+		f.conns.note(source.Conn)
 	}
 	stripes := stripesOf(ids)
 	for _, i := range stripes {
@@ -114,7 +118,7 @@ func (f *Filter) Once(ctx context.Context, window time.Duration, msgs []*message
 	for _, i := range stripes {
 		f.stripes[i].forget(follows, dispatched)
 	}
-	s := f.newSearch(ctx, msgs[0].Topic, window, follows)
+	s := f.newSearch(ctx, source, msgs[0].Topic, window, follows)
 	for i := range ids {
 		first, found, searchErr := s.find(&ids[i])
 		if !found {

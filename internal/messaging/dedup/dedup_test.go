@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -27,9 +28,10 @@ const window = 5 * time.Minute
 type rig struct {
 	*testing.T
 	*Filter
-	opts  store.Options
-	store *store.Store
-	skew  atomic.Int64 // of the wall clock, in ms
+	opts   store.Options
+	store  *store.Store
+	skew   atomic.Int64 // of the wall clock, in ms
+	source Source       // of the sends
 }
 
 // withRig runs a test twice: with first copies that are in the index, and with ones that are not
@@ -94,7 +96,7 @@ func keyed(id, key string, props ...string) *message.Message {
 }
 
 func (r *rig) try(msgs ...*message.Message) (res store.PutResult, firsts []Copy, err error) {
-	firsts, err = r.Once(r.Context(), window, msgs, func() (store.PutResult, bool) {
+	firsts, err = r.Once(r.Context(), r.source, window, msgs, func() (store.PutResult, bool) {
 		run := []store.PutItem{{Batch: msgs}}
 		if len(msgs) == 1 {
 			run[0] = store.PutItem{Message: msgs[0]}
@@ -479,5 +481,76 @@ func TestSendersMayMakeTheSameID(t *testing.T) {
 		r.drops(msg("nameless", "+1", transaction.PropSender, "a"))
 		r.stores(keyed("1", "dedup:k", transaction.PropSender, "a"))
 		r.drops(keyed("1", "dedup:k", transaction.PropSender, "b"))
+	})
+}
+
+type conn struct {
+	addr  netip.AddrPort
+	ctx   context.Context
+	close func()
+}
+
+func (c *conn) RemoteAddr() netip.AddrPort { return c.addr }
+func (c *conn) Context() context.Context   { return c.ctx }
+
+func (r *rig) connect(addr string) *conn {
+	ctx, cancel := context.WithCancel(r.Context())
+	return &conn{netip.MustParseAddrPort(addr), ctx, cancel}
+}
+
+// over makes c the source of the next send, and returns m as it comes from there.
+func (r *rig) over(c *conn, m *message.Message) *message.Message {
+	r.source.Conn, m.BornHost = c, c.addr
+	return m
+}
+
+func (r *rig) storesInDoubt(m *message.Message) {
+	r.Helper()
+	if res, _, err := r.try(m); res.Count != 1 || !errors.Is(err, errOtherConn) {
+		r.Errorf("from %s, %d messages are stored: %v", m.BornHost, res.Count, err)
+	}
+	synctest.Wait()
+}
+
+func TestConnectionsTellRemotingProducersApart(t *testing.T) {
+	for _, name := range [][]string{nil, {transaction.PropSender, "172.17.0.2@1"}} {
+		withRig(t, func(r *rig) {
+			event := func() *message.Message { return msg("id", "+1", name...) }
+			one, twin, elsewhere := r.connect("10.0.0.1:1000"), r.connect("10.0.0.1:1001"), r.connect("10.0.0.2:1000")
+			first := r.stores(r.over(one, event()))
+			r.storesInDoubt(r.over(twin, event()))
+			for _, c := range []*conn{one, twin} {
+				if got := r.drops(r.over(c, event())); (got.At == first.PhysicalOffset) != (c == one) {
+					r.Errorf("the retry from %s gets the copy at %d", c.addr, got.At)
+				}
+			}
+
+			one.close()
+			r.storesInDoubt(r.over(elsewhere, event()))
+			if got := r.drops(r.over(r.connect("10.0.0.1:1002"), msg("id", "+1"))); got.At != first.PhysicalOffset {
+				r.Errorf("the retry over a new connection gets the copy at %d", got.At)
+			}
+
+			r.stores(r.over(twin, keyed("1", "dedup:k")))
+			r.drops(r.over(elsewhere, keyed("2", "dedup:k")))
+		})
+	}
+}
+
+// A broker that has stalled may read the retry before the attempt that its client has given up.
+func TestAttemptOfAClosedConnectionRepeatsItsRetry(t *testing.T) {
+	withRig(t, func(r *rig) {
+		old := r.connect("10.0.0.1:1000")
+		old.close()
+		r.stores(r.over(r.connect("10.0.0.1:1001"), msg("id", "+1")))
+		r.drops(r.over(old, msg("id", "+1")))
+	})
+}
+
+func TestRemotingRetryIsRecognisedAfterARestart(t *testing.T) {
+	withIndex(t, func(r *rig) {
+		r.stores(r.over(r.connect("10.0.0.1:1000"), msg("id", "+1")))
+		r.restart()
+		r.drops(r.over(r.connect("10.0.0.1:1001"), msg("id", "+1")))
 	})
 }

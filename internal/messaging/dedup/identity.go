@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"hash/maphash"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -33,6 +34,8 @@ type fingerprint struct {
 	isWhole       bool // the tail is known to be a part of the dedup key
 	// sender is a hash of the client id of a message without a dedup key, or 0 if that is not known.
 	sender uint64
+	// from is the address of the connection that has brought a message without a dedup key.
+	from netip.AddrPort
 }
 
 // repeats reports whether the message of f is a duplicate of the message of first.
@@ -42,7 +45,7 @@ type fingerprint struct {
 // as with a client that keeps them in a set.
 //
 // Two clients can make the same id, so their messages are different. A sender that is not known may be any:
-// a remoting client that has reconnected sends its retry before it says who it is.
+// a remoting client sends before it says who it is. Its connection then has to tell; see Filter.isOneProducer.
 func (f fingerprint) repeats(first fingerprint) bool {
 	hasSameKey := f.tail == first.tail || f.content == first.content && !f.isWhole && !first.isWhole
 	mayHaveSameSender := f.sender == first.sender || f.sender == 0 || first.sender == 0
@@ -86,7 +89,7 @@ func identify(m *message.Message) identity {
 	}
 	body := sha256.Sum256(m.Body)
 	text = binary.BigEndian.AppendUint32(append(append(text, 'i'), body[:]...), uint32(m.Flag))
-	f := fingerprint{digest: sha256.Sum256(appendProperties(text, m.Properties))}
+	f := fingerprint{digest: sha256.Sum256(appendProperties(text, m.Properties)), from: m.BornHost}
 	if sender, ok := m.Properties.Get(propSender); ok {
 		f.sender = maphash.String(seed, sender)
 	}

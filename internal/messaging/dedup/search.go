@@ -22,8 +22,10 @@ var errFound = errors.New("the first copy is found")
 // A search looks for the first copies of one send.
 type search struct {
 	*Filter
-	ctx   context.Context
-	topic string
+	ctx    context.Context
+	topic  string
+	source Source
+	doubt  error // why a message that may be a first copy does not count
 
 	// A first copy lies at or after the position from, and its store time is at least earliest.
 	from     message.PhysicalOffset
@@ -33,13 +35,13 @@ type search struct {
 	latest      int64
 }
 
-func (f *Filter) newSearch(ctx context.Context, topic string, window time.Duration, follows uint64) search {
+func (f *Filter) newSearch(ctx context.Context, source Source, topic string, window time.Duration, follows uint64) search {
 	// A message that was purged, or deleted with a former topic of this name, reaches no consumer.
 	removed, purged := f.env.Ended(topic)
 	watchedFrom, tooOld := f.ages.bounds(follows, window, f.env.End)
 	now := f.env.Now()
 	return search{
-		Filter: f, ctx: ctx, topic: topic, from: max(removed, purged, tooOld), earliest: now - window.Milliseconds(),
+		Filter: f, ctx: ctx, source: source, topic: topic, from: max(removed, purged, tooOld), earliest: now - window.Milliseconds(),
 		watchedFrom: watchedFrom, latest: now + storetime.Tolerance.Milliseconds(),
 	}
 }
@@ -57,6 +59,18 @@ func (s *search) isInWindow(at message.PhysicalOffset, stored int64) bool {
 	return !hasUnknownAge && s.env.Times()(at, stored) >= s.earliest
 }
 
+// isRepeat reports whether the send's message with an identity is a duplicate of the message of first.
+func (s *search) isRepeat(id *identity, first fingerprint) bool {
+	if !id.repeats(first) {
+		return false
+	}
+	if s.source.Conn != nil && !id.isKey && !s.isOneProducer(s.source, first.from) {
+		s.doubt = errOtherConn
+		return false
+	}
+	return true
+}
+
 // find returns the first copy of an identity. The caller holds its stripe.
 func (s *search) find(id *identity) (first Copy, found bool, err error) {
 	if id.word == "" {
@@ -64,7 +78,7 @@ func (s *search) find(id *identity) (first Copy, found bool, err error) {
 	}
 	recent := s.stripes[id.digest[0]].undispatched
 	for i := range recent {
-		if u := &recent[i]; id.repeats(u.fingerprint) && s.isInWindow(u.At, u.stored) {
+		if u := &recent[i]; u.digest == id.digest && s.isInWindow(u.At, u.stored) && s.isRepeat(id, u.fingerprint) {
 			first = u.Copy
 			first.Differs = u.content != id.content
 			return first, true, nil
@@ -92,7 +106,7 @@ func (s *search) find(id *identity) (first Copy, found bool, err error) {
 			}
 		}
 	}
-	return Copy{}, false, errors.Join(errs...)
+	return Copy{}, false, errors.Join(append(errs, s.doubt)...)
 }
 
 // query returns errFound with the first copy, if the index of a topic lists it under a word.
@@ -113,7 +127,7 @@ func (s *search) query(topic, word string, id *identity) (first Copy, err error)
 		}
 		m, isSent := asSent(&v)
 		stored := identify(&m.Message).fingerprint
-		if !isSent || !id.repeats(stored) {
+		if !isSent || !s.isRepeat(id, stored) {
 			return nil
 		}
 		first = Copy{ID: m.UniqKey(), OffsetID: v.OffsetID(), QueueID: m.QueueID, QueueOffset: v.QueueOffset, At: v.PhysicalOffset, Differs: stored.content != id.content}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/messaging/changes"
+	"github.com/gantrymq/gantry/internal/messaging/dedup"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/opserr"
@@ -54,6 +55,8 @@ type SendRequest struct {
 	Follows bool
 	// Sender is the client id of the producer, or "". It matters for a transaction, and in a topic whose window covers ids.
 	Sender string
+	// Source is set for a remoting send. It matters in a topic whose window covers ids.
+	Source dedup.Source
 	// IsCopy says that the message has the keys and properties of another: an administrator sends a stored
 	// message again, or a client reports on one in a trace. It is not dropped as a duplicate.
 	IsCopy bool
@@ -189,7 +192,7 @@ func (r *sendRun) addPhysical(ctx context.Context, req *SendRequest, o *SendOutc
 		return r.putHalf(m, req.Sender, o)
 	}
 	o.QueueID, o.UniqKey = m.QueueID, props.UniqKey
-	return r.addUnlessDuplicate(ctx, window, req.Sender, store.PutItem{Message: m}, o, kind)
+	return r.addUnlessDuplicate(ctx, window, req, store.PutItem{Message: m}, o, kind)
 }
 
 // writableTopic returns the topic of a message or a reply if it may be sent to. It creates a

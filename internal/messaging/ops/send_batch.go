@@ -87,7 +87,7 @@ func (r *sendRun) addBatch(ctx context.Context, req *SendRequest, topic *remotin
 	}
 	r.b.addTraceProperties(msgs, survey.wasForwarded)
 	o.QueueID, o.UniqKey = first.QueueID, first.Properties.UniqKey()
-	return r.addUnlessDuplicate(ctx, window, req.Sender, store.PutItem{Batch: msgs}, o, traffic.Normal)
+	return r.addUnlessDuplicate(ctx, window, req, store.PutItem{Batch: msgs}, o, traffic.Normal)
 }
 
 // shareUserProperties gives each message of a batch the user properties of the request that it

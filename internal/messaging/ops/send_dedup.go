@@ -77,7 +77,7 @@ func (b *Broker) reportUncheckedKey(topic, why string) {
 }
 
 // addUnlessDuplicate is addPut for a message or a batch of a topic that may have a window.
-func (r *sendRun) addUnlessDuplicate(ctx context.Context, window time.Duration, sender string, item store.PutItem, o *SendOutcome, k traffic.Kind) error {
+func (r *sendRun) addUnlessDuplicate(ctx context.Context, window time.Duration, req *SendRequest, item store.PutItem, o *SendOutcome, k traffic.Kind) error {
 	if window == 0 {
 		r.addPut(item, o, k, 1)
 		return nil
@@ -86,10 +86,14 @@ func (r *sendRun) addUnlessDuplicate(ctx context.Context, window time.Duration, 
 	if item.Message != nil {
 		msgs = []*message.Message{item.Message}
 	}
-	nameSender(msgs, sender)
+	nameSender(msgs, req.Sender)
+	source := req.Source
+	if isPassedOn(msgs[0]) {
+		source = dedup.Source{}
+	}
 	r.put() // the earlier sends of the run lie before the end for which a duplicate waits
 	o.Checked = true
-	firsts := b.putOnce(ctx, window, msgs, func() (store.PutResult, bool) {
+	firsts := b.putOnce(ctx, source, window, msgs, func() (store.PutResult, bool) {
 		r.addPut(item, o, k, 1)
 		r.put()
 		return o.Stored, o.Err == nil
@@ -100,24 +104,30 @@ func (r *sendRun) addUnlessDuplicate(ctx context.Context, window time.Duration, 
 	return r.dropDuplicate(msgs, firsts, o)
 }
 
-// nameSender makes the messages that are recognised by their ids name their remoting client. A message with a producer
-// group comes from a gRPC server, which has named the client itself, and whose connection serves many clients.
+// isPassedOn reports whether a message comes from a gRPC server, which gives it a producer group. That server has
+// named the client itself, and its connection serves many clients.
+func isPassedOn(m *message.Message) bool {
+	_, hasGroup := m.Properties.Get(message.PropProducerGroup)
+	return hasGroup
+}
+
+// nameSender makes the messages that are recognised by their ids name their remoting client.
 func nameSender(msgs []*message.Message, sender string) {
 	if sender == "" {
 		return
 	}
 	for _, m := range msgs {
-		if _, isPassedOn := m.Properties.Get(message.PropProducerGroup); !isPassedOn && sharding.DedupKey(m.Properties.Reserved().Keys) == "" {
+		if !isPassedOn(m) && sharding.DedupKey(m.Properties.Reserved().Keys) == "" {
 			transaction.NameSender(m, sender)
 		}
 	}
 }
 
 // putOnce is dedup.Filter.Once, and reports a check that has failed.
-func (b *Broker) putOnce(ctx context.Context, window time.Duration, msgs []*message.Message, put func() (store.PutResult, bool)) (firsts []dedup.Copy) {
+func (b *Broker) putOnce(ctx context.Context, source dedup.Source, window time.Duration, msgs []*message.Message, put func() (store.PutResult, bool)) (firsts []dedup.Copy) {
 	topic := msgs[0].Topic
 	var stored store.PutResult
-	firsts, err := b.duplicates.Once(ctx, window, msgs, func() (_ store.PutResult, isStored bool) {
+	firsts, err := b.duplicates.Once(ctx, source, window, msgs, func() (_ store.PutResult, isStored bool) {
 		stored, isStored = put()
 		return stored, isStored
 	})
@@ -161,7 +171,7 @@ func (b *Broker) putCommitted(ctx context.Context, m *message.Message) (res stor
 		return b.putAgain(ctx, m)
 	}
 	msgs := []*message.Message{m}
-	if firsts := b.putOnce(ctx, window, msgs, put); firsts != nil {
+	if firsts := b.putOnce(ctx, dedup.Source{}, window, msgs, put); firsts != nil {
 		b.reportDropped(msgs, firsts)
 		return b.flushLogEnd(ctx)
 	}

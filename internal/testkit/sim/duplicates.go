@@ -22,7 +22,7 @@ const (
 	dedupWindow   = 40 * time.Second
 	// retryTime is how long a producer repeats a send. That outlasts an election, and ends within the window.
 	retryTime = 25 * time.Second
-	// storedUnchecked is what a broker logs for each message that it stores although it cannot read or write its key index.
+	// storedUnchecked is what a broker logs for each message that it stores although it may be a duplicate; see model.Ledger.StoredUnchecked.
 	storedUnchecked = "a message is stored without a check for duplicates"
 )
 

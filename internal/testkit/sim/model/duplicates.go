@@ -13,8 +13,8 @@ type Copy struct {
 	Stored int64 // its store time in ms
 }
 
-// StoredUnchecked notes that a broker could not use its key index for the message at a position. It must
-// store such a message, because dropping it on a doubt could lose it.
+// StoredUnchecked notes that a broker could not use its key index for the message at a position, or could not
+// tell its connection from another producer's. It must store such a message, because dropping it on a doubt could lose it.
 func (l *Ledger) StoredUnchecked(at int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
