@@ -39,7 +39,7 @@ func (b *Broker) serve(listeners ...net.Listener) (err error) {
 	b.reporter = &stats.Reporter{Env: stats.Env{
 		LagEnv: stats.LagEnv{
 			Counters: b.counters, Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Clients: b.clients,
-			Conflicts: b.ops.Conflicts(), Pops: b.ops.Pops(), Retries: b.ops.Retries(), Filter: b.ops.Filter, HasLeft: b.ops.HasLeft,
+			Conflicts: b.ops.Conflicts(), Pops: b.ops.Pops(), Retries: b.ops.Retries(), Endings: b.ops.Endings(), Filter: b.ops.Filter, HasLeft: b.ops.HasLeft,
 		},
 		Archive: b.ops.Archive(), DeadLetters: b.ops.DeadLetters(), Drain: b.ops.Drain(), Idle: b.ops.Idle(), Lifetime: b.ops.Lifetime(), Limits: b.ops.Limits(),
 		Lookup: b.ops.Lookup(), Transactions: b.ops.Transactions(), Undo: b.ops.Undo(), Losses: b.ops, HeldPulls: b.ops.HeldPulls,

@@ -1,13 +1,18 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/message"
 )
 
 // A shop runs jobs over HTTP at one machine, and looks at them on every screen.
@@ -304,6 +309,95 @@ func TestSeekBackAndPurgeKeepOtherRetries(t *testing.T) {
 		s.wantStates(jobStates{Retrying: 1})
 		s.run(exitOK, "group seek billing --to earliest")
 		s.wantStates(jobStates{Ready: 1, Retrying: 1})
+	})
+}
+
+// pullAndFail starts a member of the group that pulls Jobs and Mails, and fails at the first attempt of each message.
+// The retries wait for five minutes. It returns a func that takes the bodies of the retries that have come.
+func (s *shop) pullAndFail() (retried func() string) {
+	got := make(chan string, 100)
+	consumer, err := client.NewConsumer(s.t.Context(), s.client(), client.ConsumerOptions{
+		Group: "billing", Subscriptions: map[string]client.Expression{"Jobs": {}, "Mails": {}},
+		Handler: func(_ context.Context, m message.Ext) client.Result {
+			if m.ReconsumeTimes == 0 {
+				return client.Retry(9)
+			}
+			got <- string(m.Body)
+			return client.Consumed()
+		},
+	})
+	s.operator.b.check(err)
+	s.t.Cleanup(func() { consumer.Close() })
+	return func() string {
+		var bodies []string
+		for len(got) > 0 {
+			bodies = append(bodies, <-got)
+		}
+		slices.Sort(bodies)
+		return strings.Join(bodies, " ")
+	}
+}
+
+func TestSeekAndPurgeEndRetriesOfAGroupThatPulls(t *testing.T) {
+	for _, c := range []struct {
+		command, counted string
+		machines         int
+	}{
+		{"group seek billing --topic Jobs --to latest", "2 skipped", 3},
+		{"group seek billing --topic Jobs --to -2s", "2 skipped", 1},
+		{"topic purge Jobs", "and their retries: 2", 1},
+		{"topic purge Jobs --before -2s", "and their retries: 2", 3},
+	} {
+		inShop(t, c.machines, "", func(s *shop) {
+			s.run(exitOK, "topic create Mails --queues 1")
+			retried := s.pullAndFail()
+			s.send("a b", "")
+			s.request("POST", "/topics/Mails/messages", "mail")
+			time.Sleep(time.Minute)
+			s.has(s.operator.ask(strings.Fields(c.command)...).stderr, "the retries of 2 messages")
+			s.has(s.run(exitOK, c.command+" --force --dry-run"), c.counted)
+			s.wantTrace("a", "retry scheduled", "")
+			s.has(s.run(exitOK, c.command+" --force"), c.counted)
+			s.wantTrace("a", "passed over", "has ended its retry")
+			s.send("c", "")
+			time.Sleep(time.Minute)
+			if listed := s.run(exitOK, "admin delayed -g billing --json"); strings.Count(listed, "\n") != 2 {
+				t.Errorf("want the two retries that stay in\n%s", listed)
+			}
+
+			if c.machines == 1 {
+				s.at.stop()
+				s.serveAlone()
+			} else {
+				s.at.die(s.at.process.Kill)
+				s.at = s.three[1]
+				time.Sleep(time.Minute)
+				s.elect(s.at)
+				s.three[0].join()
+			}
+			time.Sleep(6 * time.Minute)
+			if got := retried(); got != "c mail" {
+				t.Errorf("after %q, the retries %q have come", c.command, got)
+			}
+			s.wantStates(jobStates{})
+			s.wantTrace("a", "passed over", "")
+			s.wantTrace("c", "consumed", "")
+		})
+	}
+}
+
+func TestEndedRetriesAreNoLag(t *testing.T) {
+	inShop(t, 1, "", func(s *shop) {
+		s.send("a", "")
+		s.run(exitOK, "receive Jobs -g billing --join --from-earliest --number 1")
+		for _, origin := range []string{"Mails", "Jobs", "Jobs"} {
+			s.run(exitOK, "send %RETRY%billing m --property RETRY_TOPIC="+origin)
+		}
+		s.has(s.run(exitOK, "group seek billing --to latest --force"), "2 skipped")
+		var got jobStates
+		if s.decode(s.run(exitOK, "group describe billing --json"), &got); got != (jobStates{Ready: 1}) {
+			t.Errorf("got %+v, want only the retry of the other topic", got)
+		}
 	})
 }
 

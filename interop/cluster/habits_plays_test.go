@@ -166,6 +166,26 @@ func failOneOfBatch(c *cell, role, option string) {
 	}
 }
 
+// stopFlood: a command ends the retries of two failing jobs while they wait for their second delay, of 30 s. They
+// stay ended across a restart, and a job that fails later is retried as ever.
+func stopFlood(c *cell, command, counted string) {
+	attempts := func() string { return fmt.Sprint("the attempts are ", c.counts("got")) }
+	c.serve(jobTopic)
+	c.run("push")
+	c.store(jobNames("bad", 2), 0)
+	c.await(pickUp+10*time.Second, func() bool { return len(c.lines("got")) == 4 }, attempts)
+	time.Sleep(12 * time.Second) // remoting clients commit their offsets every 5 s, from their tenth second
+	run, _ := commandsAt(c.t, c.servers)
+	run(command+" --force", 0, counted)
+	c.servers.stop(c.t)
+	c.servers.start(c.t)
+	c.store([]string{"bad-later"}, 0)
+	c.await(2*pickUp+40*time.Second, func() bool { return c.counts("got")["bad-later"] >= 3 }, attempts)
+	if got := c.counts("got"); got["bad0"] != 2 || got["bad1"] != 2 {
+		c.fail("%s", attempts())
+	}
+}
+
 // shareHost: two workers of a group run on one host. Both get jobs, and no job runs twice.
 func shareHost(c *cell) {
 	role := c.consumerRole("push")

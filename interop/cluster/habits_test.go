@@ -22,10 +22,15 @@ type habit struct {
 	protocols []protocol
 	role      string
 	except    string // a client that cannot have it
-	play      func(*cell)
+	// needsGantry says that Apache's servers lack what the habit uses.
+	needsGantry bool
+	play        func(*cell)
 }
 
-var popping = []protocol{overGRPC, overHTTP}
+var (
+	popping = []protocol{overGRPC, overHTTP}
+	pulling = []protocol{overRemoting}
+)
 
 // habits has the longest first.
 var habits = []habit{
@@ -35,6 +40,8 @@ var habits = []habit{
 	{name: "block-push", role: "push", play: blockListener},
 	{name: "redeploy", play: redeployWorkers},
 	{name: "restart-server", play: restartServer},
+	{name: "seek-flood", protocols: pulling, needsGantry: true, play: func(c *cell) { stopFlood(c, "group seek "+jobGroup+" --to latest", "2 skipped") }},
+	{name: "purge-flood", protocols: pulling, needsGantry: true, play: func(c *cell) { stopFlood(c, "topic purge "+jobTopic, "their retries: 2") }},
 	{name: "fail-stop", protocols: popping, play: func(c *cell) { failOneOfBatch(c, "simple", "ON_FAILURE=stop") }},
 	{name: "fail-skip", protocols: popping, play: func(c *cell) { failOneOfBatch(c, "simple", "ON_FAILURE=skip") }},
 	{name: "fail-push", role: "push", play: func(c *cell) { failOneOfBatch(c, "push", "ORDERED=1") }},
@@ -101,7 +108,7 @@ func TestHabits(t *testing.T) {
 		t.Run(h.name, func(t *testing.T) {
 			t.Parallel()
 			for _, client := range habitClients {
-				apacheLacksIt := ours(t) != gantry && client.protocol == overHTTP
+				apacheLacksIt := ours(t) != gantry && (client.protocol == overHTTP || h.needsGantry)
 				if !h.suits(client) || apacheLacksIt {
 					continue
 				}

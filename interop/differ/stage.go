@@ -155,7 +155,7 @@ func (s *stage) logged() (all []message.Ext) {
 }
 
 // brokersOwn are the properties whose presence or value is up to the broker.
-var brokersOwn = []string{"CLUSTER", "MSG_REGION", "TRACE_ON", "WAIT", "ORIGIN_MESSAGE_ID", "PUSH_REPLY_TIME", "__transactionId__", "TRAN_PREPARED_QUEUE_OFFSET", message.PropCRC32}
+var brokersOwn = []string{"CLUSTER", "MSG_REGION", "TRACE_ON", "WAIT", "ORIGIN_MESSAGE_ID", "PUSH_REPLY_TIME", "__transactionId__", "TRAN_PREPARED_QUEUE_OFFSET", message.PropCRC32, "GANTRY_FAILURE"}
 
 // describeProperties reads properties as Java's client does.
 func (s *stage) describeProperties(topic string, p message.Properties) string {

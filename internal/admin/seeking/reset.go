@@ -40,14 +40,16 @@ type Move struct {
 	// A group that pops acknowledges in any order. These count the messages after From that it has
 	// acknowledged, before To and from To on.
 	ackedBefore, ackedAfter int64
-	// IsRetries says that the queue is one of a retry topic, which the seek empties; see retries.go.
+	// IsRetries says that the queue is one of a retry topic, whose retries the seek ends; see retries.go.
 	IsRetries bool `json:"retries,omitempty"`
+	// ended counts the retries that end wherever they are, also in their delay. No offset moves for them.
+	ended int64
 	// goesBack says that To is before the group's offset.
 	goesBack bool
 }
 
 // Skipped returns how many messages the group loses without having acknowledged them.
-func (m Move) Skipped() int64 { return max(m.To-m.From, 0) - m.ackedBefore }
+func (m Move) Skipped() int64 { return max(m.To-m.From, 0) - m.ackedBefore + m.ended }
 
 // Again returns how many acknowledged messages the group gets again.
 func (m Move) Again() int64 { return max(m.From-m.To, 0) + m.ackedAfter }
@@ -77,7 +79,7 @@ func PreviewReset(ctx context.Context, a *admin.Admin, r Reset) ([]Move, error) 
 	if err != nil {
 		return moves, err
 	}
-	retries, err := planRetries(ctx, a, r, moves)
+	retries, err := endRetries(ctx, a, r, moves, true)
 	return append(moves, retries...), err
 }
 
@@ -221,7 +223,7 @@ func seekToEnd(ctx context.Context, a *admin.Admin, r Reset, planned []Move) ([]
 	if err != nil {
 		return moves, err
 	}
-	retries, err := endRetries(ctx, a, r, moves)
+	retries, err := endRetries(ctx, a, r, moves, false)
 	if err != nil {
 		err = admin.AsPartial(fmt.Errorf("the group has moved, but its retries may still come; repeat the seek: %w", err))
 	}
@@ -230,7 +232,7 @@ func seekToEnd(ctx context.Context, a *admin.Admin, r Reset, planned []Move) ([]
 
 // seekToTime ends the retries first. Once the group has moved it gets the messages after the time, whose retries must stay.
 func seekToTime(ctx context.Context, a *admin.Admin, r Reset, planned []Move) ([]Move, error) {
-	retries, err := endRetries(ctx, a, r, planned)
+	retries, err := endRetries(ctx, a, r, planned, false)
 	if err != nil {
 		return retries, fmt.Errorf("the group has not moved, because not all of its retries could be ended; repeat the seek: %w", err)
 	}
@@ -373,7 +375,7 @@ func readsLiteTopics(ctx context.Context, a *admin.Admin, group, parent string) 
 func WeighMoves(ctx context.Context, a *admin.Admin, stakes *harms.Stakes, moves []Move) {
 	for i := range moves {
 		m := &moves[i]
-		if m.To <= m.From {
+		if m.To <= m.From && m.ended == 0 {
 			continue
 		}
 		q, err := a.QueueAt(ctx, m.QueueRef)

@@ -31,6 +31,8 @@ const (
 	stateUnknown    = "unknown"
 )
 
+var retryHasEnded = phrase.Of("the group has failed at it, and a seek or a purge has ended its retry")
+
 // The evidence is what a broker tells about a group and the newest record of a message.
 type evidence struct {
 	m  *message.Ext
@@ -48,6 +50,9 @@ func stateOf(ctx context.Context, a *admin.Admin, topic string, p path) (state s
 	case strings.HasPrefix(m.Topic, message.DLQPrefix):
 		return stateDead, whyDead(m), nil
 	case m.Topic != admin.Destination(m):
+		if reads, _ := a.ReadsAt(ctx, p.Addr, p.group, m); reads.HasEnded { // a broker that does not tell ends none
+			return statePassedOver, retryHasEnded, nil
+		}
 		return stateRetry, phrase.Of("the group gets it again after a delay"), nil
 	}
 	online, err := a.ConsumersAt(ctx, p.Addr, p.group)
@@ -123,6 +128,8 @@ func (e *evidence) delivers(r waitwire.Read) bool {
 func (e *evidence) verdict() (state string, detail phrase.Phrase) {
 	offset := int64(e.m.QueueOffset)
 	switch {
+	case e.HasEnded:
+		return statePassedOver, retryHasEnded
 	case e.State == waitwire.StateRetrying:
 		return stateRetry, phrase.Of("a consumer has given it back, and the group gets it again in %s", phrase.Durations(human.Duration(time.Until(time.UnixMilli(e.Until)).Round(time.Second))))
 	case e.State == waitwire.StateInFlight && e.Until > 0:

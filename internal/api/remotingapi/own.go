@@ -48,6 +48,7 @@ func (a *API) handleOwn(handle func(remoting.Handler, ...int32)) {
 	handle(listing(a, ownreq.ListTransactions, a.Ops.ListTransactions))
 	handle(listing(a, ownreq.ListInFlight, a.Ops.ListInFlight))
 	handle(ownreq.ReleasePops.Serve(a.releasePops))
+	handle(ownreq.EndRetries.Serve(a.endRetries))
 	handle(ownreq.GiveUpTransactions.Serve(a.giveUpTransactions))
 	handle(ownreq.EndTransaction.Serve(a.endTransactionByHand))
 	handle(ownreq.ForgetSubscription.Serve(a.forgetSubscription))
@@ -173,6 +174,10 @@ func listing[Q, T any](a *API, r *ownreq.Request[Q, T], list func(context.Contex
 
 func (a *API) releasePops(ctx context.Context, _ *remoting.Conn, r waitwire.Release) (waitwire.Ended, error) {
 	return a.Ops.ReleasePops(ctx, r)
+}
+
+func (a *API) endRetries(ctx context.Context, _ *remoting.Conn, r waitwire.RetryEnd) (waitwire.Ended, error) {
+	return a.Ops.EndRetries(ctx, r)
 }
 
 func (a *API) recallDelayed(ctx context.Context, c *remoting.Conn, w waitwire.Wanted) (waitwire.Recalled, error) {

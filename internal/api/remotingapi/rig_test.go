@@ -162,7 +162,7 @@ func openEdge(t testing.TB, opts broker.Options) *edge {
 		Requests: b.Requests, Connections: func() remoting.Stats { return b.server.Stats() },
 		LagEnv: stats.LagEnv{
 			Counters: b.Counters, Store: b.Store, Topics: b.Topics, Groups: b.Groups, Offsets: b.Offsets, Clients: b.Clients,
-			Conflicts: b.Ops.Conflicts(), Pops: b.Ops.Pops(), Retries: b.Ops.Retries(), Filter: b.Ops.Filter, HasLeft: b.Ops.HasLeft,
+			Conflicts: b.Ops.Conflicts(), Pops: b.Ops.Pops(), Retries: b.Ops.Retries(), Endings: b.Ops.Endings(), Filter: b.Ops.Filter, HasLeft: b.Ops.HasLeft,
 		},
 		Archive: b.Ops.Archive(), DeadLetters: b.Ops.DeadLetters(), Drain: b.Ops.Drain(), Idle: b.Ops.Idle(), Lifetime: b.Ops.Lifetime(), Limits: b.Ops.Limits(),
 		Lookup: b.Ops.Lookup(), Transactions: b.Ops.Transactions(), Undo: b.Ops.Undo(), Losses: b.Ops, HeldPulls: b.Ops.HeldPulls,

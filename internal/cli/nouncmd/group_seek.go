@@ -63,14 +63,14 @@ func groupSeek(f flags) action {
 			moves, err = s.seek(ctx, seeking.Reset{Group: group, To: *to, BackOnly: backOnly}, chosen)
 		}
 		s.printMoves(group, moves, *g.dryRun)
-		if to.IsZero() {
+		if to.IsZero() && !*g.dryRun {
 			s.noteDelayedRetries(ctx, group)
 		}
 		return err
 	}
 }
 
-// noteDelayedRetries tells of the retries that no seek reaches yet, because they wait for a delay level.
+// noteDelayedRetries tells of the retries that still wait for a delay level after a seek: those of other topics, and those at RocketMQ.
 func (s *session) noteDelayedRetries(ctx context.Context, group string) {
 	all, _ := pending.Delayed(ctx, s.Admin, waitwire.Query{Group: group, Max: waitwire.MaxMax}) // the seek does not depend on it
 	var n int64
@@ -80,7 +80,7 @@ func (s *session) noteDelayedRetries(ctx context.Context, group string) {
 		}
 	}
 	if n > 0 {
-		s.Note(`retries that wait for their delay and will still be delivered: %d; "gantry admin delayed -g %s" lists them, and a seek ends those that are due by then`, n, admin.ShellWord(group))
+		s.Note(`retries that wait for their delay and will still be delivered: %d; "gantry admin delayed -g %s" lists them`, n, admin.ShellWord(group))
 	}
 }
 

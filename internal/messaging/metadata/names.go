@@ -18,7 +18,8 @@ const (
 	TransCheckMaxTimeTopic = "TRANS_CHECK_MAX_TIME_TOPIC"
 	TraceTopic             = "RMQ_SYS_TRACE_TOPIC"
 	CheckpointTopic        = "CHECKPOINT_TOPIC"
-	RevivePrefix           = message.SystemPrefix + "REVIVE_LOG_" // and the cluster: notes about popped messages
+	RevivePrefix           = message.SystemPrefix + "REVIVE_LOG_"   // and the cluster: notes about popped messages
+	EndedRetriesTopic      = message.SystemPrefix + "ended_retries" // marks of seeks and purges; see package retries
 
 	rocksDBHalfTopic   = "RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC"
 	rocksDBOpHalfTopic = "RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC"
@@ -113,7 +114,7 @@ func ValidGroup(name string) error {
 func IsForbiddenForSend(topic string) bool {
 	switch topic {
 	case message.ScheduleTopic, message.HalfTopic, message.OpHalfTopic, rocksDBHalfTopic, rocksDBOpHalfTopic,
-		TransCheckMaxTimeTopic, SelfTestTopic, OffsetMovedTopic, message.TimerTopic:
+		TransCheckMaxTimeTopic, SelfTestTopic, OffsetMovedTopic, message.TimerTopic, EndedRetriesTopic:
 		return true
 	}
 	return IsReviveTopic(topic)

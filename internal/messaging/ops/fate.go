@@ -77,6 +77,9 @@ func (b *Broker) Reads(ctx context.Context, group, topic string, queueID int32, 
 	}
 	if known.State == waitwire.StateFinished {
 		known.PurgedFrom, known.IsLast = b.findLaterCopy(ctx, q, offset)
+	} else if len(known.Events) == 0 {
+		m, ok := b.queued(q, offset)
+		known.HasEnded = ok && b.endings.Covers(&m)
 	}
 	if !isRemembered(q) || !b.IsMaster() || settings.SlaveReadEnable.Of(b.env.Settings()) || b.env.Static.Get(topic) != nil {
 		known.CompleteSince = 0 // the group may have read elsewhere
@@ -84,17 +87,23 @@ func (b *Broker) Reads(ctx context.Context, group, topic string, queueID int32, 
 	return known
 }
 
+// queued returns the message at an offset of a queue, if the log has it.
+func (b *Broker) queued(q metadata.GroupQueue, offset message.QueueOffset) (m message.Ext, ok bool) {
+	at, err := b.env.Store.PhysicalOffsetOf(q.Topic, q.ID, offset)
+	if err == nil {
+		m, err = b.lookup.MessageAt(at)
+	}
+	return m, err == nil
+}
+
 // findLaterCopy looks for a copy of a message that was made when its group failed at it. The key index
 // has the purged ones too. Without that search, a message whose dead letter was purged would look acknowledged.
 func (b *Broker) findLaterCopy(ctx context.Context, q metadata.GroupQueue, offset message.QueueOffset) (purgedFrom string, hasNone bool) {
-	at, err := b.env.Store.PhysicalOffsetOf(q.Topic, q.ID, offset)
-	if err != nil {
+	m, ok := b.queued(q, offset)
+	if !ok {
 		return "", false
 	}
-	m, err := b.lookup.MessageAt(at)
-	if err != nil {
-		return "", false
-	}
+	at := m.PhysicalOffset
 	key := cmp.Or(m.UniqKey(), cmp.Or(slices.Collect(m.Keys())...))
 	topic, _ := popwire.Origin(q.Group, q.Topic)
 	popRetries := popwire.RetryTopics(q.Group, topic)

@@ -4,13 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/archived"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/message"
 )
 
-// PurgeWithRetries is changes.Editor.Purge, and also ends the retries that POP has made of the purged messages. It returns the numbers of both.
+// PurgeWithRetries is changes.Editor.Purge, and also ends the retries of the purged messages. It returns the numbers of both.
 func (b *Broker) PurgeWithRetries(ctx context.Context, p archived.Purge) (messages, retries int64, err error) {
 	// A purge takes time. What a group pops meanwhile may be a message that stays, so its retry stays too.
 	began := b.env.Now()
@@ -33,6 +35,8 @@ func (b *Broker) PurgeWithRetries(ctx context.Context, p archived.Purge) (messag
 	if err == nil && retries > 0 && !p.DryRun {
 		err = b.awaitPopWrites(ctx)
 	}
+	pulled, failure := b.endPullRetries(ctx, b.env.Offsets.Groups(p.Topic), b.purgedRetries(p, began))
+	retries, err = retries+pulled, errors.Join(err, failure)
 	if errors.Is(err, base.ErrDiskFull) && retries == 0 { // the purge is what frees the disk, and its messages come no more
 		return messages, 0, nil
 	}
@@ -40,6 +44,21 @@ func (b *Broker) PurgeWithRetries(ctx context.Context, p archived.Purge) (messag
 		err = fmt.Errorf("topic %s is purged, but retries of its messages may still come; repeat the purge: %w", p.Topic, err)
 	}
 	return messages, retries, err
+}
+
+// purgedRetries says which retries of groups that pull are covered by a purge that began at a time.
+func (b *Broker) purgedRetries(p archived.Purge, began int64) waitwire.RetryEnd {
+	r := waitwire.RetryEnd{Topic: p.Topic, DryRun: p.DryRun}
+	switch {
+	case p.Before != math.MaxInt64:
+		r.Before = max(min(p.Before, began), 1)
+	case !p.DryRun:
+		r.Next = make(map[int32]int64)
+		for _, q := range b.env.Store.TopicQueues(p.Topic) {
+			r.Next[q.QueueID] = int64(q.MinOffset)
+		}
+	}
+	return r
 }
 
 // hasReadOnlyBefore reports whether all that a group has read of a topic is known to have been stored before a time in ms.

@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/opserr"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/messaging/retries"
 	"github.com/gantrymq/gantry/internal/rpc/letterwire"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -140,7 +141,10 @@ func (b *Broker) retryOf(ctx context.Context, req SendBackRequest, g *remoting.G
 	if topic.Perm&remoting.PermWrite == 0 {
 		return nil, errorf(ErrForbidden, "the topic[%s] sending message is forbidden", topic.TopicName)
 	}
-	m.Properties = withOrigin(old)
+	m.Properties = withOrigin(old).Delete(letterwire.PropFailure)
+	if level > 0 {
+		m.Properties = retries.FailureOf(g.GroupName, old, b.logEnd()).NoteIn(m.Properties)
+	}
 	// REAL_TOPIC of an earlier delay would redirect the retry.
 	m.Properties = m.Properties.Delete(message.PropRealTopic).Delete(message.PropRealQueueID).Delete(popwire.PropCopyOf).Delete(popwire.PropReason).
 		Set(message.PropWait, "false").Set(message.PropDelay, strconv.Itoa(int(level)))
@@ -222,10 +226,13 @@ func (b *Broker) retryOrDeadLetter(ctx context.Context, m *message.Message, maxR
 		return err
 	}
 	if m.ReconsumeTimes <= retryLimit(g, maxRetries) && !b.env.Clients.Locks.HasLocks(g.GroupName) {
+		// The failure that the copy has inherited may be one in the log of another broker.
+		origin, _ := m.Properties.Get(propRetryTopic)
+		m.Properties = retries.Failure{At: b.logEnd(), Stored: b.env.Now(), Topic: origin}.NoteIn(m.Properties)
 		// The client library has filled in the usual level; any other is the sender's own wish.
-		retries := m.ReconsumeTimes - 1
-		if level, _ := m.DelayLevel(); retries >= 0 && int64(level) == firstRetryLevel+int64(retries) {
-			b.applyRetryPolicy(m, g, retries)
+		earlier := m.ReconsumeTimes - 1
+		if level, _ := m.DelayLevel(); earlier >= 0 && int64(level) == firstRetryLevel+int64(earlier) {
+			b.applyRetryPolicy(m, g, earlier)
 		}
 		b.delayByTimerIfArchived(m, g)
 		return nil
@@ -235,6 +242,6 @@ func (b *Broker) retryOrDeadLetter(ctx context.Context, m *message.Message, maxR
 		return err
 	}
 	m.Topic, m.QueueID = topic.TopicName, anyQueue(topic)
-	m.Properties = m.Properties.Set(message.PropDelay, "0")
+	m.Properties = m.Properties.Delete(letterwire.PropFailure).Set(message.PropDelay, "0")
 	return nil
 }

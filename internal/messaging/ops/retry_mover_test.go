@@ -24,7 +24,7 @@ const pullRetries = "%RETRY%G"
 // withRetries runs a test of group G with the topics T and U. The second delay level is a minute.
 func withRetries(t *testing.T, test func(r *rig)) {
 	synctest.Test(t, func(t *testing.T) {
-		r := startRig(t, crashable, func(o *options) { o.DelayLevels, o.saveInterval = "1s 1m", time.Hour })
+		r := startRig(t, crashable, func(o *options) { o.Timers, o.DelayLevels, o.saveInterval = true, "1s 1m", time.Hour })
 		r.createTopic("T", 1)
 		r.createTopic("U", 1)
 		r.updateGroup("G", func(*remoting.GroupConfig) {})

@@ -66,7 +66,7 @@ func (l *listing) readQueued(topic string, queueID int32, off message.QueueOffse
 }
 
 // ListDelayed lists the messages that wait for a timer or a delay level. The timers by which POP
-// keeps its own state are left out. Those of a group include its popped messages that wait for a retry.
+// keeps its own state are left out, and so are retries that have ended. Those of a group include its popped messages that wait for a retry.
 func (b *Broker) ListDelayed(ctx context.Context, q waitwire.Query) (waitwire.Delays, error) {
 	if q.OnlyTimers && q.Topic != "" {
 		return list(ctx, b, q, (*listing).recallableTimers)
@@ -123,7 +123,7 @@ func (l *listing) timers(all *waitwire.Delays, count func(waitwire.DelayCount), 
 	isScheduled := l.awaitTimers()
 	complete, err = st.UpcomingTimers(l.ctx, waitwire.MaxMax+1, l.coversTimersOf, func(at message.PhysicalOffset, due int64) {
 		seen++
-		if m := l.read(at); m != nil {
+		if m := l.read(at); m != nil && !l.b.endings.Covers(m) {
 			if d, ok := l.query.Delayed(l.broker, m, due); ok {
 				found[d.Topic]++
 				add(d)
@@ -184,7 +184,7 @@ func (l *listing) popRetries(count func(waitwire.DelayCount), add func(waitwire.
 func (l *listing) readLevel(p *store.DelayProgress, most int64, add func(waitwire.Delayed)) (found int64) {
 	levels := l.b.delayLevels
 	for ; p.Next < p.End && found < most && !l.isSpent(); p.Next++ {
-		if m := l.readQueued(message.ScheduleTopic, int32(p.Level-1), p.Next); m != nil {
+		if m := l.readQueued(message.ScheduleTopic, int32(p.Level-1), p.Next); m != nil && !l.b.endings.Covers(m) {
 			if d, ok := l.query.Delayed(l.broker, m, m.StoreTimestamp+levels.Delay(p.Level)); ok {
 				add(d)
 				found++

@@ -61,9 +61,12 @@ func copyOf(group string, old *message.Ext) message.Message {
 }
 
 // retriesIn returns the filter for the messages of a source, whose topic another group may share.
-func retriesIn(s source) store.Filter {
+func (m *Mover) retriesIn(s source) store.Filter {
 	if s.topic != "" {
 		return pop.OwnRetries(s.group)
+	}
+	if sieve := m.env.Endings.Sieve(s.name, pullRetries{s.name}); sieve != nil {
+		return sieve
 	}
 	return pullRetries{s.name}
 }
@@ -74,9 +77,7 @@ type pullRetries struct{ name string }
 func (pullRetries) MatchUnit(message.TagsCode) bool { return true }
 
 func (f pullRetries) MatchRecord(v *message.View) bool {
-	group, named := v.GetProp(propOriginGroup)
-	_, retry := popwire.Origin(string(group), f.name)
-	return !named || retry == popwire.NotRetried
+	return !isPopRetry(f.name, recordIn(f.name, v).property)
 }
 
 // PropOriginID is the property in which a retry or a dead letter has the id of the message that was sent.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/letterwire"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -33,6 +34,11 @@ func (m *Mover) moveFrom(ctx context.Context, from source, since time.Time) (mov
 	pulled := m.pulledQueues(from.group)
 	p := pass{Mover: m, source: from}
 	if from.topic == "" {
+		for id := range m.queues(from.name) {
+			if !slices.Contains(pulled, id) {
+				m.skipEnded(from, id)
+			}
+		}
 		// An earlier pop may have been the group's last.
 		if len(m.poppedSince(from.group, since)) == 0 {
 			return 0, nil
@@ -51,6 +57,28 @@ func (m *Mover) moveFrom(ctx context.Context, from source, since time.Time) (mov
 		}
 	}
 	return p.moved, err
+}
+
+// skipEnded moves a group past the ended retries at its offset, in a queue that no member pulls. They would
+// otherwise keep the log from being deleted, and outlive the marks that end them.
+func (m *Mover) skipEnded(s source, id int32) {
+	for range maxBatches {
+		sieve := m.env.Endings.Sieve(s.name, nil)
+		if sieve == nil {
+			return
+		}
+		committed, _ := m.env.Offsets.Query(s.group, s.name, id)
+		next := message.QueueOffset(committed)
+		_, _ = m.env.Store.Get(s.name, id, next, store.GetOptions{Max: 1, Filter: sieve}) // the next round repeats a read that fails
+		for _, off := range sieve.Skipped() {
+			if off == next {
+				next++
+			}
+		}
+		if int64(next) == committed || !m.env.Offsets.Advance(s.group, s.name, id, committed, int64(next)) {
+			return
+		}
+	}
 }
 
 // mayPull reports whether a group subscribes to a topic and may read it. A pull of the retry topic
@@ -125,7 +153,7 @@ func (p *pass) moveQueue(ctx context.Context, id int32) error {
 
 // moveBatch moves the messages of one read, and returns the offset after the last one that it has dealt with.
 func (p *pass) moveBatch(ctx context.Context, id int32, from, end message.QueueOffset, mayRequeue bool) (message.QueueOffset, error) {
-	got, err := p.env.Store.Get(p.name, id, from, store.GetOptions{Max: int(min(batchMessages, end-from)), MaxBytes: batchBytes, Filter: retriesIn(p.source)})
+	got, err := p.env.Store.Get(p.name, id, from, store.GetOptions{Max: int(min(batchMessages, end-from)), MaxBytes: batchBytes, Filter: p.retriesIn(p.source)})
 	if err == nil && got.Status == store.OffsetTooSmall {
 		err = p.env.CheckSkip(p.group, p.name, id, from)
 	}
@@ -173,14 +201,15 @@ func (p *pass) toPop(ctx context.Context, retry message.Message) error {
 	// Lag is shown only for a topic in which the group has an offset.
 	p.env.Offsets.Advance(p.group, name, 0, 0, 0)
 	retry.Topic, retry.QueueID = name, 0
-	retry.Properties = retry.Properties.Set(propOriginGroup, p.group)
+	retry.Properties = retry.Properties.Delete(letterwire.PropFailure).Set(propOriginGroup, p.group)
 	return p.put(ctx, retry)
 }
 
 // toPull stores a retry of a pop in a queue of the pull retry topic. Clients take its topic from RETRY_TOPIC.
 func (p *pass) toPull(ctx context.Context, retry message.Message, id int32) error {
 	retry.Topic, retry.QueueID = metadata.RetryTopic(p.group), id
-	retry.Properties = retry.Properties.Delete(propOriginGroup).Delete(propFirstPop).Delete(message.PropPopCheckPoint).Set(propRetryTopic, p.topic)
+	retry.Properties = retry.Properties.Delete(propOriginGroup).Delete(propFirstPop).Delete(message.PropPopCheckPoint).Delete(letterwire.PropFailure).
+		Set(propRetryTopic, p.topic)
 	return p.put(ctx, retry)
 }
 

@@ -1,4 +1,5 @@
-// Package retries moves the retries of a consumer group to the retry topic that the group reads.
+// Package retries moves the retries of a consumer group to the retry topic that the group reads. It also knows which
+// retries of a group that pulls a seek or a purge has ended; see [Endings].
 //
 // A group that pulls gets its retries from %RETRY%group, the pull retry topic. One that pops, as all
 // gRPC consumers do, gets them from a POP retry topic for each of its topics. When a group changes
@@ -54,6 +55,7 @@ type Env struct {
 	Groups  *metadata.Groups
 	Offsets *metadata.Offsets
 	Members *membership.Members
+	Endings *Endings
 
 	// Put stores a copy, and Sync makes all copies durable.
 	Put  func(context.Context, *message.Message) error

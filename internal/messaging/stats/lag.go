@@ -48,6 +48,7 @@ type LagEnv struct {
 	Conflicts *conflict.Referee
 	Pops      *pop.Tracker
 	Retries   *retries.Mover
+	Endings   *retries.Endings
 	// Filter returns the filter of a subscription; nil passes every message.
 	Filter func(topic string, sub *membership.Subscription) (store.Filter, error)
 	// HasLeft reports whether a group is online and subscribes to other topics only.

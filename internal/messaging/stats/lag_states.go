@@ -39,6 +39,9 @@ func (m *LagMeter) readerOf(group, topic string) *reader {
 		r.filter, _ = m.Filter(topic, sub) // with a broken expression all messages wait
 		r.byTag = sub.IsTag()
 	}
+	if sieve := m.Endings.Sieve(topic, r.filter); sieve != nil {
+		r.filter, r.byTag = sieve, false
+	}
 	_, hasMembers := m.Clients.Members.Group(group)
 	unused, wasUsed := m.Groups.SinceUse(group)
 	r.isOnline = hasMembers || wasUsed && unused < pullerPatience

@@ -13,12 +13,15 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
+// PropFailure is the property in which the retry of a group that pulls says when its message has first failed.
+const PropFailure = "GANTRY_FAILURE"
+
 var (
 	deliveryPrefixes   = []string{"TIMER_", "INNER_", "DEAD_LETTER_"}
 	deliveryProperties = []string{
 		message.PropDelay, message.PropStartDeliverTime, message.PropRealTopic, message.PropRealQueueID,
 		message.PropTransactionPrepared, message.PropProducerGroup, message.PropPopCheckPoint, message.PropCRC32, message.PropDupInfo,
-		PropRetryTopic, "RECONSUME_TIME", "MAX_RECONSUME_TIMES", "1ST_POP_TIME", "TRANSACTION_CHECK_TIMES",
+		PropRetryTopic, PropFailure, "RECONSUME_TIME", "MAX_RECONSUME_TIMES", "1ST_POP_TIME", "TRANSACTION_CHECK_TIMES",
 	}
 )
 

@@ -70,6 +70,7 @@ var (
 	ListSubscriptions  = define[remoting.GroupRequest, waitwire.Subscriptions](60702, "GANTRY_LIST_SUBSCRIPTIONS", SubOrGetGroup)
 	ForgetSubscription = define[waitwire.Forgetting, None](60703, "GANTRY_FORGET_SUBSCRIPTION", UpdateGroup, Audited)
 	RecallDelayed      = define[waitwire.Wanted, waitwire.Recalled](60704, "GANTRY_RECALL_DELAYED", PubTopic, Forwarded)
+	EndRetries         = define[waitwire.RetryEnd, waitwire.Ended](60705, "GANTRY_END_RETRIES", UpdateGroup, AuditedUnlessDryRun)
 	EndTransaction     = define[waitwire.Outcome, []waitwire.Transaction](60710, "GANTRY_END_TRANSACTION", UpdateCluster, AuditedUnlessDryRun, Forwarded)
 )
 

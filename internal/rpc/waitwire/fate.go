@@ -13,6 +13,8 @@ type Reads struct {
 	Standing
 	// PurgedFrom names the retry or dead-letter topic to which the message has gone from here, if it was purged there.
 	PurgedFrom string `json:"purgedFrom,omitempty"`
+	// HasEnded says that the message is a retry that a seek or a purge has ended, and that the group will skip.
+	HasEnded bool `json:"ended,omitempty"`
 	// IsLast says that the broker is sure to have made no later copy of the message for the group.
 	IsLast bool `json:"last,omitempty"`
 }

@@ -33,10 +33,16 @@ func (r *Release) Decode(req *remoting.Command) (err error) {
 	if r.HiddenFor, err = time.ParseDuration(text); err != nil || r.HiddenFor < 0 {
 		return malformed.In("hiddenFor", fmt.Errorf("hiddenFor is %.20q; it must be a time such as 10m", text))
 	}
-	if r.DryRun, err = strconv.ParseBool(req.Ext.Value("dryRun")); err != nil {
-		return malformed.In("dryRun", fmt.Errorf("dryRun is %.20q; it must be true or false", req.Ext.Value("dryRun")))
+	r.DryRun, err = dryRunOf(req)
+	return err
+}
+
+func dryRunOf(req *remoting.Command) (bool, error) {
+	dryRun, err := strconv.ParseBool(req.Ext.Value("dryRun"))
+	if err != nil {
+		return false, malformed.In("dryRun", fmt.Errorf("dryRun is %.20q; it must be true or false", req.Ext.Value("dryRun")))
 	}
-	return nil
+	return dryRun, nil
 }
 
 // Ended counts the messages whose wait a request has ended, and those that it has left waiting.
