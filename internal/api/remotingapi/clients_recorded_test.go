@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/gantrymq/gantry/broker"
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/rpc/letterwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -49,12 +51,16 @@ func playClient(t *testing.T, r *rig, name string) (answered []exchange) {
 			conns[frame.Conn] = r.rawClient(t)
 			go read(frame.Conn, conns[frame.Conn])
 		}
-		if req := frame.command(t); frame.Kind == "request" {
+		req := frame.command(t)
+		if frame.Kind == "request" {
 			mu.Lock()
 			open[key{frame.Conn, req.Opaque}] = exchange{where: frame.where, req: req}
 			mu.Unlock()
 		}
 		raw, err := hex.DecodeString(frame.Raw)
+		if req.Code == remoting.ReqEndTransaction && r.movePosition(req) {
+			raw, err = remoting.AppendFrame(nil, req)
+		}
 		if err == nil {
 			_, err = conns[frame.Conn].conn.Write(raw)
 		}
@@ -70,6 +76,23 @@ func playClient(t *testing.T, r *rig, name string) (answered []exchange) {
 		t.Errorf("%s: no response", e.where)
 	}
 	return answered
+}
+
+// movePosition makes a recorded request name the position that its half message has now, and reports whether
+// that is another. The retries before it have grown by a property since the recording.
+func (r *rig) movePosition(req *remoting.Command) bool {
+	recorded, _ := strconv.ParseInt(req.Ext.Value("commitLogOffset"), 10, 64)
+	now := message.PhysicalOffset(recorded)
+	for at := message.PhysicalOffset(0); at < now; {
+		m, err := r.b.Store.MessageAt(at)
+		if err != nil {
+			return false
+		}
+		now += message.PhysicalOffset(len(m.Properties) - len(m.Properties.Delete(letterwire.PropFailure)))
+		at += message.PhysicalOffset(m.StoreSize)
+	}
+	req.Ext.Set("commitLogOffset", fmt.Sprint(int64(now)))
+	return int64(now) != recorded
 }
 
 // clients.md, row 1

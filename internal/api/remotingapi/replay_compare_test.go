@@ -184,7 +184,7 @@ func kindOf(n *node) string {
 
 // laterProperties are those whose values, or presence, depend on the version of
 // the broker or on the time.
-var laterProperties = []string{"MSG_REGION", "TRACE_ON", "CLUSTER", "UNIQ_KEY", "ORIGIN_MESSAGE_ID", "PUSH_REPLY_TIME", propFirst, message.PropRealTopic, message.PropRealQueueID, "1ST_POP_TIME", "POP_CK", propCheckTimes, propTransactionID, message.PropCRC32}
+var laterProperties = []string{"MSG_REGION", "TRACE_ON", "CLUSTER", "UNIQ_KEY", "ORIGIN_MESSAGE_ID", "PUSH_REPLY_TIME", propFirst, message.PropRealTopic, message.PropRealQueueID, "1ST_POP_TIME", "POP_CK", propCheckTimes, propTransactionID, message.PropCRC32, "GANTRY_FAILURE"}
 
 // compareRecords compares messages, those apart that stand for unknown ones.
 func (p *player) compareRecords(what string, want, got []byte) {
