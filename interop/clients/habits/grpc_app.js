@@ -29,12 +29,14 @@ async function persist(call) {
   }
 }
 
+const connect = create => persist(async () => {
+  const candidate = create();
+  await candidate.startup();
+  return candidate;
+});
+
 async function start(create) {
-  const client = await persist(async () => {
-    const candidate = create();
-    await candidate.startup();
-    return candidate;
-  });
+  const client = await connect(create);
   say('started');
   return client;
 }
@@ -119,9 +121,8 @@ const roles = {
       consumers.push(await start(() => new PushConsumer({ ...options, consumerGroup: name, subscriptions: new Map([[ name, tag ]]), messageListener: { consume } })));
     }
     for (const name of words(env.LITE_CONSUMERS)) {
-      const consumer = new LitePushConsumerImpl({ ...options, consumerGroup: name, bindTopic: name, subscriptions: new Map([[ name, '*' ]]), messageListener: { consume } });
-      await consumer.startup();
-      for (const liteTopic of words(env.LITE_TOPICS)) await consumer.subscribeLite(liteTopic);
+      const consumer = await connect(() => new LitePushConsumerImpl({ ...options, consumerGroup: name, bindTopic: name, subscriptions: new Map([[ name, '*' ]]), messageListener: { consume } }));
+      for (const liteTopic of words(env.LITE_TOPICS)) await persist(() => consumer.subscribeLite(liteTopic));
       say('started');
       consumers.push(consumer);
     }
