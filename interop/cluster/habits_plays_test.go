@@ -170,7 +170,9 @@ func failOneOfBatch(c *cell, role, option string) {
 // stay ended across a restart, and a job that fails later is retried as ever.
 func stopFlood(c *cell, command, counted string) {
 	attempts := func() string { return fmt.Sprint("the attempts are ", c.counts("got")) }
-	c.serve(jobTopic)
+	c.newServers("messageDelayLevel=" + message.DefaultDelayLevels)
+	c.servers.start(c.t)
+	c.createTopics("NORMAL", 4, jobTopic)
 	c.run("push")
 	c.store(jobNames("bad", 2), 0)
 	c.await(pickUp+10*time.Second, func() bool { return len(c.lines("got")) == 4 }, attempts)
