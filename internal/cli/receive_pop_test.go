@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -49,4 +50,27 @@ func TestPopOutlivesItsTopic(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReceivePullsWhatAPopByKeyHasLeft(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := newBench(t).serve()
+		run := func(exit int, line string) string { return s.must(exit, strings.Fields(line)...) }
+		run(exitOK, "topic create T --type fifo --queues 1")
+		run(exitOK, "group create b")
+		for _, body := range []string{"a:1", "a:2", "b:1", "b:2"} {
+			run(exitOK, "send T --message-group "+body[:1]+" --body "+body)
+		}
+		bodies := regexp.MustCompile(`\b[ab]:[12]\b`)
+		for _, step := range []struct{ flags, want string }{
+			{"--pop -n 2", "a:1 b:1"},
+			{"--idle 5s", "a:2 b:1 b:2"},
+		} {
+			if got := strings.Join(bodies.FindAllString(run(exitOK, "receive T -g b "+step.flags), -1), " "); got != step.want {
+				t.Errorf("receive %s prints %q, want %q", step.flags, got, step.want)
+			}
+		}
+		run(exitFound, "receive T -g b --idle 5s")
+		run(exitFound, "receive T -g b --pop --idle 5s")
+	})
 }

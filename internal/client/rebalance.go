@@ -249,6 +249,9 @@ func (cs *Consumer) startOffset(ctx context.Context, mq remoting.MessageQueue) (
 		offset, ok = stored.(int64)
 	} else {
 		offset, ok, err = cs.c.consumerOffset(ctx, cs.opts.Group, mq, !cs.opts.FromStrict)
+		if ok && cs.opts.FromStrict { // only this answer includes the messages that pops have left before the offset
+			offset, ok, err = cs.c.ConsumerOffset(ctx, cs.opts.Group, mq)
+		}
 	}
 	if err != nil || ok {
 		return offset, err

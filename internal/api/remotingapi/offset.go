@@ -25,6 +25,9 @@ func (a *API) queryConsumerOffset(ctx context.Context, c *remoting.Conn, cmd *re
 	if errors.Is(err, ops.ErrNoOffset) && h.SetZeroIfNotFound && c != nil { // tools ask without that flag
 		a.Ops.Forks().FoundNoOffset(c.RemoteAddr(), metadata.GroupQueueOf(h.ConsumerGroup, h.Topic, h.QueueID))
 	}
+	if err == nil && h.SetZeroIfNotFound {
+		off = a.Ops.PullStart(h.ConsumerGroup, h.Topic, h.QueueID, off)
+	}
 	if err == nil && cmd.Ext.Value(ownfield.AwaitBegun) == "true" {
 		err = a.Ops.Offsets().AwaitBegun(ctx, h.ConsumerGroup, h.Topic, h.QueueID)
 	}
@@ -89,6 +92,7 @@ func (a *API) updateConsumerOffset(ctx context.Context, c *remoting.Conn, cmd *r
 	resetPending, err := a.Ops.Offsets().CommitOffset(h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)
 	if err == nil && !resetPending {
 		moved(h.CommitOffset)
+		a.Ops.AckPulled(h.ConsumerGroup, h.Topic, h.QueueID, h.CommitOffset)
 	}
 	if resetPending {
 		return remoting.NewResponse(remoting.CodeSuccess, "Offset has been previously reset"), nil

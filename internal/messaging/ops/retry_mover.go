@@ -15,7 +15,7 @@ import (
 func newRetryMover(b *Broker) *retries.Mover {
 	env := &b.env
 	return retries.New(retries.Env{
-		Store: b.queues, Topics: env.Topics, Groups: env.Groups, Offsets: env.Offsets, Members: env.Clients.Members, Endings: b.endings, Log: env.Log,
+		Store: b.queues, Topics: env.Topics, Groups: env.Groups, Offsets: env.Offsets, Members: env.Clients.Members, Endings: b.endings, Pops: b.pops, Log: env.Log,
 		Put: func(_ context.Context, m *message.Message) error {
 			_, err := env.Store.PutAside(m) // Sync follows
 			return err

@@ -16,7 +16,8 @@
 //
 // A group that is ordered by key uses checkpoints, and copies nothing to a retry topic. Its messages are first admitted,
 // which puts them in flight without a delivery. A gate in memory lines them up by message group, and
-// only the first of each line is ready for a pop. The others are waiting.
+// only the first of each line is ready for a pop. The others are waiting. If the group changes to pulls, it
+// gets them from their queue; see pull.go.
 //
 // The log names the consumer of each delivery. An account counts what a consumer holds, which limits its
 // pops, and decides whether a delivery counts as an attempt when the consumer vanishes; see custody.go.
@@ -49,7 +50,7 @@
 // # Concurrency
 //
 // All methods may be called concurrently. The lock order is Tracker.lifecycleMu, account.turn, the lock
-// of one groupTopic, Tracker.mu, accounts.mu, account.mu, longPolls.mu.
+// of one groupTopic, Tracker.mu, accounts.mu, account.mu, longPolls.mu, pulledRanges.mu.
 // The lock of a groupTopic is held across puts to the store,
 // but never across a wait for a sync. An unordered pop releases it while it reads messages; ordered
 // pops, peeks and redeliveries read with the lock held.

@@ -69,6 +69,7 @@ func (t *Tracker) Drop(match func(group, topic string) bool) (err error) {
 // the messages are still dropped from memory.
 func (g *groupTopic) resetQueue(q *queue, reset reviveRecord, isSeek bool) error {
 	g.minPopTime = g.latestPop + 1
+	g.pulled.forget(q.source)
 	leftover := g.leftoverOf(q.order)
 	if q.order != nil {
 		g.setOrder(q, nil)

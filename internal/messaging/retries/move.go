@@ -124,7 +124,7 @@ func (p *pass) moveQueue(ctx context.Context, id int32) error {
 	for range maxBatches {
 		p.env.Offsets.TakeReset(p.group, p.name, id) // no reader will come to learn of it
 		committed, _ := p.env.Offsets.Query(p.group, p.name, id)
-		from := message.QueueOffset(committed)
+		from := p.env.Pops.PullStart(p.group, p.name, id, message.QueueOffset(committed))
 		if from >= end {
 			if p.requeued > 0 {
 				p.blocked[key] = blockage{time.Now(), end + p.requeued}
@@ -143,6 +143,8 @@ func (p *pass) moveQueue(ctx context.Context, id int32) error {
 			if !p.env.Offsets.Advance(p.group, p.name, id, committed, int64(next)) {
 				return err
 			}
+			p.env.Pops.NotePulled(p.group, p.name, id, from, next)
+			err = errors.Join(err, p.env.Pops.AckPulled(p.group, p.name, id, next))
 		}
 		if err != nil || next == from || ctx.Err() != nil {
 			return err

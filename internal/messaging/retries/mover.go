@@ -48,6 +48,13 @@ type Store interface {
 	QueueRange(topic string, queueID int32) (first, end message.QueueOffset, err error)
 }
 
+// Pops is the part of pop.Tracker that knows the retries which pops have left in place, before the group's offset.
+type Pops interface {
+	PullStart(group, topic string, queueID int32, offset message.QueueOffset) message.QueueOffset
+	NotePulled(group, topic string, queueID int32, from, to message.QueueOffset)
+	AckPulled(group, topic string, queueID int32, commit message.QueueOffset) error
+}
+
 // Env holds the dependencies of a mover. Every field must be set.
 type Env struct {
 	Store   Store
@@ -56,6 +63,7 @@ type Env struct {
 	Offsets *metadata.Offsets
 	Members *membership.Members
 	Endings *Endings
+	Pops    Pops
 
 	// Put stores a copy, and Sync makes all copies durable.
 	Put  func(context.Context, *message.Message) error
@@ -210,11 +218,12 @@ func (m *Mover) queues(topic string) int32 {
 	return 0
 }
 
-// HasUnread reports whether a retry topic has messages after the offsets of a group.
+// HasUnread reports whether a retry topic has messages after the offsets of a group, or in place before them.
 func (m *Mover) HasUnread(group, topic string) bool {
 	for id := range m.queues(topic) {
 		first, end, _ := m.env.Store.QueueRange(topic, id) // a missing queue is empty
-		if off, _ := m.env.Offsets.Query(group, topic, id); max(first, message.QueueOffset(off)) < end {
+		off, _ := m.env.Offsets.Query(group, topic, id)
+		if max(first, m.env.Pops.PullStart(group, topic, id, message.QueueOffset(off))) < end {
 			return true
 		}
 	}
