@@ -118,3 +118,31 @@ func TestImportGoesOnInAnArray(t *testing.T) {
 		t.Errorf("stored %q", stored)
 	}
 }
+
+func TestImportDropsNoFieldSilently(t *testing.T) {
+	b := newBench(t)
+	b.mustIn(exitOK, `{"topic":"T","body":"b","tag":"new","keys":["k","order 7"],"messageGroup":"alice"}`, append([]string{"store", "import", "/s"}, smallSizes...)...)
+	const want = `{"TAGS":"new","KEYS":"k order 7","GANTRY_KEYS":"k\torder 7","__SHARDINGKEY":"alice"}`
+	if got := b.must(exitOK, "store", "export", "/s"); !strings.Contains(got, want) {
+		t.Errorf("stored %s", got)
+	}
+	for _, tc := range []struct {
+		fields string
+		code   int
+		says   string
+	}{
+		{`"price":5,"colour":"red"`, exitOK, `fields that are not imported: ["colour" "price"]` + "\n"},
+		{`"tag":null,"keys":[],"delay":null`, exitOK, ""},
+		{`"tags":["new"]`, exitFound, "line 2 rejected: tags: "},
+		{`"tag":"a","tags":"b"`, exitFound, "remove one"},
+		{`"keys":7`, exitFound, "keys: write a string, or an array"},
+		{`"keys":["k",7]`, exitFound, "keys: key 2 is no string"},
+		{`"messageGroup":7`, exitFound, "messageGroup: a number"},
+		{`"delay":"1h"`, exitFound, "cannot be imported"},
+	} {
+		got, _ := importFile(t, "a.ndjson", strings.Repeat(`{"topic":"T","body":"b",`+tc.fields+"}\n", 2))
+		if got.code != tc.code || !strings.Contains(got.stderr, tc.says) || tc.says == "" && got.stderr != "" {
+			t.Errorf("%s: %+v", tc.fields, got)
+		}
+	}
+}

@@ -45,7 +45,8 @@ each row of CSV, creating the store if it is missing. Every field is kept but
 the offsets and ids, which are given anew; the end of a transaction then refers
 to the new place of its half message. A message of a delay level is stored as it
 is, in the schedule topic. Topics with inner batches need their
-config/topics.json beforehand.
+config/topics.json beforehand. JSON needs only the fields topic and body, and may
+have tag, keys and messageGroup, as in the HTTP API.
 
 CSV needs a header with the columns topic and body; tags, keys and those that
 export writes are optional. Commas, semicolons, tabs or | separate the cells. A
@@ -168,6 +169,9 @@ the command ends. One that was interrupted says how to continue.`,
 		}
 		i.storeTime.Store(0) // closing writes the present
 		i.noteRepeats()
+		if names := recs.UnknownFields(); len(names) > 0 {
+			a.note("fields that are not imported: %q", names)
+		}
 		if err := errors.Join(err, done()); err != nil {
 			a.note("%s stored, %d rejected before this; --from-line %d continues", plural(i.sum.Stored, "message"), i.sum.Refused, i.next)
 			return unanswered(err)

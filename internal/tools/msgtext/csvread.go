@@ -171,7 +171,7 @@ func (c *CSV) parse(record []byte, queueID int32) (m message.Ext, err error) {
 		switch text := col.text(cells[i]); {
 		case text == "":
 		case col.name == "json":
-			return fromJSON([]byte(text), queueID)
+			return fromJSON([]byte(text), queueID, nil)
 		default:
 			if err := j.setCell(col.name, text); err != nil {
 				return m, fmt.Errorf("%s: %w", col.name, err)

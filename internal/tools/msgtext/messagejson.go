@@ -48,25 +48,36 @@ type Message struct {
 	// is the inflated one, unless BodyRaw says that it is the stored one.
 	BodyCompression string `json:"bodyCompression,omitempty"`
 	BodyRaw         bool   `json:"bodyRaw,omitempty"`
-	// Tags and Keys are read only: a string there is the property TAGS or KEYS.
-	Tags any `json:"tags,omitempty"`
-	Keys any `json:"keys,omitempty"`
+	// The following fields are only read; see withLabels. Tags is RocketMQ's name, and the others are those of the HTTP API.
+	Tags         string `json:"tags,omitempty"`
+	Tag          string `json:"tag,omitempty"`
+	MessageGroup string `json:"messageGroup,omitempty"`
+	Delay        string `json:"delay,omitempty"`
+	DeliverAt    string `json:"deliverAt,omitempty"`
+	Keys         any    `json:"keys,omitempty"`
 }
 
 // FromJSON converts back. Of the offsets, ids and sizes only the place that the
 // message had in its log is part of the result. A body that was inflated is
 // compressed again.
-func FromJSON(data []byte) (m message.Ext, err error) { return fromJSON(data, 0) }
+func FromJSON(data []byte) (m message.Ext, err error) { return fromJSON(data, 0, nil) }
 
-// fromJSON is FromJSON with the queue id for a record that has none.
-func fromJSON(data []byte, queueID int32) (m message.Ext, err error) {
+// fromJSON is FromJSON with the queue id for a record that has none. It tells unknown of the fields that it skips.
+func fromJSON(data []byte, queueID int32, unknown *unknownFields) (m message.Ext, err error) {
 	if !utf8.Valid(data) {
 		return m, errNoUTF8 // json.Unmarshal would put other characters there
 	}
-	j := Message{QueueID: queueID}
+	var j struct {
+		Message
+		Others map[string]jsontext.Value `json:",embed"`
+	}
+	j.QueueID = queueID
 	// Files that were joined have a byte order mark in a later line.
 	if err := jsonv2.Unmarshal(bytes.TrimPrefix(data, []byte("\ufeff")), &j, inOnePass); err != nil {
 		return m, explainJSON(err)
+	}
+	for name := range j.Others {
+		unknown.add(name)
 	}
 	return j.message()
 }
@@ -135,27 +146,11 @@ func (j *Message) message() (m message.Ext, err error) {
 		}
 		m.Properties = message.Properties(raw)
 	}
-	if m.Properties, err = withProperty(m.Properties, message.PropTags, j.Tags); err != nil {
-		return m, fmt.Errorf("tags: %w", err)
-	}
-	if m.Properties, err = withProperty(m.Properties, message.PropKeys, j.Keys); err != nil {
-		return m, fmt.Errorf("keys: %w", err)
+	if m.Properties, err = j.withLabels(m.Properties); err != nil {
+		return m, err
 	}
 	m.Body, err = j.body()
 	return m, err
-}
-
-// withProperty adds a property that has a field of its own.
-func withProperty(p message.Properties, name string, field any) (message.Properties, error) {
-	value, _ := field.(string)
-	old, ok := p.Get(name)
-	switch {
-	case value == "" || value == old:
-		return p, nil
-	case ok:
-		return p, fmt.Errorf("%q, but the properties have %s %q: remove one", value, name, old)
-	}
-	return p.Set(name, value), message.CheckProperty(name, value)
 }
 
 // body returns the body as it is to be stored.

@@ -22,8 +22,12 @@ type Records struct {
 	// DefaultQueue is the queue id of a record that names none.
 	DefaultQueue int32
 
-	parse func(record []byte, queueID int32) (message.Ext, error)
+	parse   func(record []byte, queueID int32) (message.Ext, error)
+	unknown unknownFields
 }
+
+// UnknownFields returns the fields of JSON that Parse has skipped so far, or some of them if they are many.
+func (r *Records) UnknownFields() []string { return r.unknown.sorted() }
 
 // Parse converts a record. It may run on several goroutines.
 func (r *Records) Parse(record []byte) (message.Ext, error) {
@@ -46,7 +50,8 @@ var spreadJSON = regexp.MustCompile(`^\s*(\[\s*[{\]]|\{\s*[\r\n]\s*")`)
 // a header near its beginning is CSV, and any other is JSON.
 func NewRecords(src io.Reader, format string, limit int) (*Records, error) {
 	lines := NewLines(src, limit)
-	r := &Records{Lines: lines, Unit: "line", Next: lines.Next, parse: fromJSON}
+	r := &Records{Lines: lines, Unit: "line", Next: lines.Next}
+	r.parse = func(record []byte, queueID int32) (message.Ext, error) { return fromJSON(record, queueID, &r.unknown) }
 	head, err := lines.head()
 	switch {
 	case err != nil:
