@@ -116,7 +116,7 @@ func (a *app) connect(given *clientFlags) (*client.Client, error) {
 // unanswered is failed for an error of a client.
 func unanswered(err error) error {
 	if access.AsksForCredentials(err) {
-		err = fmt.Errorf("the server asks for credentials; give --access-key and --secret-key, or --credentials (%w)", err)
+		err = fmt.Errorf("the server asks for credentials; give --access-key and --secret-key, or --credentials, or --context in place of --namesrv (%w)", err)
 	} else if access.RejectsPassword(err) {
 		err = fmt.Errorf("the password is wrong; check --secret-key, %s, --credentials or the context (%w)", secretKeyEnv, err)
 	}

@@ -118,7 +118,7 @@ func TestNameServerFromElsewhereDropsTheContext(t *testing.T) {
 		b.says(exitOK, "context add other --access-key root --secret-key hush -n "+other)
 		b.says(exitOK, "context add anonymous -n "+other)
 		const send, unsigned = "send Orders --body x ", "the server asks for credentials; give --access-key"
-		b.says(exitFailed, send+"-n "+other, unsigned)
+		b.says(exitFailed, send+"-n "+other, unsigned, "--context in place of --namesrv")
 		b.says(exitFailed, send+"--set namesrvAddr="+other, unsigned)
 		b.says(exitFailed, send+"--context prod --namesrv "+other, unsigned, "the context prod is not used")
 		b.says(exitFailed, "admin brokerStatus -c DefaultCluster -n "+other, unsigned)

@@ -145,7 +145,7 @@ func TestImportOfDelayedMessages(t *testing.T) {
 func TestImportToServersUsage(t *testing.T) {
 	b := newBench(t)
 	for args, want := range map[string]string{
-		"store import": "DIR is missing",
+		"store import": "DIR is missing; to send the messages to servers, give --namesrv ADDR or --context NAME",
 		"store import /data --namesrv 127.0.0.1:1":                     "into DIR or",
 		"store import --namesrv 127.0.0.1:1 --keep-times":              "--keep-times is for DIR",
 		"store import --namesrv 127.0.0.1:1 --set brokerName=x --in /": "brokerName",

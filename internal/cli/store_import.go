@@ -76,6 +76,9 @@ the command ends. One that was interrupted says how to continue.`,
 	}
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if !cmd.Flags().Changed("namesrv") && cf.context == "" {
+			if len(args) == 0 {
+				return usagef("DIR is missing; to send the messages to servers, give --namesrv ADDR or --context NAME")
+			}
 			return wantArguments("DIR")(cmd, args)
 		}
 		if len(args) > 0 {
@@ -350,7 +353,7 @@ func checkServable(m *message.Ext) error {
 		err = fmt.Errorf("queueId %d is not below %d", m.QueueID, metadata.MaxQueueNums)
 	}
 	if err != nil {
-		return lineError{fmt.Errorf("no broker can serve it, and only --any-topic stores it: %w", err)}
+		return lineError{fmt.Errorf("no broker can serve it, and only an import into DIR with --any-topic stores it: %w", err)}
 	}
 	return nil
 }
