@@ -151,3 +151,17 @@ func TestBadDelayLevelIsNamedOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestSendTellsOfAMessageGroupOutsideAFIFOTopic(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		b, s := startOpen(t)
+		const note = "is not a FIFO topic"
+		if got := s.askIn("1\n2\n3\n", "send", "Q", "--lines", "--message-group", "a"); got.code != exitOK || strings.Count(got.stderr, note) != 1 {
+			t.Errorf("%+v", got)
+		}
+		b.says(exitOK, "send Q x --message-group a", note)
+		b.says(exitOK, "send Q x --key dedup:1", "!"+note)
+		b.says(exitOK, "topic create P --type fifo")
+		b.says(exitOK, "send P x --message-group a", "!"+note)
+	})
+}

@@ -21,7 +21,7 @@ import (
 // A Sender sends messages to the queues that [sharding.Choose] gives them. It remembers what it
 // learns about their topics, so it serves one action on one goroutine.
 type Sender struct {
-	// Note, unless it is nil, is told of each topic that a send has created, or in which a delay breaks the order.
+	// Note, unless it is nil, is told of each topic that a send has created, or in which a message group may not keep its order.
 	Note func(format string, args ...any)
 	// HasWholeKeys says that each message has keys, and none with a space, so that they can be arranged for their topic.
 	HasWholeKeys bool
@@ -40,6 +40,7 @@ type sendTopic struct {
 	vanished     error // why the route may lack queues, so that keys would move
 	takesBatches bool  // it stores them as it does single messages, and has no limit that one could exceed
 	hasDelays    bool  // Note has been told of one
+	hasGroups    bool  // Note has been told that it is no FIFO topic
 	isCreated    bool  // by this Sender; the name servers may not know it yet
 }
 
@@ -95,6 +96,9 @@ func (s *Sender) begin(ctx context.Context, o *Outgoing) (sent flying, err error
 		if choice.Group != "" {
 			m.Properties = m.Properties.Set(message.PropShardingKey, choice.Group)
 		}
+		if !o.HadQueue {
+			s.noteNoFIFO(&m, t)
+		}
 		if t.kind.FIFO && IsDelayed(m.Properties) && !t.hasDelays && s.Note != nil {
 			t.hasDelays = true
 			s.Note("topic %q is a FIFO topic, but later messages overtake a delayed one", m.Topic)
@@ -120,6 +124,16 @@ func (s *Sender) noteCreation(ctx context.Context, name string, t *sendTopic) {
 			s.Note("topic %q did not exist, and was created%s", name, catalog.TopicKind.Suggest(ctx, s.a, name))
 		}
 	}
+}
+
+// noteNoFIFO tells of the first message group that is sent to a topic whose groups are unordered by default.
+func (s *Sender) noteNoFIFO(m *message.Message, t *sendTopic) {
+	if t.kind.FIFO || t.isHidden || t.hasGroups || s.Note == nil || sharding.GroupOf(m.Properties) == "" {
+		return
+	}
+	t.hasGroups = true
+	s.Note(`topic %q is not a FIFO topic, so only a consumer group that is ordered gets a message group in order; `+
+		`create the group with "gantry group create GROUP --order key", or a topic with "gantry topic create TOPIC --type fifo"`, m.Topic)
 }
 
 // IsDelayed reports whether a message asks for a timer or a delay level.
@@ -164,6 +178,7 @@ func (s *Sender) topic(ctx context.Context, name string) (*sendTopic, error) {
 	if admin.HasCode(t.vanished, remoting.CodeRequestCodeNotSupported) { // a relay does not list the brokers
 		t.vanished = nil
 	}
+	t.hasGroups = old != nil && old.hasGroups
 	if route != nil {
 		if err := t.readKind(ctx, s.a); err != nil {
 			return nil, fmt.Errorf("send to topic %s: %w", name, err)
