@@ -37,7 +37,8 @@ consumes them: the group continues after them the next time. A new group that
 messages have expired and another group reads the topic. The default group starts
 with the messages stored from now on. The messages of a queue come in order, and to
 one member of the group at a time. Each shows its own properties; -v adds those
-that clients and brokers have set.
+that clients and brokers have set. A group that the command creates for a FIFO
+topic is ordered by queue, as after an application's first receive.
 
 A group that an application uses is only inspected, as with --peek: the command prints what
 the group has yet to consume, and takes nothing from it. That is a group with another kind of
@@ -108,6 +109,9 @@ still fails when --idle has passed, the exit code is 3.`,
 		start := probe.start(ctx)
 		if start.begun == 0 && start.fresh > 0 {
 			err = a.checkNewGroup(ctx, probe, *peek && !*fromEarliest)
+			if err == nil && !*peek {
+				probe.createAsClient(ctx)
+			}
 		}
 		if err == nil && !*peek { // its pull creates the group
 			err = checkMayReceive(ctx, c, *group, args[0])

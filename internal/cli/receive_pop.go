@@ -11,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -31,15 +32,22 @@ type popper struct {
 
 // announce makes the brokers create the group, so that its beginning can be committed.
 // Failures show again in run.
+//
+// It also finds out whether the group is ordered by queue. The pops must then be ordered too, because such a
+// group reads no retry topic, where an unordered pop would leave the messages that are not printed.
 func (p *popper) announce(ctx context.Context) {
 	route, err := p.c.Route(ctx, p.req.Topic)
 	if err != nil {
 		return
 	}
 	for _, broker := range route.Brokers() {
-		if addr, err := route.Master(broker); err == nil {
-			_ = p.c.AwaitMessages(ctx, addr, broker, p.req.ConsumerGroup, p.req.Topic, 0)
+		addr, err := route.Master(broker)
+		if err != nil || p.c.AwaitMessages(ctx, addr, broker, p.req.ConsumerGroup, p.req.Topic, false, 0) != nil {
+			continue
 		}
+		// The group exists now, so this request only returns it. Unlike the usual one, it needs no permission beyond sub.
+		g, err := ownreq.CreateOrderedGroup.Call(ctx, admin.New(p.c).Invoke, addr, remoting.GroupRequest{Group: p.req.ConsumerGroup})
+		p.req.Order = p.req.Order || (err == nil && g.ConsumeMessageOrderly)
 	}
 }
 
@@ -123,7 +131,7 @@ func (p *popper) round(ctx context.Context, broker string) error {
 	if n, err := p.take(context.WithoutCancel(ctx), addr, broker); n > 0 || err != nil {
 		return err
 	}
-	return p.c.AwaitMessages(ctx, addr, broker, p.req.ConsumerGroup, p.req.Topic, popWait)
+	return p.c.AwaitMessages(ctx, addr, broker, p.req.ConsumerGroup, p.req.Topic, p.req.Order, popWait)
 }
 
 // take pops as many messages as are still wanted, and acknowledges those that it has printed.

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -44,9 +45,9 @@ func (p groupProbe) start(ctx context.Context) (s groupStart) {
 	return s
 }
 
-// isMissing reports whether all masters of the topic say that they lack the group.
-func (p groupProbe) isMissing(ctx context.Context) bool {
-	a, masters := admin.New(p.c), p.masters(ctx)
+// isMissing reports whether all of some masters say that they lack the group.
+func (p groupProbe) isMissing(ctx context.Context, masters []string) bool {
+	a := admin.New(p.c)
 	for _, addr := range masters {
 		_, ext, err := admin.AskWithAdditions[remoting.ConsumeStats](ctx, a, addr, remoting.ReqGetConsumeStats, &remoting.ConsumeStatsRequest{ConsumerGroup: p.group, Topic: p.topic})
 		if err != nil {
@@ -64,9 +65,33 @@ func (p groupProbe) isMissing(ctx context.Context) bool {
 	return len(masters) > 0
 }
 
+// createAsClient creates a named group that no broker has, as the first receive of an application would: a
+// broker makes it ordered by queue if the topic is a FIFO topic. A pull would leave it unordered for good.
+//
+// Order by key would not do, because a consumer that pulls skips the messages that a pop has left waiting for their key.
+// Failures show again when the group reads.
+func (p groupProbe) createAsClient(ctx context.Context) {
+	route, err := p.c.Route(ctx, p.topic)
+	if err != nil || p.group == metadata.ReceiveGroup {
+		return
+	}
+	// A group that reads other topics at other brokers must not become ordered at these.
+	holders, err := admin.New(p.c).GroupBrokers(ctx, p.group)
+	all := append(p.masters(ctx), admin.Map(holders, func(b admin.Broker) string { return b.Addr })...)
+	slices.Sort(all)
+	if err != nil || !p.isMissing(ctx, slices.Compact(all)) {
+		return
+	}
+	for _, broker := range route.Brokers() {
+		if addr, err := route.Master(broker); err == nil {
+			_ = p.c.AwaitMessages(ctx, addr, broker, p.group, p.topic, true, 0)
+		}
+	}
+}
+
 // checkNewGroup tells the user of a group name that may be mistyped. If the group must exist, its absence is an error.
 func (a *app) checkNewGroup(ctx context.Context, p groupProbe, mustExist bool) error {
-	if p.group == metadata.ReceiveGroup || !p.isMissing(ctx) {
+	if p.group == metadata.ReceiveGroup || !p.isMissing(ctx, p.masters(ctx)) {
 		return nil
 	}
 	if err := catalog.GroupKind.Valid(p.group); err != nil {

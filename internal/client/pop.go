@@ -28,9 +28,9 @@ func (c *Client) Pop(ctx context.Context, addr, broker string, h *remoting.PopMe
 	return res, nil
 }
 
-// AwaitMessages waits until a pop at addr may find messages, or wait has passed.
-func (c *Client) AwaitMessages(ctx context.Context, addr, broker, group, topic string, wait time.Duration) error {
-	h := &remoting.NotificationRequest{ConsumerGroup: group, Topic: topic, QueueID: -1, PollTime: wait.Milliseconds()} // without a born time the broker's clock counts
+// AwaitMessages waits until a pop at addr may find messages, or wait has passed. isOrdered says that the pop will be.
+func (c *Client) AwaitMessages(ctx context.Context, addr, broker, group, topic string, isOrdered bool, wait time.Duration) error {
+	h := &remoting.NotificationRequest{ConsumerGroup: group, Topic: topic, QueueID: -1, Order: isOrdered, PollTime: wait.Milliseconds()} // without a born time the broker's clock counts
 	resp, err := c.call(ctx, addr, requestTo(broker, remoting.ReqNotification, h), wait+pullSlack)
 	if err == nil {
 		_, err = DecodeNotification(resp)
