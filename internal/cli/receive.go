@@ -123,6 +123,9 @@ still fails when --idle has passed, the exit code is 3.`,
 			return unanswered(err)
 		}
 		a.noteWaits(ctx, c, args[0])
+		if *fromEarliest && start.begun > 0 && start.fresh == 0 {
+			a.noteBegun(*group, args[0])
+		}
 		r := &receiver{a: a, form: *form, max: *n, more: make(chan struct{}, 1), done: make(chan struct{}), interrupted: func() bool { return ctx.Err() != nil }}
 		opts := client.ConsumerOptions{
 			Group: *group, Subscriptions: map[string]client.Expression{args[0]: expr}, RunHandler: r.handle,

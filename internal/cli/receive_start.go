@@ -119,6 +119,12 @@ func (a *app) noteFreshQueues(group string, s groupStart, opts client.ConsumerOp
 	a.note("group %s has no offset in %d of %d queues, so %s; --from-earliest shows all", group, s.fresh, s.begun+s.fresh, shown)
 }
 
+// noteBegun says that --from-earliest has no effect on a group that has an offset in every queue.
+func (a *app) noteBegun(group, topic string) {
+	a.note("group %s has begun %s already, so it continues where it is, in spite of --from-earliest; "+
+		"\"gantry tail\" shows earlier messages, and \"gantry group seek\" moves the group back", group, topic)
+}
+
 // withTopicHint replaces a name server's refusal of a topic by words for somebody who has mistyped it.
 func withTopicHint(ctx context.Context, c *client.Client, topic string, err error) error {
 	if !admin.HasCode(err, remoting.CodeTopicNotExist) {

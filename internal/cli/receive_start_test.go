@@ -64,3 +64,13 @@ func TestFirstOffsetsShareTheirRoundTrips(t *testing.T) {
 		}
 	})
 }
+
+func TestFromEarliestSaysThatTheGroupHasBegun(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		b, _ := startOpen(t)
+		b.says(exitOK, "send O x")
+		b.says(exitOK, "receive O --from-earliest --idle 2s", "!has begun")
+		b.says(exitFound, "receive O --from-earliest --idle 2s", "has begun O already", "gantry tail", "gantry group seek")
+		b.says(exitFound, "receive O --idle 2s", "!has begun")
+	})
+}
