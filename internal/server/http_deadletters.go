@@ -119,9 +119,12 @@ func (m *manager) PurgeDeadLetters(ctx context.Context, group string, before tim
 	if err != nil {
 		return done, rejectionOf(err)
 	}
-	if len(plan.Stakes) > 0 && !force && !dryRun {
-		stakes := strings.Join(admin.Map(plan.Stakes, harms.Stake.String), "; ")
-		return done, &httpapi.Rejection{Status: http.StatusConflict, Text: "nothing was deleted, because " + stakes + "; resend them first, or add force=true"}
+	if len(plan.Stakes) > 0 && !force {
+		why := strings.Join(admin.Map(plan.Stakes, harms.Stake.String), "; ") + "; resend them first, or add force=true"
+		if !dryRun {
+			return done, &httpapi.Rejection{Status: http.StatusConflict, Text: "nothing was deleted, because " + why}
+		}
+		done.Warnings = []string{"without dryRun this request gets status 409, because " + why}
 	}
 	err = admin.Each(plan.Steps, func(step deadletters.LetterPurgeStep) error {
 		step.Request.DryRun = dryRun

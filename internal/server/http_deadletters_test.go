@@ -65,6 +65,8 @@ func TestProgramFinishesWithDeadLetters(t *testing.T) {
 		s.same(s.drain("G", ""), "[a1 a2]")
 		s.same([]any{s.letters(""), s.letters("all=true")}, "[[b1] [a1 b1 a2]]")
 
+		s.says(s.call(200, "POST", lettersPath+"/purge?dryRun=true", "").Warnings, "409", "1 message", "force=true")
+		s.same(s.call(200, "POST", lettersPath+"/purge?dryRun=true&force=true", "").Warnings, "[]")
 		s.call(409, "POST", lettersPath+"/purge", "", "1 message", "force=true")
 		purged := s.call(200, "POST", lettersPath+"/purge?force=true", "")
 		s.same([]int{purged.Purged, purged.PurgedResent}, "[1 2]")

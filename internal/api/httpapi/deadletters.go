@@ -47,7 +47,10 @@ type LetterResend struct {
 }
 
 // A LetterPurge counts the deleted dead letters: those that had not been resent, and the others.
-type LetterPurge struct{ Purged, Resent int64 }
+type LetterPurge struct {
+	Purged, Resent int64
+	Warnings       []string
+}
 
 // letterChoice reads the choosingParams, and the switch that adds the resent ones. It rejects an empty
 // parameter, as from an unset variable, because that would choose all.
@@ -180,6 +183,7 @@ func (r *request) purgeDeadLetters(m Manager) error {
 	out.number("purged", done.Purged)
 	out.number("purgedResent", done.Resent)
 	out.literal("dryRun", strconv.FormatBool(dryRun))
+	out.warnings(done.Warnings)
 	out.end()
 	return nil
 }

@@ -563,6 +563,7 @@ components:
         purged: {type: integer, format: int64, description: The deleted dead letters that had not been resent.}
         purgedResent: {type: integer, format: int64, description: The other deleted ones.}
         dryRun: {type: boolean}
+        warnings: {$ref: '#/components/schemas/Warnings'}
     Result:
       description: The outcome for one receipt. The order is that of the request.
       type: object
