@@ -104,7 +104,7 @@ var topicProperties = []*Property[topicConfig]{
 	},
 	{
 		Word: "order", Value: Switch, NoFlag: true, NoField: true,
-		Help:  phrase.Of("fix the list of its queues in the name servers"),
+		Help:  phrase.Of("keep the order as a FIFO topic does, but accept any message; set by an administrator, it also fixes the list of its queues in the name servers"),
 		field: func(t *topicConfig) any { return &t.Order },
 		harm:  weighFixedOrder, Risk: "to `false`, while the topic has messages",
 	},
