@@ -98,6 +98,29 @@ func (q *Quota) refuse(use Use) error {
 	return uses[use].err
 }
 
+// Waiters are a kind of request that waits for messages.
+type Waiters int
+
+// The kinds of Waiters.
+const (
+	WaitingPulls    Waiters = iota
+	WaitingPops             // and notifications
+	WaitingReceives         // over gRPC and HTTP
+	Watches                 // the requests with which a gateway asks brokers on behalf of its receives
+)
+
+// waitingTwelfths has the room of each kind of Waiters, in twelfths of the size of the quota.
+var waitingTwelfths = [...]int64{WaitingPulls: 2, WaitingPops: 4, WaitingReceives: 2, Watches: 2}
+
+// RoomFor returns how many bytes the waiters of a kind may take in the whole process. They do not count against
+// the quota: a consumer begins each poll anew, and would lose its place to whatever has grown in between.
+func (q *Quota) RoomFor(kind Waiters) int64 {
+	if q == nil {
+		return math.MaxInt64 / 2
+	}
+	return q.own * waitingTwelfths[kind]
+}
+
 // UseStats are the counts of one use of a Quota.
 type UseStats struct {
 	Use                  string

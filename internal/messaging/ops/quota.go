@@ -5,8 +5,7 @@ import "github.com/gantrymq/gantry/internal/base"
 // lightQueueCost is the memory of an LMQ or a lite topic, with the offset of one group.
 const lightQueueCost = 2048
 
-// pullCost is the memory of a held pull with its request. As waiting pops do, held pulls have a bound beside
-// the quota, which is a sixth of its size.
+// pullCost is the memory of a held pull with its request.
 const pullCost = 1024
 
 // chargeQuota counts the broker's tables against the quota of the process. The parts count their own state.
@@ -18,7 +17,7 @@ func (b *Broker) chargeQuota() {
 	b.env.Filters.Charge(quota)
 	b.lightQueues = quota.Meter(base.ForTopics, "LMQs")
 	b.countLightQueues()
-	b.holds.most = b.lightQueues.Own() / (pullCost / 2)
+	b.holds.most = quota.RoomFor(base.WaitingPulls) / pullCost
 }
 
 // countLightQueues returns the number of LMQs, and brings their meter up to date. The store creates and removes them.

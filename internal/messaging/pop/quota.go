@@ -46,10 +46,6 @@ func (m *meters) clear() {
 	m.overdraft.Store(0)
 }
 
-// mostPolls bounds the requests that wait for messages to a third of the size of the quota. They do not count
-// against it: a consumer begins each poll anew, and would lose its place to whatever has grown in between.
-func (m *meters) mostPolls() int64 { return m.messages.Own() / (pollCost / 4) }
-
 func (m *meters) addMessage() {
 	if m.messages.Room() < messageCost {
 		m.overdraft.Add(messageCost)
