@@ -224,6 +224,19 @@ func (o *Offsets) Reconcile(topics *Topics, store Store, crashed bool) (changed 
 	return changed
 }
 
+// CreateFile writes the file if it is missing although no group has consumed. Call it after Reconcile.
+//
+// A group gets its retry topic before its first offset. If the broker stopped between the two and had no file,
+// its next start would take the offsets for lost.
+func (o *Offsets) CreateFile() error {
+	if !o.file.missing || len(o.lost) > 0 {
+		return nil
+	}
+	o.file.missing = false
+	o.file.changes.Add(1)
+	return o.Save()
+}
+
 // Correct is the part of Reconcile that a replica repeats when its role or its log changes.
 func (o *Offsets) Correct(store Store, crashed bool) (changed bool) {
 	for i := range o.shards {

@@ -72,4 +72,9 @@ func (b *Broker) Reconcile() {
 			b.env.Log.Error("cannot save the corrected consumer offsets", "err", err)
 		}
 	}
+	if !b.env.Store.Options().ReadOnly {
+		if err := b.env.Offsets.CreateFile(); err != nil {
+			b.env.Log.Error("cannot create the file of the consumer offsets", "err", err)
+		}
+	}
 }

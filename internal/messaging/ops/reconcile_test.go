@@ -208,6 +208,20 @@ func TestReconcileOffsets(t *testing.T) {
 	}
 }
 
+func TestStopBeforeTheFirstOffsetLosesNoFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t)
+		r.join("G", "T")
+		r.restartWithFiles().want(t, 0, "missing")
+		if _, ok := r.env.Topics.Get(message.RetryPrefix + "G"); !ok {
+			t.Fatal("the group has no retry topic")
+		}
+		if _, ok := r.env.Offsets.ConsumesSince("G", "T"); ok {
+			t.Error("the group counts as one whose offsets were lost")
+		}
+	})
+}
+
 func TestOffsetsAheadAfterCrash(t *testing.T) {
 	for ahead, want := range map[int64]int64{4: 3, 6012: 0} {
 		r := startRig(t, smallLog, crashable)
