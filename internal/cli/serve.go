@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"runtime"
 	"syscall"
 	"time"
 
@@ -25,11 +24,6 @@ const (
 	// drainTimeout bounds how long a server waits for its clients when it is
 	// told to stop.
 	drainTimeout = 10 * time.Second
-
-	// heapFloor is an allocation that is never touched. It raises the heap size
-	// at which the garbage collector runs; with a server's few MiB it would run
-	// many times a second under load. It costs at most its size in real memory.
-	heapFloor = 16 << 20
 )
 
 // serverFlags are the flags of serve, namesrv, broker and controller.
@@ -183,8 +177,6 @@ func (a *app) runServers(ctx context.Context, f *serverFlags, names, withBroker 
 		return failed(err)
 	}
 	defer o.applyMemoryLimit()()
-	floor := make([]byte, heapFloor)
-	defer runtime.KeepAlive(floor)
 	p := server.New(o.Options)
 	defer a.joinContainer(ctx, p, o)()
 	wasTerminated, release := a.watchForSIGTERM(ctx)

@@ -109,7 +109,7 @@ func (l Limit) Apply() (undo func()) {
 }
 
 const (
-	maxHeapFloor   = 32 << 20
+	maxHeapFloor   = 48 << 20
 	heapFloorShare = 64 // of the limit
 )
 
