@@ -3,6 +3,7 @@
 package packages
 
 import (
+	"encoding/xml"
 	"os"
 	"path/filepath"
 	"slices"
@@ -74,6 +75,26 @@ func TestJava(t *testing.T) {
 	}
 	if left, _ := filepath.Glob(filepath.Join(p.offsets, "*gantry*")); len(left) > 0 {
 		t.Errorf("broadcasting consumers have left %v", left)
+	}
+}
+
+func TestPOMHasWhatMavenCentralRequires(t *testing.T) {
+	text, err := os.ReadFile("../../deploy/packages/java/pom.xml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var pom struct {
+		Name        string `xml:"name"`
+		Description string `xml:"description"`
+		URL         string `xml:"url"`
+		License     string `xml:"licenses>license>name"`
+		Developer   string `xml:"developers>developer>name"`
+		Connection  string `xml:"scm>connection"`
+		Sources     string `xml:"scm>url"`
+	}
+	err = xml.Unmarshal(text, &pom)
+	if err != nil || slices.Contains([]string{pom.Name, pom.Description, pom.URL, pom.License, pom.Developer, pom.Connection, pom.Sources}, "") {
+		t.Errorf("got %+v, %v", pom, err)
 	}
 }
 

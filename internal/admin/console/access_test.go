@@ -141,7 +141,7 @@ func TestNewPolicyAddsToTheRightsOfAUser(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newGuardedRig(t, Options{})
 		r.post("user-settings", "new=1&name=ann&type=Normal&status=enable&password=password").confirmed(200)
-		form := r.get("policy?name=ann")
+		form := r.get("policy?name=ann").want(200, "Pub send to a topic", "Allowing it also allows Get")
 		form.submit("policy", "resource=Topic:Orders&action=Sub&decision=Allow").confirmed(200)
 		form.submit("policy", "resource=topic:Orders&action=Pub&decision=Allow").confirmed(200)
 		r.get("user?name=ann").want(200, "Topic:Orders Pub, Sub, Get allow")
