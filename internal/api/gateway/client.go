@@ -38,7 +38,8 @@ type Client struct {
 	session    Session
 	presence   presence
 	lite       liteState
-	pace       pace // leases.mu guards it
+	pace       pace  // leases.mu guards it
+	places     int64 // the sum of its receives' places; watches.mu guards it
 	solitude   solitude
 	from       atomic.Pointer[netip.AddrPort]
 	language   atomic.Uint32 // a remoting.Language

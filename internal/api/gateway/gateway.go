@@ -78,6 +78,8 @@ func New(opts Options) *Gateway {
 	gw.leases.meter = opts.Memory.Quota().Meter(base.ForMessages, "leases")
 	gw.clients.meter = opts.Memory.Quota().Meter(base.ForClients, "client ids")
 	gw.watches.gateway, gw.watches.all = gw, make(map[watchKey]*watch)
+	gw.watches.freeToWait = opts.Memory.Quota().RoomFor(base.WaitingReceives)
+	gw.watches.freeToWatch = opts.Memory.Quota().RoomFor(base.Watches)
 	gw.loops.Go(func() { gw.leases.run(gw.stopping) })
 	gw.loops.Go(gw.watches.run)
 	gw.loops.Go(func() { base.Every(gw.stopping.Done(), sweepInterval, gw.expireClients) })

@@ -70,6 +70,9 @@ func (ws *watches) lookOn(r *Receive, keys []watchKey, mayYieldAtOnce bool) {
 		r.yieldsFrom = r.yieldsFrom.Add(watchInterval)
 	}
 	for _, key := range keys {
+		if ws.all[key] == nil && ws.freeToWatch < key.cost() {
+			continue
+		}
 		w := ws.useLocked(key, pop.Request{
 			Group: key.group, Topic: key.topic, QueueID: key.queueID, Ordered: r.Ordered, ExpressionType: key.expressionType, Expression: key.expression,
 		})

@@ -88,6 +88,8 @@ func (r *Receive) take(st step) (*Found, error) {
 	case stepYield:
 		r.client.yields.Add(1)
 		return nil, ErrNothing
+	case stepReject:
+		return nil, r.reject()
 	case stepEnd:
 		return nil, r.whyNothing()
 	}

@@ -87,6 +87,7 @@ type Receive struct {
 	route   Route    // with the brokers at which the topic can be read
 	watches []*watch // of the brokers at which it pops
 	turn    int      // the index of the next of those
+	place   int64    // its bytes of the room for waiting; 0 until it is parked
 	popped  bool
 	parked  bool
 	moved   bool // the route has changed

@@ -70,6 +70,8 @@ func (r *Receive) takeAtOnce(st step, isEmpty *watch) (*Found, error) {
 		}
 	case st.kind == stepAsk && st.watch == isEmpty: // the broker's look for messages then finds only fresh ones
 		return r.take(st)
+	case st.kind == stepReject:
+		return r.take(st)
 	case st.kind == stepLookAround && len(r.client.otherSubscriptions(r.Topic)) == 0:
 		return nil, nil
 	}

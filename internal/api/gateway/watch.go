@@ -90,8 +90,12 @@ type watches struct {
 	mu        sync.Mutex
 	all       map[watchKey]*watch
 	order     []*watch // all, in a fixed order; the sweep removes those that are not in all
-	lingering int      // bytes of the watches without users
+	lingering int64    // bytes of the watches without users
 	stops     []func() // run when mu is released
+	// freeToWatch is what all watches have left of their room. Without any, no watch lingers, and none is created
+	// for an onlooker. A receive's own watches are always created: they are part of its place.
+	freeToWatch int64
+	freeToWait  int64 // see waiting.go
 }
 
 func (ws *watches) unlock() {
@@ -103,7 +107,7 @@ func (ws *watches) unlock() {
 	}
 }
 
-func (k *watchKey) cost() int { return watchCost + len(k.expression) }
+func (k *watchKey) cost() int64 { return watchCost + int64(len(k.expression)) }
 
 // join makes r a user of the watches at these brokers, in place of its former ones.
 func (ws *watches) join(r *Receive, key watchKey, brokers []remoting.QueueData) {
@@ -122,6 +126,7 @@ func (ws *watches) useLocked(key watchKey, request pop.Request) *watch {
 	if w == nil {
 		w = &watch{watchKey: key, request: request}
 		ws.all[key], ws.order = w, append(ws.order, w)
+		ws.freeToWatch -= w.cost()
 	} else if w.users == 0 {
 		ws.lingering -= w.cost()
 	}
@@ -138,15 +143,16 @@ func (ws *watches) releaseLocked(w *watch) {
 	}
 	w.left = time.Now()
 	ws.lingering += w.cost()
-	if ws.lingering > maxLingering {
+	if ws.lingering > maxLingering || ws.freeToWatch < 0 {
 		ws.dropLocked(w)
 	}
 }
 
-// leave ends r's use of its watches.
+// leave ends r's use of its place and its watches.
 func (ws *watches) leave(r *Receive) {
 	ws.mu.Lock()
 	defer ws.unlock()
+	ws.leavePlaceLocked(r)
 	ws.leaveLocked(r)
 }
 
@@ -162,6 +168,7 @@ func (ws *watches) leaveLocked(r *Receive) {
 func (ws *watches) dropLocked(w *watch) {
 	ws.setLocked(w, unknown)
 	ws.lingering -= w.cost()
+	ws.freeToWatch += w.cost()
 	delete(ws.all, w.watchKey)
 }
 
@@ -242,6 +249,7 @@ const (
 	stepRelocate
 	stepLookAround
 	stepYield
+	stepReject
 	stepEnd
 )
 
@@ -259,6 +267,8 @@ func (ws *watches) next(r *Receive) step {
 	case r.moved:
 		r.moved = false
 		return step{kind: stepRelocate}
+	case len(r.watches) == 1 && r.watches[0].isKnownEmpty() && !ws.mayWaitLocked(r):
+		return step{kind: stepReject}
 	case len(r.watches) == 1 && (!r.popped || r.watches[0].state == unknown):
 		return ws.beginPopLocked(r, r.watches[0])
 	}
@@ -277,6 +287,10 @@ func (ws *watches) next(r *Receive) step {
 	if st := ws.nextAsOnlookerLocked(r); st.kind != stepParked {
 		return st
 	}
+	if !ws.mayWaitLocked(r) {
+		return step{kind: stepReject}
+	}
+	ws.takePlaceLocked(r)
 	r.parked = true
 	for _, w := range r.watches {
 		w.parked = append(w.parked, r)

@@ -23,6 +23,9 @@ func (r *receive) Respond(found *gateway.Found, err error) {
 	defer s.calls.Add(-1)
 	a := answer{receive: r}
 	st := s.conclude(r.call, r.req, err)
+	if st.Code == pb.Code_TOO_MANY_REQUESTS && r.spinsWhenThrottled() {
+		st.Code = pb.Code_INTERNAL_SERVER_ERROR
+	}
 	if found == nil {
 		a.buf = base.GetBuffer()
 	} else {

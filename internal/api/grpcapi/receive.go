@@ -89,6 +89,12 @@ func (c call) receivesForAListener(req *pb.ReceiveMessageRequest) bool {
 	return req.AutoRenew || (req.AttemptId != nil && req.FilterExpression == nil && c.Client.Language() == remoting.LanguageGo)
 }
 
+// spinsWhenThrottled reports whether the client would repeat the receive 20 ms after TOO_MANY_REQUESTS. Apache's push
+// consumers do that, and wait for a second after any other error. Only in Go's is it the other way round.
+func (r *receive) spinsWhenThrottled() bool {
+	return r.req.AutoRenew && languageOf(r.stream.Header("x-mq-language")) != remoting.LanguageGo
+}
+
 // begin checks a receive and starts its job. err is that of identifying its sender.
 func (r *receive) begin(err error) {
 	r.server.calls.Add(1)
