@@ -84,7 +84,8 @@ func (g *group) checkByKeyWithoutFault(flights []flight, asked time.Time) {
 			g.fail(model.Contents, fmt.Errorf("without a fault, %s comes after %d tries, and counts %d", id, before, f.decoded.ReconsumeTimes))
 		}
 	}
-	if len(flights) == 0 {
+	// Under a full quota the broker does not read ahead, so a key waits while others fill its queue's share.
+	if len(flights) == 0 && !g.plan.has(TightQuota) {
 		// The margin is for dispatching, and for the response to another member that is still on its way.
 		g.fail("", g.ledger.CheckNoKeyWaits(orderedByKey.Group, orderedByKey.Topic, asked.Add(-time.Second)))
 	}

@@ -51,6 +51,8 @@ type cluster struct {
 	lastClient                  atomic.Int32
 	// isUndisturbed says that a virtual cluster has been healthy since its start. Clients then check more.
 	isUndisturbed atomic.Bool
+	// hasReachedQuota says that a server has withheld or rejected something for its memory quota.
+	hasReachedQuota atomic.Bool
 
 	mu       sync.Mutex
 	outcome  Outcome
@@ -109,7 +111,7 @@ func (c *cluster) newHosts(count int, kind Kind, prefix string, port int) (hosts
 	for i := range count {
 		h := &host{cluster: c, name: fmt.Sprint(prefix, i)}
 		h.machine, h.ip = c.world.NewMachine(h.name)
-		h.Server = Server{Kind: kind, Addr: fmt.Sprint(h.ip, ":", port), Logged: h.logged}
+		h.Server = Server{Kind: kind, Addr: fmt.Sprint(h.ip, ":", port), Logged: h.logged, HasTightQuota: c.plan.has(TightQuota)}
 		hosts = append(hosts, h)
 	}
 	return hosts

@@ -83,9 +83,11 @@ const (
 	Far       Trait = "far"     // the link between the sites is always slow
 	// WasStandalone begins with a standalone broker under load, which becomes the first of three machines.
 	WasStandalone Trait = "was-standalone"
+	// TightQuota lets each server run as if stuck consumers had filled its memory quota. Only a VirtualWorld has it.
+	TightQuota Trait = "tight-quota"
 )
 
-var traits = []Trait{Users, WithProxy, Archive, LocalArchive, Backup, AsyncFlush, Async, ByAge, ExpireAll, Learner, Far, WasStandalone}
+var traits = []Trait{Users, WithProxy, Archive, LocalArchive, Backup, AsyncFlush, Async, ByAge, ExpireAll, Learner, Far, WasStandalone, TightQuota}
 
 func (p *Plan) has(t Trait) bool    { return slices.Contains(p.Traits, t) }
 func (p *Plan) tries(k Known) bool  { return k == "" || slices.Contains(p.Known, k) }

@@ -163,6 +163,8 @@ type Server struct {
 	Relay, TrustedProxy string
 	// HTTP is the address at which it takes messages over HTTP, or "". Only a VirtualWorld has it.
 	HTTP string
+	// HasTightQuota is set by the trait TightQuota.
+	HasTightQuota bool
 	// Ready, unless nil, makes a broker one of the machines of --cluster, with a name server and a controller
 	// in its process. It is called when the machine is ready. Only a VirtualWorld has it.
 	Ready func()

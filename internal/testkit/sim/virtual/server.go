@@ -17,6 +17,7 @@ import (
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/api/gateway"
 	"github.com/gantrymq/gantry/internal/api/proxy"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/memlimit"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/server"
@@ -66,6 +67,9 @@ func (m *machine) options(s sim.Server, network vnet.Network) (o server.Options,
 	}
 	b.FS, b.Logger = fsys, log
 	o = server.Options{Network: network, Logger: log, Memory: memlimit.BudgetOr(nil, memory)}
+	if s.HasTightQuota {
+		o.Memory.WithQuota(tightQuota())
+	}
 	users := access.Env{Cluster: b.Config.ClusterName, FS: fsys, Log: log}
 	switch s.Kind {
 	case sim.NameServer:
@@ -101,6 +105,19 @@ func (m *machine) options(s sim.Server, network vnet.Network) (o server.Options,
 	o.Access, err = access.Open(b.Config.Access, users)
 	o.Credentials = access.Own(b.Config.Access, o.Access)
 	return o, err
+}
+
+// tightQuota returns a quota whose use for messages is full, so that pops live on its reserve. That has two
+// messages for each queue, and one while several queues draw on it. The other uses have credit, because the
+// workloads need all their connections, topics and offsets.
+func tightQuota() *base.Quota {
+	const size = 4400 << 10
+	q := base.NewQuota(size)
+	q.Meter(base.ForMessages, "stuck consumers").Add(size)
+	for _, use := range []base.Use{base.ForConnections, base.ForClients, base.ForTopics, base.ForOffsets, base.ForTransactions} {
+		q.Meter(use, fmt.Sprint("credit ", use)).Add(-1 << 30)
+	}
+	return q
 }
 
 // readSettings are those of a machine's last start. Reading them all again would cost twice as
