@@ -4,9 +4,11 @@ package memory
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"regexp"
@@ -87,6 +89,36 @@ func TestGrowthWithinTheLimit(t *testing.T) {
 		g.sendLargeBodies()
 		g.checkAndRestart()
 	})
+}
+
+// Case: 30 000 gRPC long polls brought a server so close to its limit that its requests timed out.
+func TestLongPollsAtAProxy(t *testing.T) {
+	g := newGrower(t, false)
+	proxy := start(t, growthLimit, "proxy", "--namesrv", g.s.NameServer)
+	groups := make(map[*client]string) // a proxy connects to the broker anew when a client changes its group
+	for i := range g.senders {
+		g.senders[i] = newClient(t, proxy, nil)
+		groups[g.senders[i]] = fmt.Sprint("reader", i)
+	}
+	n := g.keepPolling(30_000, func(c *client, _ string) {
+		_, _ = c.receivePushed(g.ctx, groups[c], "idle", 20*time.Second) // it may be rejected
+	})
+
+	// A consumer with one receive may wait beside them, or it would miss this message.
+	var sending sync.WaitGroup
+	sending.Go(func() {
+		time.Sleep(3 * time.Second)
+		g.c.mustSend(t, message.Message{Topic: "sent", Body: []byte("m")})
+	})
+	if got, err := g.senders[0].receivePushed(g.ctx, "plain0", "sent", 20*time.Second); got != 1 {
+		t.Errorf("a consumer beside them has got %d messages: %v", got, err)
+	}
+	sending.Wait()
+	g.checkAlive("beside the proxy")
+	t.Logf("RESULT %d gRPC long polls: peak %d MiB, live heap and stacks %.0f MiB; the broker's peak is %d MiB", n, proxy.peak.Load()/mib, proxy.live()/mib, g.s.peak.Load()/mib)
+	if proxy.peak.Load() > growthLimit {
+		t.Error("the proxy has exceeded its limit")
+	}
 }
 
 // A grower drives one server.
@@ -308,27 +340,32 @@ func (g *grower) hoard(prefix, topic string, batch int32, fails bool) int {
 }
 
 // receivePushed returns the number of messages of a push consumer's receive.
-func (c *client) receivePushed(ctx context.Context, group, topic string, wait time.Duration) (n int) {
+func (c *client) receivePushed(ctx context.Context, group, topic string, wait time.Duration) (n int, _ error) {
 	ctx, cancel := c.call(ctx, wait+pollTimeout)
 	defer cancel()
 	stream, err := c.grpc.ReceiveMessage(ctx, &pb.ReceiveMessageRequest{
 		Group: &pb.Resource{Name: group}, MessageQueue: &pb.MessageQueue{Topic: &pb.Resource{Name: topic}, Id: -1}, BatchSize: 32,
 		AutoRenew: true, LongPollingTimeout: durationpb.New(wait),
 	})
+	var st *pb.Status
 	for err == nil {
 		var resp *pb.ReceiveMessageResponse
 		if resp, err = stream.Recv(); resp.GetMessage() != nil {
 			n++
 		}
+		st = cmp.Or(st, resp.GetStatus())
 	}
-	return n
+	if err == io.EOF {
+		err = nil
+	}
+	return n, outcome(st, err)
 }
 
 func (g *grower) pushedMessages() int {
 	var held atomic.Int64
 	g.repeat(stuckGroups, func(i int) error {
 		for {
-			n := g.senders[i].receivePushed(g.ctx, fmt.Sprint("pushed", i), "Jobs", 5*time.Second)
+			n, _ := g.senders[i].receivePushed(g.ctx, fmt.Sprint("pushed", i), "Jobs", 5*time.Second) // the last finds nothing
 			if held.Add(int64(n)); n == 0 {
 				return nil
 			}
@@ -472,7 +509,9 @@ func (g *grower) waitingPops() int {
 }
 
 func (g *grower) grpcPolls() int {
-	return g.keepPolling(30_000, func(c *client, group string) { c.receivePushed(g.ctx, group, "idle", 20*time.Second) })
+	return g.keepPolling(30_000, func(c *client, group string) {
+		_, _ = c.receivePushed(g.ctx, group, "idle", 20*time.Second) // it may be rejected
+	})
 }
 
 func (g *grower) httpPolls() int {
