@@ -236,11 +236,16 @@ func (p Properties) Delete(name string) Properties {
 	if name == "" || !strings.Contains(string(p), name) {
 		return p
 	}
+	return p.DeleteFunc(func(n string) bool { return n == name })
+}
+
+// DeleteFunc is Delete for all names for which del returns true.
+func (p Properties) DeleteFunc(del func(name string) bool) Properties {
 	var b strings.Builder
 	kept := 0 // bytes before it were copied or dropped
 	found := false
 	for at, seg := range p.segments() {
-		if n, _, ok := strings.Cut(seg, "\x01"); !ok || n != name {
+		if n, _, ok := strings.Cut(seg, "\x01"); !ok || !del(n) {
 			continue
 		}
 		if !found {

@@ -134,6 +134,7 @@ func TestSetAndDeleteKeepBytes(t *testing.T) {
 		{"delete from an odd string", Properties("\x02\x02odd\x02k\x01v\x02x\x01\x02k\x01").Delete("k"), "\x02\x02odd\x02x\x01\x02"},
 		{"delete the only one", Properties("k\x01v").Delete("k"), ""},
 		{"delete a name inside a value", Properties("a\x01k\x01v\x02").Delete("k"), "a\x01k\x01v\x02"},
+		{"delete several names", Properties("a\x011\x02b\x02c\x013\x02b\x012").DeleteFunc(func(name string) bool { return name < "c" }), "b\x02c\x013\x02"},
 		{"delete nothing", Properties("a\x011").Delete("k"), "a\x011"},
 		{"delete an empty name", Properties("\x01v\x02").Delete(""), "\x01v\x02"},
 		{"set adds a separator", Properties("a\x011").Set("k", "v"), "a\x011\x02k\x01v\x02"},
