@@ -12,7 +12,10 @@
 // Parameters b and i are any text and an offset in it. Results alias the input.
 package jsonscan
 
-import "fmt"
+import (
+	"bytes"
+	"fmt"
+)
 
 // MaxDepth bounds the nesting of objects and lists. RocketMQ writes 6 levels.
 const MaxDepth = 32
@@ -46,6 +49,36 @@ func Value(b []byte) ([]byte, error) {
 // Members calls fn with the JSON of each name and value of v, an object.
 func Members(v []byte, fn func(name, value []byte) error) error {
 	return children(v, "{", fn)
+}
+
+// WholeObject checks that b is one object, which is depth levels deep already and has only strings as names.
+// In the same pass it calls fn with the text of each name and the JSON of its value.
+func WholeObject(b []byte, depth int, fn func(name, value []byte) error) error {
+	i := SkipSpace(b, 0)
+	if i == len(b) || b[i] != '{' {
+		return Errorf(i, "no object")
+	}
+	end, err := containerEnd(b, i, depth, func(name []byte, nameAt, at int) (end int, err error) {
+		switch {
+		case name[0] != '"':
+			err = Errorf(nameAt, "%s instead of a name", Kind(name))
+		case bytes.IndexByte(name, '\\') < 0:
+			name = name[1 : len(name)-1]
+		default:
+			name, err = Unquote(nil, name)
+		}
+		if err == nil {
+			end, err = ValueEnd(b, at, depth+1)
+		}
+		if err != nil {
+			return 0, err
+		}
+		return end, fn(name, b[at:end])
+	})
+	if err != nil {
+		return err
+	}
+	return AtEnd(b, end)
 }
 
 // Elements calls fn with each element of v, a list.

@@ -42,3 +42,39 @@ func FuzzValue(f *testing.F) {
 		}
 	})
 }
+
+func TestWholeObject(t *testing.T) {
+	for text, want := range map[string]string{
+		` {"a" : [1] , "\u0062":"\n"} `: `a=[1];b="\n";`,
+		`{}`:                            "",
+		``:                              "no object",
+		`[]`:                            "no object",
+		`{1:2}`:                         "a number instead of a name",
+		`{"a":1} x`:                     "a=1;data behind the value",
+		`{"a":[[]]}`:                    TooDeep,
+		`{"\q":1}`:                      `unknown escape \q`,
+	} {
+		got := ""
+		err := WholeObject([]byte(text), MaxDepth-2, func(name, value []byte) error {
+			got += string(name) + "=" + string(value) + ";"
+			return nil
+		})
+		if e, ok := errors.AsType[*Error](err); ok {
+			got += e.Reason
+		}
+		if got != want {
+			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestHasControl(t *testing.T) {
+	for at := range 19 {
+		for c := range 256 {
+			text := []byte(strings.Repeat("\xff ~", 7)[:19])
+			if text[at] = byte(c); HasControl(text) != (c < ' ') {
+				t.Errorf("%q", text)
+			}
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/bits"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -19,7 +20,7 @@ func Text(v []byte) (string, error) {
 	case plainEnd(v, 1) == len(v)-1:
 		return string(v[1 : len(v)-1]), nil
 	}
-	text, err := Unquote(nil, v)
+	text, err := Unquote(make([]byte, 0, len(v)), v)
 	return string(text), err
 }
 
@@ -66,6 +67,16 @@ func plainEnd(b []byte, i int) int {
 		}
 	}
 	return max(i, len(b))
+}
+
+// HasControl reports whether b has a byte below the space. Standard JSON has them only as white space.
+func HasControl(b []byte) bool {
+	for ; len(b) >= 8; b = b[8:] {
+		if x := binary.LittleEndian.Uint64(b); (x-eachByte*' ')&^x&eachHigh != 0 {
+			return true
+		}
+	}
+	return slices.ContainsFunc(b, func(c byte) bool { return c < ' ' })
 }
 
 // IsPlain reports whether c is ASCII, and neither a quote nor a backslash.

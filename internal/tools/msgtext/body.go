@@ -95,24 +95,32 @@ func zstdReader() (*zstd.Decoder, error) {
 	return zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow))
 }
 
+// A compressor writes one body after each Reset.
+type compressor interface {
+	io.WriteCloser
+	Reset(io.Writer)
+}
+
+// compressors keeps writers, which take far longer to make than a body takes to compress.
+var compressors = map[message.Compression]*sync.Pool{
+	message.CompressionZlib: {New: func() any { return zlib.NewWriter(nil) }},
+	message.CompressionLZ4:  {New: func() any { return lz4.NewWriter(nil) }},
+	message.CompressionZstd: {New: func() any {
+		w, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1)) // the option is valid
+		return w
+	}},
+}
+
 // deflate compresses a body that was opened.
 func deflate(body []byte, c message.Compression) ([]byte, error) {
-	var b bytes.Buffer
-	var w io.WriteCloser
-	switch c {
-	case message.CompressionZlib:
-		w = zlib.NewWriter(&b)
-	case message.CompressionLZ4:
-		w = lz4.NewWriter(&b)
-	case message.CompressionZstd:
-		z, err := zstd.NewWriter(&b, zstd.WithEncoderConcurrency(1))
-		if err != nil {
-			return nil, err
-		}
-		w = z
-	default:
+	pool := compressors[c]
+	if pool == nil {
 		return nil, fmt.Errorf("a body cannot be compressed with %v; export it with --raw", c)
 	}
+	w := pool.Get().(compressor)
+	defer pool.Put(w)
+	var b bytes.Buffer
+	w.Reset(&b)
 	_, err := w.Write(body)
 	err = errors.Join(err, w.Close())
 	return b.Bytes(), err

@@ -188,7 +188,10 @@ func (c *CSV) parse(record []byte, queueID int32) (m message.Ext, err error) {
 		}
 		j.Body = nil
 	}
-	return j.message()
+	if j.Body == nil {
+		return j.message(nil)
+	}
+	return j.message([]byte(*j.Body))
 }
 
 // setCell sets the field of a column. Offsets, sizes and ids that the store

@@ -261,16 +261,31 @@ func FuzzFromJSON(f *testing.F) {
 
 func TestFromJSONNamesTheCause(t *testing.T) {
 	for record, want := range map[string]string{
-		`{"topic":"T","queueId":"1"}`:        "queueId: a string does not fit",
-		`{"topic":"T","flag":1.5}`:           "flag: a number 1.5 does not fit",
-		`{"topic":"T","properties":{"a":1}}`: `property "a" is no string`,
-		`{"topic":"T","properties":[]}`:      "properties are no object",
-		`{"topic":"T","properties":{"a":`:    "unexpected end of JSON input",
-		`{"topic":"T"} x`:                    "invalid character 'x' after top-level value",
-		`7`:                                  "the record is no JSON object",
+		`{"topic":"T","queueId":"1"}`:               "queueId: a string does not fit",
+		`{"topic":"T","flag":1.5}`:                  "flag: a number 1.5 does not fit",
+		`{"topic":"T","properties":{"a":1}}`:        `property "a" is no string`,
+		`{"topic":"T","properties":[]}`:             "properties are no object",
+		`{"topic":"T","properties":{"a":`:           "unexpected end of JSON input",
+		`{"topic":"T"} x`:                           "invalid character 'x' after top-level value",
+		"{\"topic\":\"T\",\"body\":\"a\x00b\"}":     `invalid character '\x00' in string`,
+		`{"topic":"T","flag":2147483648}`:           "flag: a number 2147483648 does not fit",
+		`{"topic":"T","body":{}}`:                   "body: an object does not fit",
+		`{"topic":"T","properties":{"a":"\u0002"}}`: message.CheckProperty("a", "\x02").Error(),
+		`{"topic":"T","properties":{"a":""}}`:       message.CheckProperty("a", "").Error(),
+		`7`:                                         "the record is no JSON object",
 	} {
 		if _, err := FromJSON([]byte(record)); err == nil || err.Error() != want {
 			t.Errorf("%s: got %v, want %s", record, err, want)
 		}
+	}
+}
+
+func TestFromJSONTakesWhatOtherProgramsWrite(t *testing.T) {
+	deep := strings.Repeat("[", 100) + strings.Repeat("]", 100)
+	got, err := FromJSON([]byte("{\n\t" + `"TOPIC": "T", "queueID": 3, "flag": null, "other": ` + deep + `, "keys": ["k"], "tags": "t",
+		"properties": {"a": "1", "b": "2", "a": "3"}, "b\u006fdy": "\u00e4"}`))
+	want := message.Message{Topic: "T", QueueID: 3, Body: []byte("ä"), Properties: message.NewProperties("b", "2", "a", "3", "TAGS", "t", "KEYS", "k")}
+	if d := cmp.Diff(want, got.Message, cmpopts.EquateComparable(netip.AddrPort{})); err != nil || d != "" {
+		t.Errorf("%v (-want +got)\n%s", err, d)
 	}
 }
