@@ -3,7 +3,6 @@ package httpapi
 import (
 	"maps"
 	"path"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -71,9 +70,5 @@ func TestOpenAPIDescribesTheRequests(t *testing.T) {
 		same(rt.path, names, rt.params)
 	}
 	same("operations", described, served)
-	var fields []string
-	for f := range reflect.TypeFor[envelope]().Fields() {
-		fields = append(fields, f.Tag.Get("json"))
-	}
-	same("Envelope", slices.Sorted(maps.Keys(spec.Components.Schemas["Envelope"].Properties)), fields)
+	same("Envelope", slices.Sorted(maps.Keys(spec.Components.Schemas["Envelope"].Properties)), slices.Clone(envelopeMembers[:]))
 }
