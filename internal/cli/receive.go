@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/reading"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/base/memlimit"
 	"github.com/gantrymq/gantry/internal/cli/verbs"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/human"
@@ -83,6 +84,7 @@ still fails when --idle has passed, the exit code is 3.`,
 		case *invisible < time.Second || *invisible > popwire.MaxInvisible:
 			return usagef("--invisible %s is not between 1s and 72h", human.Duration(*invisible))
 		}
+		defer memlimit.Find(0).RaiseHeapFloor()() // little is kept, so the collector would run after every few thousand messages
 		began := a.now()
 		expr := client.Expression{Text: *tag}
 		if *sql != "" {
@@ -386,7 +388,7 @@ func (a *app) appendInForm(dst []byte, m message.Ext, form verbs.Form) []byte {
 	if a.json {
 		return a.appendMessage(dst, m, false, a.now().Location())
 	}
-	return append(dst, form.Text(&m, a.now().Location(), a.screen)...)
+	return form.Append(dst, &m, a.now().Location(), a.screen)
 }
 
 // outcome returns the error that the command ends with.

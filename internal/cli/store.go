@@ -177,7 +177,7 @@ func (a *app) appendMessage(dst []byte, m message.Ext, raw bool, loc *time.Locat
 	if a.json {
 		return append(msgtext.AppendJSON(dst, &m, raw), '\n')
 	}
-	return append(dst, msgtext.Text(m, raw, loc)...)
+	return msgtext.AppendText(dst, &m, raw, loc)
 }
 
 func (a *app) printMessage(m message.Ext, raw bool) error {

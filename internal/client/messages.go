@@ -33,7 +33,7 @@ func (o *Options) decodeMessages(body []byte) ([]message.Ext, error) {
 	if err != nil {
 		return nil, err
 	}
-	var all []message.Ext
+	all := make([]message.Ext, 0, len(records))
 	budget, at := cmp.Or(o.MaxPlain, maxPlainTotal), 0
 	for _, record := range records {
 		m, err := message.Decode(record)
@@ -108,20 +108,23 @@ func deflate(body []byte) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// unwrapBatch returns the messages that are in an inner batch of 5.x, or m itself
+// appendUnwrapped appends the messages that are in an inner batch of 5.x, or m itself
 // if it is not a well-formed batch. Messages before the offset from are left out.
-func unwrapBatch(m message.Ext, from message.QueueOffset) []message.Ext {
-	base, num, ok := m.Properties.InnerBatch()
-	if !ok || m.SysFlag&(message.InnerBatch|message.NeedUnwrap) != message.InnerBatch|message.NeedUnwrap {
-		return []message.Ext{m}
+func appendUnwrapped(dst []message.Ext, m *message.Ext, from message.QueueOffset) []message.Ext {
+	if m.SysFlag&(message.InnerBatch|message.NeedUnwrap) != message.InnerBatch|message.NeedUnwrap {
+		return append(dst, *m)
 	}
-	var all []message.Ext
+	base, num, ok := m.Properties.InnerBatch()
+	if !ok {
+		return append(dst, *m)
+	}
+	all := dst
 	i := message.QueueOffset(0)
 	for item, err := range message.SplitBatch(m.Body) {
 		if err != nil || i >= message.QueueOffset(num) {
-			return []message.Ext{m}
+			return append(dst, *m)
 		}
-		one := m
+		one := *m
 		one.SysFlag &^= message.InnerBatch | message.NeedUnwrap
 		one.Flag, one.Body, one.Properties = item.Flag, item.Body, item.Properties
 		one.QueueOffset = base + i

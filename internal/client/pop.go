@@ -118,7 +118,7 @@ func Unpack(m popwire.Message, topic string) ([]message.Ext, error) {
 	if e.SysFlag&message.NeedUnwrap != 0 { // a retry has lost the other mark of a batch
 		e.SysFlag |= message.InnerBatch
 	}
-	return unwrapBatch(e, math.MinInt64), nil
+	return appendUnwrapped(nil, &e, math.MinInt64), nil
 }
 
 func ackHeader(group, topic string, h popwire.Handle) remoting.AckMessageRequest {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
@@ -131,12 +132,10 @@ func (c *Client) pull(ctx context.Context, addr, broker string, h *remoting.Pull
 	if err != nil {
 		return res, 0, fmt.Errorf("pull from %s at offset %d: %w", addr, h.QueueOffset, err)
 	}
-	for _, m := range all {
-		for _, one := range unwrapBatch(m, message.QueueOffset(h.QueueOffset)) {
-			if matches(sub, &one) {
-				res.Messages = append(res.Messages, one)
-			}
-		}
+	res.Messages = make([]message.Ext, 0, len(all))
+	for i := range all {
+		res.Messages = appendUnwrapped(res.Messages, &all[i], message.QueueOffset(h.QueueOffset))
 	}
+	res.Messages = slices.DeleteFunc(res.Messages, func(m message.Ext) bool { return !matches(sub, &m) })
 	return res, ends.SuggestWhichBrokerID, nil
 }

@@ -326,7 +326,7 @@ func TestUnwrapBatch(t *testing.T) {
 		"rubbish":        {batch(both, "3", body[:len(body)-1]), 100, "0="},
 	} {
 		var got []string
-		for _, m := range unwrapBatch(test.m, test.from) {
+		for _, m := range appendUnwrapped(nil, &test.m, test.from) {
 			s := fmt.Sprint(m.QueueOffset, "=")
 			if len(m.Body) == 1 {
 				s += string(m.Body)

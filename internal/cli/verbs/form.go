@@ -47,33 +47,25 @@ func StreamFormFlags(cmd *cobra.Command) *Form {
 	return f
 }
 
-// Text returns the lines of a message, with times in loc. A body alone keeps its bytes, except
+// Append appends the lines of a message, with times in loc. A body alone keeps its bytes, except
 // for a terminal, which its control characters could steer.
-func (f Form) Text(m *message.Ext, loc *time.Location, forTerminal bool) string {
+func (f Form) Append(dst []byte, m *message.Ext, loc *time.Location, forTerminal bool) []byte {
 	switch {
 	case f.oneLine:
-		return oneLine(m, loc)
+		return append(dst, oneLine(m, loc)...)
 	case !f.bodyOnly && f.ownProperties:
-		return msgtext.Text(withOwnProperties(*m), false, loc)
+		own := *m
+		own.Properties = m.Properties.DeleteFunc(reading.IsSystemProperty)
+		return msgtext.AppendText(dst, &own, false, loc)
 	case !f.bodyOnly:
-		return msgtext.Text(*m, false, loc)
+		return msgtext.AppendText(dst, m, false, loc)
 	case !forTerminal:
-		return string(admin.PlainBody(m)) + "\n"
+		return append(append(dst, admin.PlainBody(m)...), '\n')
 	}
-	var b strings.Builder
 	for line := range bytes.SplitSeq(admin.PlainBody(m), []byte{'\n'}) {
-		b.WriteString(msgtext.Printable(string(line)) + "\n")
+		dst = append(append(dst, msgtext.Printable(string(line))...), '\n')
 	}
-	return b.String()
-}
-
-func withOwnProperties(m message.Ext) message.Ext {
-	for name := range m.Properties.Map() {
-		if reading.IsSystemProperty(name) {
-			m.Properties = m.Properties.Delete(name)
-		}
-	}
-	return m
+	return dst
 }
 
 // oneLine returns time, queue and offset, tag, keys and the whole body. The fields before the body

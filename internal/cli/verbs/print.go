@@ -76,7 +76,7 @@ func (s *Session) Message(m *message.Ext, form Form) {
 	if *s.JSON {
 		s.Object(MessageJSON(m))
 	} else {
-		s.Verbatim(form.Text(m, s.Now().Location(), s.IsTerminal))
+		s.Verbatim(string(form.Append(nil, m, s.Now().Location(), s.IsTerminal)))
 	}
 }
 

@@ -1,8 +1,9 @@
 package msgtext
 
 import (
+	"bytes"
+	"encoding/hex"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,46 +15,67 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// maxTextBody bounds what Text shows of a body, in bytes.
+// maxTextBody bounds what AppendText shows of a body, in bytes.
 const maxTextBody = 4096
 
 // cutNote follows a body that is longer than that.
 const cutNote = " … (only the beginning is shown; --json has the whole body)"
 
-// Text describes a message for people, times in loc. For raw see AppendJSON.
-func Text(m message.Ext, raw bool, loc *time.Location) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%s queue %d offset %d  stored %s  position %d  size %d\n",
-		Printable(m.Topic), m.QueueID, m.QueueOffset, Clock(m.StoreTimestamp, loc), m.PhysicalOffset, m.StoreSize)
-	fmt.Fprintf(&b, "  id %s  born %s on %s", m.MsgID(), Clock(m.BornTimestamp, loc), m.BornHost)
-	for _, f := range []struct {
-		format string
-		v      int64
-	}{
-		{"  sysFlag %#x", int64(m.SysFlag)}, {"  flag %d", int64(m.Flag)}, {"  reconsumed %d " + base.Noun(m.ReconsumeTimes, "time"), int64(m.ReconsumeTimes)},
-		{"  prepared at %d", int64(m.PreparedTransactionOffset)},
-	} {
-		if f.v != 0 {
-			fmt.Fprintf(&b, f.format, f.v)
-		}
+// AppendText describes a message for people, times in loc. For raw see AppendJSON.
+func AppendText(dst []byte, m *message.Ext, raw bool, loc *time.Location) []byte {
+	dst = appendPrintable(dst, m.Topic)
+	dst = base.AppendInt(dst, " queue ", m.QueueID)
+	dst = base.AppendInt(dst, " offset ", m.QueueOffset)
+	dst = appendClock(append(dst, "  stored "...), m.StoreTimestamp, loc)
+	dst = base.AppendInt(dst, "  position ", m.PhysicalOffset)
+	dst = base.AppendInt(dst, "  size ", m.StoreSize)
+	dst = append(append(dst, "\n  id "...), m.MsgID()...)
+	dst = appendClock(append(dst, "  born "...), m.BornTimestamp, loc)
+	dst = m.BornHost.AppendTo(append(dst, " on "...))
+	if m.SysFlag != 0 {
+		dst = fmt.Appendf(dst, "  sysFlag %#x", int64(m.SysFlag))
 	}
-	b.WriteByte('\n')
-	props := propertiesOf(&m).Map()
-	for _, name := range slices.Sorted(maps.Keys(props)) {
-		fmt.Fprintf(&b, "  %s: %s\n", Printable(name), Printable(props[name]))
+	if m.Flag != 0 {
+		dst = base.AppendInt(dst, "  flag ", m.Flag)
 	}
-	shown, size := viewBody(m.Body, m.SysFlag, raw), base.Plural(len(m.Body), "byte")
-	if shown.raw {
-		size += " compressed with " + shown.compression
-	} else if shown.compression != "" {
-		size = fmt.Sprintf("%s, stored as %s compressed with %s", base.Plural(len(shown.body), "byte"), size, shown.compression)
+	if m.ReconsumeTimes != 0 {
+		dst = append(dst, "  reconsumed "+base.Plural(m.ReconsumeTimes, "time")...)
 	}
-	fmt.Fprintf(&b, "  body (%s): %s\n", size, bodyText(shown.body))
-	return b.String()
+	if m.PreparedTransactionOffset != 0 {
+		dst = base.AppendInt(dst, "  prepared at ", m.PreparedTransactionOffset)
+	}
+	dst = appendPropertyLines(append(dst, '\n'), propertiesOf(m))
+	dst = append(dst, "  body ("...)
+	shown := viewBody(m.Body, m.SysFlag, raw)
+	if shown.compression != "" && !shown.raw {
+		dst = append(dst, base.Plural(len(shown.body), "byte")+", stored as "...)
+	}
+	dst = append(dst, base.Plural(len(m.Body), "byte")...)
+	if shown.compression != "" {
+		dst = append(dst, " compressed with "+shown.compression...)
+	}
+	return append(appendBody(append(dst, "): "...), shown.body), '\n')
 }
 
-// bodyText is text as it is, and anything else in hexadecimal.
-func bodyText(body []byte) string {
+// appendPropertyLines appends a line for each property, sorted by name. Of a doubled name it has the pair that counts.
+func appendPropertyLines(dst []byte, p message.Properties) []byte {
+	type pair struct{ name, value string }
+	all := make([]pair, 0, 16)
+	for name, value := range p.All() {
+		all = append(all, pair{name, value})
+	}
+	slices.SortStableFunc(all, func(a, b pair) int { return strings.Compare(a.name, b.name) })
+	for i, one := range all {
+		if i+1 == len(all) || all[i+1].name != one.name {
+			dst = appendPrintable(append(dst, "  "...), one.name)
+			dst = append(appendPrintable(append(dst, ": "...), one.value), '\n')
+		}
+	}
+	return dst
+}
+
+// appendBody appends text as it is, and anything else in hexadecimal.
+func appendBody(dst, body []byte) []byte {
 	more := ""
 	text := utf8.Valid(body)
 	if len(body) > maxTextBody {
@@ -63,23 +85,47 @@ func bodyText(body []byte) string {
 		}
 	}
 	if !text {
-		return fmt.Sprintf("%x%s", body, more)
+		return append(hex.AppendEncode(dst, body), more...)
 	}
-	return Printable(string(body)) + more
+	return append(appendPrintable(dst, body), more...)
 }
 
 // Clock writes a time in ms for people; none is "-".
-func Clock(ms int64, loc *time.Location) string {
+func Clock(ms int64, loc *time.Location) string { return string(appendClock(nil, ms, loc)) }
+
+func appendClock(dst []byte, ms int64, loc *time.Location) []byte {
 	if ms <= 0 {
-		return "-"
+		return append(dst, '-')
 	}
-	return time.UnixMilli(ms).In(loc).Format("2006-01-02 15:04:05.000")
+	return time.UnixMilli(ms).In(loc).AppendFormat(dst, "2006-01-02 15:04:05.000")
+}
+
+// appendPrintable appends Printable(s).
+func appendPrintable[T string | []byte](dst []byte, s T) []byte {
+	start := len(dst)
+	dst = append(dst, s...)
+	if text := dst[start:]; hasHidden(text) {
+		return append(dst[:start], Printable(string(text))...)
+	}
+	return dst
+}
+
+// hasHidden reports whether a character of text is hidden.
+func hasHidden(text []byte) bool {
+	for i := plainTo(text, 0); i < len(text); i = plainTo(text, i) {
+		r, size := utf8.DecodeRune(text[i:])
+		if hidden(r) {
+			return true
+		}
+		i += size
+	}
+	return bytes.IndexByte(text, 0x7f) >= 0 // plainTo skips DEL
 }
 
 // Printable makes control characters and bytes that are no UTF-8 visible, so
 // that what is stored cannot steer the terminal or pretend to be a line.
 func Printable(s string) string {
-	if strings.IndexFunc(s, hidden) < 0 {
+	if !hasHidden([]byte(s)) {
 		return s
 	}
 	var b strings.Builder

@@ -57,19 +57,19 @@ func TestText(t *testing.T) {
   KEYS: k
   body (5 bytes): hello
 `
-	if got := Text(m, false, time.UTC); got != want {
+	if got := string(AppendText(nil, &m, false, time.UTC)); got != want {
 		t.Errorf("got %q\nwant %q", got, want)
 	}
 	m.Flag, m.SysFlag, m.ReconsumeTimes, m.PreparedTransactionOffset = -1, message.TxCommit, 2, 9
-	if got := Text(m, false, time.UTC); !strings.Contains(got, "on 10.0.0.1:40000  sysFlag 0x8  flag -1  reconsumed 2 times  prepared at 9\n") {
+	if got := string(AppendText(nil, &m, false, time.UTC)); !strings.Contains(got, "on 10.0.0.1:40000  sysFlag 0x8  flag -1  reconsumed 2 times  prepared at 9\n") {
 		t.Errorf("got %q", got)
 	}
 	m.Body = []byte(strings.Repeat("x", maxTextBody-1) + "名字")
-	if got := Text(m, false, time.UTC); !strings.HasSuffix(got, "xxx"+cutNote+"\n") || !strings.Contains(got, "body (4101 bytes)") {
+	if got := string(AppendText(nil, &m, false, time.UTC)); !strings.HasSuffix(got, "xxx"+cutNote+"\n") || !strings.Contains(got, "body (4101 bytes)") {
 		t.Errorf("a long body ends with %q", got[len(got)-20:])
 	}
 	m.Body = append(make([]byte, maxTextBody), 0xFF)
-	if got := Text(m, false, time.UTC); !strings.HasSuffix(got, "0000"+cutNote+"\n") {
+	if got := string(AppendText(nil, &m, false, time.UTC)); !strings.HasSuffix(got, "0000"+cutNote+"\n") {
 		t.Errorf("a long binary body ends with %q", got[len(got)-20:])
 	}
 }
@@ -77,7 +77,7 @@ func TestText(t *testing.T) {
 func TestTheCRCOfARecordIsNotShown(t *testing.T) {
 	m := testMessage()
 	all := func() string {
-		return Text(m, false, time.UTC) + string(AppendJSON(nil, &m, false)) + string(AppendCSV(nil, &m, false))
+		return string(AppendText(nil, &m, false, time.UTC)) + string(AppendJSON(nil, &m, false)) + string(AppendCSV(nil, &m, false))
 	}
 	want := all()
 	m.Properties = m.Properties.Set(message.PropCRC32, "3981817211")
