@@ -155,7 +155,7 @@ still fails when --idle has passed, the exit code is 3.`,
 		}
 		consume := func(alone context.Context) {
 			if *byPop {
-				p := popper{r, c, remoting.PopMessageRequest{
+				p := popper{receiver: r, c: c, req: remoting.PopMessageRequest{
 					ConsumerGroup: *group, Topic: args[0], QueueID: -1, InvisibleTime: invisible.Milliseconds(), Exp: expr.Text, ExpType: cmp.Or(expr.Type, remoting.ExpressionTag),
 				}}
 				p.announce(ctx)

@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
@@ -22,12 +24,18 @@ const (
 	popPause = time.Second      // after a failure, and between looks at the route
 )
 
+// A pop takes up to widestPop messages of a backlog only for a quick reader of the output, because a slow one would hold
+// them beyond their invisible time. Any reader seems quick until the pipes to it are full, which pipeBytes exceeds.
+const widestPop, pipeBytes = 256, 256 << 10
+
 // popper is "receive --pop". It takes only messages that it will print: it waits
 // with requests that take nothing, and pops at one broker at a time.
 type popper struct {
 	*receiver
 	c   *client.Client
 	req remoting.PopMessageRequest
+	// quickBytes counts what was printed since a pop's messages last took more than a hundredth of their invisible time. It is guarded by mu.
+	quickBytes int64
 }
 
 // announce makes the brokers create the group, so that its beginning can be committed.
@@ -117,7 +125,7 @@ func (p *popper) checkTopic(ctx context.Context) {
 	}
 }
 
-// round pops once, and waits for messages if there were none.
+// round pops until there are no messages, and then waits for more.
 func (p *popper) round(ctx context.Context, broker string) error {
 	route, err := p.c.Route(ctx, p.req.Topic)
 	if err != nil {
@@ -127,39 +135,62 @@ func (p *popper) round(ctx context.Context, broker string) error {
 	if err != nil {
 		return err
 	}
-	// Ctrl-C does not interrupt this, or printed messages would come again.
-	if n, err := p.take(context.WithoutCancel(ctx), addr, broker); n > 0 || err != nil {
+	if err := p.drain(ctx, addr, broker); err != nil {
 		return err
 	}
 	return p.c.AwaitMessages(ctx, addr, broker, p.req.ConsumerGroup, p.req.Topic, p.req.Order, popWait)
 }
 
-// take pops as many messages as are still wanted, and acknowledges those that it has printed.
-func (p *popper) take(ctx context.Context, addr, broker string) (n int, err error) {
+// drain pops until there are no messages. The ack of a pop shares a round trip with the next pop.
+func (p *popper) drain(ctx context.Context, addr, broker string) (err error) {
+	steady := context.WithoutCancel(ctx) // Ctrl-C interrupts no pop or ack, or printed messages would come again
+	awaitAck := func() error { return nil }
+	for more := true; more && err == nil && ctx.Err() == nil; {
+		var printed []popwire.Handle
+		printed, err = p.take(steady, addr, broker)
+		awaitEarlierAck := awaitAck
+		awaitAck = p.c.BeginAck(steady, addr, p.req.ConsumerGroup, p.req.Topic, printed...)
+		more, err = len(printed) > 0, cmp.Or(err, awaitEarlierAck())
+	}
+	return cmp.Or(err, awaitAck())
+}
+
+// take pops as many messages as are still wanted, and returns the handles of those that it has printed.
+func (p *popper) take(ctx context.Context, addr, broker string) (printed []popwire.Handle, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ended {
-		return 0, nil
+		return nil, nil
+	}
+	most := popwire.MaxMessages
+	if p.quickBytes > pipeBytes {
+		most = widestPop
+	}
+	if p.max > 0 {
+		most = min(most, p.max-p.count)
 	}
 	req := p.req
-	if req.MaxMsgNums = popwire.MaxMessages; p.max > 0 {
-		req.MaxMsgNums = int32(min(p.max-p.count, popwire.MaxMessages))
-	}
-	res, err := p.c.Pop(ctx, addr, broker, &req)
-	var items []message.Ext
-	var handles []popwire.Handle
+	req.MaxMsgNums = int32(min(most, popwire.MaxMessages))
+	res, err := p.c.Pop(ctx, addr, broker, &req, remoting.Field{Name: ownfield.MaxOfBacklog, Value: strconv.Itoa(most)})
+	items := make([]message.Ext, 0, len(res.Messages))
+	printed = make([]popwire.Handle, 0, len(res.Messages))
 	for _, m := range res.Messages {
 		var unpacked []message.Ext
 		if unpacked, err = client.Unpack(m, req.Topic); err != nil {
 			break
 		}
-		items, handles = append(items, unpacked...), append(handles, m.Handle)
+		items, printed = append(items, unpacked...), append(printed, m.Handle)
 	}
+	began := time.Now()
 	for len(items) > 0 && p.err == nil {
 		items = items[p.printLocked(items...):]
+		p.quickBytes += int64(len(p.text))
+	}
+	if time.Since(began).Milliseconds() > req.InvisibleTime/100 {
+		p.quickBytes = 0
 	}
 	if p.err != nil { // all are delivered again
-		return 0, err
+		return nil, err
 	}
-	return len(handles), cmp.Or(err, p.c.Ack(ctx, addr, req.ConsumerGroup, req.Topic, handles...))
+	return printed, err
 }

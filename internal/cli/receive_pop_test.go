@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"bytes"
+	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -50,6 +52,48 @@ func TestPopOutlivesItsTopic(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestPopsOfABacklogAreWide(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := newDistantBench(t).serve()
+		s.must(exitOK, "topic", "create", "T", "--queues", "8")
+		s.mustIn(exitOK, numberedLines("%200d", 8000), "send", "T", "--lines")
+		pop := strings.Fields("receive T --pop -g G --from-earliest --body-only --invisible 2s --idle 10s -n")
+		var got string
+		if n := roundTrips(func() { got = s.must(exitOK, append(pop, "7001")...) }); n > 130 {
+			t.Errorf("it took %d round trips", n)
+		}
+		all := strings.Fields(got + s.must(exitOK, append(pop, "8000")...))
+		printed := len(all)
+		if slices.Sort(all); printed != 8000 || len(slices.Compact(all)) != 8000 {
+			t.Errorf("printed %d messages", printed)
+		}
+	})
+}
+
+// A slowWorker reads lines from a pipe, and takes a second for each.
+type slowWorker struct{ bytes.Buffer }
+
+func (w *slowWorker) Write(p []byte) (int, error) {
+	if w.Len() > 64<<10 {
+		time.Sleep(time.Duration(bytes.Count(p, []byte("\n"))) * time.Second)
+	}
+	return w.Buffer.Write(p)
+}
+
+func TestASlowReaderGetsNoPoppedMessageTwice(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		s := newBench(t).serve()
+		s.must(exitOK, "topic", "create", "T", "--queues", "8")
+		s.mustIn(exitOK, numberedLines("%1000d", 800), "send", "T", "--lines")
+		var worker slowWorker
+		a := s.b.app(&worker, io.Discard)
+		a.main(t.Context(), strings.Fields("receive T --pop -g G --from-earliest --body-only --idle 2m -n 900 --namesrv "+s.at.NameServer))
+		if n := len(strings.Fields(worker.String())); n != 800 {
+			t.Errorf("printed %d messages", n)
+		}
+	})
 }
 
 func TestReceivePullsWhatAPopByKeyHasLeft(t *testing.T) {

@@ -30,6 +30,8 @@ type Client struct {
 	servers *nameservers.List
 	beatNow chan struct{} // capacity 1: a heartbeat is due
 	states  sync.Map      // *remoting.Conn to *connState
+	// lacksBatchAck has the addresses of the brokers that do not know that request, as the first releases of RocketMQ 5.
+	lacksBatchAck sync.Map
 
 	cancel    context.CancelFunc // ends the loops
 	wg        sync.WaitGroup     // loops and look-ups of routes

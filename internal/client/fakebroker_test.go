@@ -51,7 +51,7 @@ func (cl *cluster) addBroker(name, addr string) *fakeBroker {
 		remoting.ReqSearchOffsetByTimestamp: b.searchOffset, remoting.ReqGetEarliestMsgStoreTime: b.earliest,
 		remoting.ReqConsumerSendMsgBack: b.sendBack, remoting.ReqLockBatchMQ: b.lock, remoting.ReqUnlockBatchMQ: b.unlock,
 		remoting.ReqEndTransaction: b.endTransaction, remoting.ReqQueryMessage: b.query, remoting.ReqViewMessageByID: b.view,
-		remoting.ReqCheckClientConfig: always(remoting.CodeSuccess),
+		remoting.ReqCheckClientConfig: always(remoting.CodeSuccess), remoting.ReqAckMessage: always(remoting.CodeSuccess), remoting.ReqBatchAckMessage: always(remoting.CodeSuccess),
 	})
 	return b
 }

@@ -1,13 +1,11 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
@@ -16,8 +14,10 @@ import (
 )
 
 // Pop asks the broker of that name at addr for messages once, and waits up to h.PollTime.
-func (c *Client) Pop(ctx context.Context, addr, broker string, h *remoting.PopMessageRequest) (popwire.Result, error) {
-	resp, err := c.invoke(ctx, addr, requestTo(broker, remoting.ReqPopMessage, h), time.Duration(h.PollTime)*time.Millisecond+pullSlack)
+func (c *Client) Pop(ctx context.Context, addr, broker string, h *remoting.PopMessageRequest, more ...remoting.Field) (popwire.Result, error) {
+	req := requestTo(broker, remoting.ReqPopMessage, h)
+	req.Ext = append(req.Ext, more...)
+	resp, err := c.invoke(ctx, addr, req, time.Duration(h.PollTime)*time.Millisecond+pullSlack)
 	if err != nil {
 		return popwire.Result{}, err
 	}
@@ -44,28 +44,6 @@ func DecodeNotification(resp *remoting.Command) (found bool, err error) {
 		return false, popwire.ErrTooManyWaiting
 	}
 	return resp.Ext.Value("hasMsg") == "true", nil
-}
-
-// Ack acknowledges messages that a group popped from a topic at addr. It sends all acks before it waits for
-// the first, and returns the first error.
-func (c *Client) Ack(ctx context.Context, addr, group, topic string, handles ...popwire.Handle) (first error) {
-	var reqs []*remoting.Command
-	var acks []begun
-	for _, h := range handles {
-		req := AckRequest(group, topic, h)
-		reqs, acks = append(reqs, req), append(acks, c.begin(ctx, addr, req))
-		if acks[len(acks)-1].err != nil {
-			break
-		}
-	}
-	for i, ack := range acks {
-		resp, err := ack.wait(ctx)
-		if err == nil {
-			err = call.Check(addr, reqs[i], resp, nil)
-		}
-		first = cmp.Or(first, err)
-	}
-	return first
 }
 
 // DecodePop reads a broker's answer to the pop of a group. No messages are no error.

@@ -85,6 +85,9 @@ func (a *API) popMessage(_ context.Context, c *remoting.Conn, cmd *remoting.Comm
 		ExpressionType: h.ExpType, Expression: h.Exp, Ordered: h.Order, AttemptID: h.AttemptID, Borrower: c.Borrower(),
 		Holder: a.beginPop(c, cmd, h.ConsumerGroup), GroupByKey: traits.ByKey, GroupByTopic: traits.ByTopic, Consumer: a.consumerOf(c, cmd, &h),
 	}
+	if most, ok := jsonscan.FieldInt(cmd.Ext.Value(ownfield.MaxOfBacklog), 32); ok {
+		req.MaxOfBacklog = int(most)
+	}
 	if req.Consumer != nil { // one that is a member is a push consumer; RocketMQ's proxy is none
 		id, _ := a.Clients.Members.MemberAt(req.Group, req.Topic, req.Holder.Addr)
 		req.Holder.ClientID, req.Holder.Push = popwire.HolderID(id), id != ""

@@ -69,7 +69,10 @@ const ClientID = "gantryClientId"
 // is a push consumer, and that it gets messages from other brokers too.
 const Push, Shared = "gantryPush", "gantryShared"
 
-// Alone is Gantry's addition to the responses to those requests. The value "true" is popwire.Result.Alone.
+// MaxOfBacklog is Gantry's addition to POP_MESSAGE: how many messages the response may have while the group has a backlog.
+const MaxOfBacklog = "gantryMaxOfBacklog"
+
+// Alone is Gantry's addition to the responses to POP_MESSAGE and POP_LITE_MESSAGE. The value "true" is popwire.Result.Alone.
 const Alone = "gantryAlone"
 
 // Begin is Gantry's addition to UPDATE_CONSUMER_OFFSET. With the value "true" the group begins at
