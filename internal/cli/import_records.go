@@ -34,7 +34,11 @@ type record struct {
 	m          message.Ext
 	err        error // why the message is not stored
 	isDoubtful bool  // it may be stored in spite of err
+	wasPut     bool  // err is the outcome of that
 }
+
+// waits reports whether the message has yet to be put.
+func (r *record) waits() bool { return r.err == nil && !r.wasPut }
 
 // recordBatch is some records.
 type recordBatch struct {
@@ -104,7 +108,7 @@ func (r records) each(ctx context.Context, src io.Closer, first int, store func(
 		for i := range b.list {
 			arrived, size = append(arrived, &b.list[i]), size+len(b.list[i].text)
 		}
-		if len(order) > 0 && len(arrived) < sending.MaxFlight && size < sending.MaxFlightBytes {
+		if len(order) > 0 && len(arrived) < batchesAhead*batchRecords && size < sending.MaxFlightBytes {
 			continue
 		}
 		if err := store(arrived); err != nil {
@@ -123,7 +127,7 @@ func (r records) each(ctx context.Context, src io.Closer, first int, store func(
 
 // read reads a batch: what there is without waiting, but at least one record.
 func (r records) read(first int) *recordBatch {
-	b := &recordBatch{ready: make(chan struct{})}
+	b := &recordBatch{list: make([]record, 0, batchRecords), ready: make(chan struct{})}
 	size := 0
 	for len(b.list) == 0 || len(b.list) < batchRecords && size < batchBytes && r.Buffered() {
 		line, err := r.Next()

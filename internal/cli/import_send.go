@@ -103,11 +103,7 @@ func (r *replayer) prepare(ctx context.Context, exported *message.Ext) error {
 	out := m.Message
 	out.PreparedTransactionOffset = 0
 	out.SysFlag &= compressionFlags | message.MultiTags
-	for name := range m.Properties.All() {
-		if slices.Contains(brokerProps, name) {
-			out.Properties = out.Properties.Delete(name)
-		}
-	}
+	out.Properties = out.Properties.DeleteFunc(func(name string) bool { return slices.Contains(brokerProps, name) })
 	if delayed != nil {
 		out.Properties = out.Properties.Set(delayName, delay)
 	}
@@ -116,24 +112,23 @@ func (r *replayer) prepare(ctx context.Context, exported *message.Ext) error {
 }
 
 // put is importer.put for prepared messages.
-func (r *replayer) put(ctx context.Context, list []*record) int {
-	var places []int
-	outcomes := r.s.SendSome(client.AsCopy(ctx), func(yield func(sending.Outgoing) bool) {
+func (r *replayer) put(ctx context.Context, list []*record) (reach int) {
+	unsent := func(yield func(int, sending.Outgoing) bool) {
 		for at, rec := range list {
-			if rec.err != nil {
-				continue
-			}
-			places = append(places, at)
-			if !yield(sending.Outgoing{Message: rec.m.Message, HadQueue: rec.m.QueueID >= 0}) {
+			if rec.waits() && !yield(at, sending.Outgoing{Message: rec.m.Message, HadQueue: rec.m.QueueID >= 0}) {
 				return
 			}
 		}
-	})
-	for i, o := range outcomes {
-		rec := list[places[i]]
-		rec.err, rec.isDoubtful = importError(o, &rec.m), o.IsDoubtful
 	}
-	return places[len(outcomes)-1] + 1
+	r.s.SendByQueue(ctx, unsent, func(at int, o sending.Outcome) {
+		if errors.Is(o.Err, context.Canceled) && !o.IsDoubtful { // it has not left
+			return
+		}
+		rec := list[at]
+		rec.err, rec.wasPut, rec.isDoubtful = importError(o, &rec.m), true, o.IsDoubtful
+		reach = max(reach, at+1)
+	})
+	return reach
 }
 
 // importError returns a lineError if a send has failed for its message alone.
@@ -143,6 +138,7 @@ func importError(o sending.Outcome, m *message.Ext) error {
 		return fmt.Errorf("the message is stored but not acknowledged: %v", o.Status)
 	case o.Err == nil:
 		return nil
+	case o.IsOfBatch:
 	case errors.Is(o.Err, client.ErrBodyTooLarge), admin.HasCode(o.Err, remoting.CodeMessageIllegal),
 		admin.HasCode(o.Err, remoting.CodeSystemError) && len(m.Body) == 0:
 		return lineError{o.Err}

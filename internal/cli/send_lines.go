@@ -79,12 +79,11 @@ func splitLines() bufio.SplitFunc {
 
 // waitingLines are the lines that were read and not sent yet.
 type waitingLines struct {
-	run       *sendRun
-	bodies    [][]byte
-	numbers   []int
-	size      int
-	goesAlone bool  // each line does, since a batch was rejected
-	err       error // nothing is sent after it
+	run     *sendRun
+	bodies  [][]byte
+	numbers []int
+	size    int
+	err     error // nothing is sent after it
 }
 
 // lineCost is about what a message takes beyond its body.
@@ -120,18 +119,13 @@ func (w *waitingLines) send(ctx context.Context) error {
 	return w.err
 }
 
-// sendSome sends one flight, and returns an outcome for each of the first bodies. Rejected batches at its end
-// count as not sent. Their lines are then sent alone, which finds the one that the broker does not take.
+// sendSome sends one flight, and returns an outcome for each of the first bodies.
 func (w *waitingLines) sendSome(ctx context.Context, bodies [][]byte) (each []sending.Outcome) {
 	var lengths []int
 	outcomes := w.run.sender.SendSome(ctx, func(yield func(sending.Outgoing) bool) {
 		for n := 0; len(bodies) > 0; bodies = bodies[n:] {
 			m := sending.Outgoing{Message: w.run.message(bodies[0])}
-			n = 1
-			if !w.goesAlone {
-				n = w.run.sender.BatchLength(&m.Message, bodies, len(w.bodies))
-			}
-			if n > 1 {
+			if n = w.run.sender.BatchLength(&m.Message, bodies, len(w.bodies)); n > 1 {
 				m.Bodies = bodies[:n]
 			}
 			lengths = append(lengths, n)
@@ -140,10 +134,7 @@ func (w *waitingLines) sendSome(ctx context.Context, bodies [][]byte) (each []se
 			}
 		}
 	})
-	for last := len(outcomes) - 1; last >= 0 && lengths[last] > 1 && outcomes[last].Err != nil && !outcomes[last].IsDoubtful; last-- {
-		outcomes, w.goesAlone = outcomes[:last], true
-	}
-	for i, o := range outcomes {
+	for i, o := range w.run.sender.WithoutRejectedBatches(outcomes) {
 		each = o.AppendEach(each, lengths[i])
 	}
 	return each

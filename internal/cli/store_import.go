@@ -57,8 +57,8 @@ do not go backwards: a message older than the one before it gets that one's
 time, and the end says how many did.
 
 With --namesrv and without DIR the messages are sent to the brokers of a
-cluster, in the order of the lines. Queues are chosen as by gantry send, but a line
-without a message group or a compaction key keeps the queue that it names. They get
+cluster, each queue's in the order of the lines. Queues are chosen as by gantry send, but
+a line without a message group or a compaction key keeps the queue that it names. They get
 the current time. A broker's own records are skipped and counted: POP checkpoints,
 traces, the records of transactions that have ended, and retries of a group that has
 no retry topic there. The message of a transaction that is still open is rejected,
@@ -162,7 +162,7 @@ the command ends. One that was interrupted says how to continue.`,
 			}
 			done = s.Close
 			i.put = func(ctx context.Context, list []*record) int {
-				list[0].err = i.store(ctx, s, &list[0].m)
+				list[0].err, list[0].wasPut = i.store(ctx, s, &list[0].m), true
 				return 1
 			}
 		}
@@ -206,9 +206,9 @@ type importer struct {
 	sum       importJSON
 	unit      string // what the numbers of records count
 	next      int    // line to go on with
-	// put stores the first of some records, which has no error, and perhaps more that have none. It sets
-	// their errors, and returns the length of the part of the list that it is done with.
-	put func(context.Context, []*record) int
+	// put tries to store the first of some records, which waits, and perhaps others that do. It marks those that
+	// have their outcome, and returns the index after the last of them.
+	put func(context.Context, []*record) (reach int)
 	// halves are the new places of half messages by their old ones, of the last
 	// maxHalves; order are the old places, oldest first.
 	halves map[message.PhysicalOffset]message.PhysicalOffset
@@ -233,25 +233,30 @@ func (i *importer) records(ctx context.Context, list []*record) error {
 	for _, r := range list {
 		r.err = i.check(ctx, r)
 	}
-	for len(list) > 0 {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		n := 1
-		if list[0].err == nil {
-			n = i.put(ctx, list)
-		}
-		for at, r := range list[:n] {
-			if err := i.count(r); err != nil {
-				var later laterLines
-				for _, r := range list[at+1 : n] {
-					later.add(r.line, r.err == nil, r.isDoubtful)
-				}
-				later.tell(i.a, i.unit)
-				return err
+	reach := 0
+	for at, r := range list {
+		var err error
+		for r.waits() && err == nil {
+			switch {
+			case ctx.Err() == nil:
+				reach = max(reach, at+i.put(ctx, list[at:]))
+			case at < reach: // an interrupt leaves no gap, so that --from-line repeats no message
+				i.put(context.WithoutCancel(ctx), list[at:reach])
+			default:
+				err = ctx.Err()
 			}
 		}
-		list = list[n:]
+		if err == nil {
+			err = i.count(r)
+		}
+		if err != nil {
+			var later laterLines
+			for _, r := range list[at+1:] {
+				later.add(r.line, r.wasPut && r.err == nil, r.isDoubtful)
+			}
+			later.tell(i.a, i.unit)
+			return err
+		}
 	}
 	return nil
 }

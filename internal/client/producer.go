@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -164,6 +165,8 @@ type outgoing struct {
 	body   []byte
 	msgID  string
 	choose Selector // nil: any queue
+
+	bornTimes string // of a batch, as in ownfield.BornTimes
 }
 
 // size returns the bytes that count against maxInFlightBytes.
@@ -199,11 +202,17 @@ func (p *Producer) prepare(m *message.Message, sysFlag message.SysFlag) (*outgoi
 			out.body, kept = small, kept.WithCompression(message.CompressionZlib)
 		}
 	}
-	if t, ok := props.Get(propMsgType); ok && t == msgTypeReply {
+	if IsReply(m) {
 		out.code = remoting.ReqSendReplyMessageV2
 	}
 	out.header = p.header(m, props, kept|sysFlag, now)
 	return out, nil
+}
+
+// IsReply reports whether m goes out as a reply.
+func IsReply(m *message.Message) bool {
+	kind, _ := m.Properties.Get(propMsgType)
+	return kind == msgTypeReply
 }
 
 func (p *Producer) checkSize(topic string, body int) error {
@@ -225,13 +234,20 @@ func (p *Producer) header(m *message.Message, props message.Properties, sysFlag 
 	return remoting.SendMessageRequestV2{SendMessageRequest: h}
 }
 
+// batchItemCost is about what a message takes in a batch beyond its body and its properties, with an id.
+const batchItemCost = 64
+
 // prepareBatch makes one request of several messages of a topic.
 func (p *Producer) prepareBatch(ms []*message.Message) (*outgoing, error) {
 	if len(ms) == 0 {
 		return nil, errors.New("empty batch")
 	}
 	now := time.Now().UnixMilli()
-	var body []byte
+	size := 0
+	for _, m := range ms {
+		size += len(m.Body) + len(m.Properties) + batchItemCost
+	}
+	body, bornTimes := make([]byte, 0, min(size, p.maxBody)), make([]byte, 0, len(ms)*len(",1796000000000"))
 	ids := make([]string, len(ms))
 	for i, m := range ms {
 		level, err := m.DelayLevel()
@@ -245,10 +261,12 @@ func (p *Producer) prepareBatch(ms []*message.Message) (*outgoing, error) {
 		case m.SysFlag.CompressionType() != message.CompressionNone:
 			return nil, errors.New("compressed messages cannot be in a batch")
 		}
+		item := message.BatchItem{Flag: m.Flag, Body: m.Body, Properties: m.Properties}
 		if ids[i] = m.UniqKey(); ids[i] == "" {
 			ids[i] = p.c.uniq.Next(now)
+			item.Properties = item.Properties.Set(message.PropUniqKey, ids[i])
 		}
-		item := message.BatchItem{Flag: m.Flag, Body: m.Body, Properties: m.Properties.Set(message.PropUniqKey, ids[i])}
+		bornTimes = base.AppendInt(bornTimes, ",", cmp.Or(m.BornTimestamp, now))
 		if body, err = message.AppendBatchItem(body, item); err != nil {
 			return nil, fmt.Errorf("message %d of the batch: %w", i, err)
 		}
@@ -261,7 +279,7 @@ func (p *Producer) prepareBatch(ms []*message.Message) (*outgoing, error) {
 	if wait, ok := ms[0].Properties.Get(message.PropWait); ok {
 		props = message.NewProperties(message.PropWait, wait)
 	}
-	out := &outgoing{code: remoting.ReqSendBatchMessage, body: body, msgID: strings.Join(ids, ",")}
+	out := &outgoing{code: remoting.ReqSendBatchMessage, body: body, msgID: strings.Join(ids, ","), bornTimes: string(bornTimes[1:])}
 	out.header = p.header(&whole, props, 0, now)
 	out.header.Batch = true
 	return out, nil

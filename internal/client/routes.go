@@ -59,10 +59,10 @@ func (c *Client) Route(ctx context.Context, topic string) (*Route, error) {
 	return c.lookUp(ctx, topic, false)
 }
 
-// publishRoute is Route for producers: a topic that does not exist has the route
+// PublishRoute is Route for producers: a topic that does not exist has the route
 // of the template topic, cut to newTopicQueues. The topic's absence is cached until
 // the next refresh, or until an error.
-func (c *Client) publishRoute(ctx context.Context, topic string) (*Route, error) {
+func (c *Client) PublishRoute(ctx context.Context, topic string) (*Route, error) {
 	r, err := c.lookUp(ctx, topic, true)
 	if err == nil || !hasCode(err, remoting.CodeTopicNotExist) || topic == defaultTopic {
 		return r, err

@@ -41,6 +41,14 @@ func IsCopy(ctx context.Context) bool { return ctx.Value(copyKey{}) != nil }
 // A Selector returns the index of one of a topic's queues, which are sorted by broker name and id.
 type Selector func(queues int32) int32
 
+// Chosen returns the queue that choose selects, or the zero value if there is none.
+func (r *Route) Chosen(choose Selector) remoting.MessageQueue {
+	if len(r.keyed) == 0 {
+		return remoting.MessageQueue{}
+	}
+	return r.keyed[choose(int32(len(r.keyed)))]
+}
+
 // SendTo sends m to a queue; it is tried once.
 func (p *Producer) SendTo(ctx context.Context, m *message.Message, q remoting.MessageQueue) (SendResult, error) {
 	out, err := p.prepare(m, 0)
@@ -51,7 +59,7 @@ func (p *Producer) SendTo(ctx context.Context, m *message.Message, q remoting.Me
 		return SendResult{}, err
 	}
 	defer p.c.sending.release(out.size())
-	route, err := p.c.publishRoute(ctx, out.header.Topic)
+	route, err := p.c.PublishRoute(ctx, out.header.Topic)
 	if err != nil {
 		p.tellNameServer(ctx, out.header.Topic, err)
 		return SendResult{}, err
@@ -174,11 +182,11 @@ func (p *Producer) sendAcquired(ctx context.Context, out *outgoing) (SendResult,
 // pick returns the queue for the next try; see Route.pick.
 func (p *Producer) pick(ctx context.Context, out *outgoing, lastBroker string, denied denials) (route *Route, q remoting.MessageQueue, err error) {
 	topic := out.header.Topic
-	route, err = p.c.publishRoute(ctx, topic)
+	route, err = p.c.PublishRoute(ctx, topic)
 	switch {
 	case err != nil:
 	case out.choose != nil && len(route.write) > 0 && len(route.keyed) > 0:
-		q = route.keyed[out.choose(int32(len(route.keyed)))]
+		q = route.Chosen(out.choose)
 	default:
 		q, err = route.pick(lastBroker, p.c.avoided(), denied)
 	}
@@ -234,6 +242,9 @@ func (p *Producer) beginTry(ctx context.Context, route *Route, out *outgoing, q 
 	req := out.request(q)
 	if IsCopy(ctx) {
 		req.Ext.Set(ownfield.Copy, "true")
+		if out.header.Batch {
+			req.Ext.Set(ownfield.BornTimes, out.bornTimes)
+		}
 	}
 	t.request = p.c.begin(ctx, t.addr, req)
 	return t

@@ -70,7 +70,7 @@ func (p *Producer) SendInTransaction(ctx context.Context, m *message.Message,
 // introduce registers the producer with the brokers of the topic, except those
 // that failed lately. It fails if no broker has the registration.
 func (p *Producer) introduce(ctx context.Context, out *outgoing) error {
-	route, err := p.c.publishRoute(ctx, out.header.Topic)
+	route, err := p.c.PublishRoute(ctx, out.header.Topic)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (p *Producer) endTransaction(ctx context.Context, out *outgoing, res SendRe
 	if err != nil {
 		return fail(err)
 	}
-	route, err := p.c.publishRoute(ctx, out.header.Topic)
+	route, err := p.c.PublishRoute(ctx, out.header.Topic)
 	if err != nil {
 		return fail(err)
 	}

@@ -17,7 +17,7 @@ const (
 // total is the number of messages that are being sent. A batch goes to one queue, so it takes no more than a queue's share.
 func (s *Sender) BatchLength(m *message.Message, bodies [][]byte, total int) int {
 	t := s.topics[m.Topic]
-	if t == nil || !t.takesBatches || admin.IsOfGroup(m.Topic) {
+	if t == nil || !t.takesBatches || s.goesAlone || admin.IsOfGroup(m.Topic) {
 		return 1
 	}
 	for name := range m.Properties.All() { // many others have no effect in a batch
@@ -37,6 +37,15 @@ func (s *Sender) BatchLength(m *message.Message, bodies [][]byte, total int) int
 		return 1
 	}
 	return n
+}
+
+// WithoutRejectedBatches returns the outcomes of a flight without the rejected batches at its end, which count as not
+// sent. The Sender then makes no further batch, which finds the message that the broker does not take.
+func (s *Sender) WithoutRejectedBatches(outcomes []Outcome) []Outcome {
+	for last := len(outcomes) - 1; last >= 0 && outcomes[last].IsOfBatch && outcomes[last].Err != nil && !outcomes[last].IsDoubtful; last-- {
+		outcomes, s.goesAlone = outcomes[:last], true
+	}
+	return outcomes
 }
 
 func withBodies(m message.Message, bodies [][]byte) []*message.Message {

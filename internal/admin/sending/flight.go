@@ -29,6 +29,7 @@ type Outcome struct {
 	client.SendResult
 	Err        error
 	IsDoubtful bool // the message may be stored in spite of Err
+	IsOfBatch  bool // Err may be that of another message
 }
 
 // A flying is a send of a flight. Sending is nil if it has failed before its first try.
@@ -52,7 +53,8 @@ type laneKey struct{ topic, broker, addr string }
 func (s *Sender) SendSome(ctx context.Context, all iter.Seq[Outgoing]) []Outcome {
 	flight, outcomes := s.takeOff(ctx, all)
 	waiting := ctx
-	if len(flight) > 1 { // an interrupt must not leave them all in doubt
+	// An interrupt must not leave many messages in doubt, nor a copy, which no topic drops if it is repeated.
+	if len(flight) > 1 || len(flight) == 1 && flight[0].message.isBatch() || client.IsCopy(ctx) {
 		waiting = context.WithoutCancel(ctx)
 	}
 	lastStored := make(map[remoting.MessageQueue]int)
@@ -75,6 +77,9 @@ func (s *Sender) SendSome(ctx context.Context, all iter.Seq[Outgoing]) []Outcome
 		if outcomes[i].Err != nil {
 			break // later retries would overtake this message
 		}
+	}
+	for i, f := range flight {
+		outcomes[i].IsOfBatch = f.message.isBatch()
 	}
 	return outcomes
 }
@@ -136,7 +141,7 @@ func (s *Sender) outcomeOf(ctx context.Context, f flying) Outcome {
 	result, err := f.Result()
 	if err != nil {
 		delete(s.lanes, key)
-		return Outcome{result, err, f.IsDoubtful()}
+		return Outcome{SendResult: result, Err: err, IsDoubtful: f.IsDoubtful()}
 	}
 	if s.lanes[key] == nil {
 		s.lanes[key] = new(lane)

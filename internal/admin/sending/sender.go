@@ -30,6 +30,8 @@ type Sender struct {
 	producer func() (*client.Producer, error)
 	topics   map[string]*sendTopic
 	lanes    map[laneKey]*lane
+	// goesAlone says that a batch was rejected, so that no further one is made.
+	goesAlone bool
 }
 
 // A sendTopic is what a Sender knows of a topic while that has one route.
@@ -61,7 +63,11 @@ type Outgoing struct {
 	HadQueue bool
 	// Bodies, unless it is nil, makes this a batch of messages that differ only in these. See BatchLength.
 	Bodies [][]byte
+
+	placed []*message.Message // the messages of a part of SendByQueue, as they are sent
 }
+
+func (o *Outgoing) isBatch() bool { return o.Bodies != nil || len(o.placed) > 1 }
 
 // Send sends m, and does not change it.
 func (s *Sender) Send(ctx context.Context, m *message.Message) (client.SendResult, error) {
@@ -69,29 +75,47 @@ func (s *Sender) Send(ctx context.Context, m *message.Message) (client.SendResul
 	return o.SendResult, o.Err
 }
 
-// begin chooses the queue of a message, and starts its first try.
+// begin starts the first try of a message.
 func (s *Sender) begin(ctx context.Context, o *Outgoing) (sent flying, err error) {
-	m, queueID := o.Message, o.QueueID
+	sent.message = *o
 	p, err := s.producer()
 	if err != nil {
 		return sent, err
 	}
+	m, t, choose, err := s.place(ctx, o)
+	if err != nil {
+		return sent, err
+	}
+	sent.topic, sent.isFixed = t, choose != nil
+	switch {
+	case !o.isBatch():
+		sent.Sending, err = p.Begin(ctx, &m, choose)
+	case o.Bodies != nil:
+		sent.Sending, err = p.BeginBatch(ctx, withBodies(m, o.Bodies), choose)
+	default:
+		sent.Sending, err = p.BeginBatch(ctx, o.placed, choose)
+	}
+	return sent, err
+}
+
+// place returns a message as it is sent, its topic, and the choice of its queue, which is nil if any will do.
+func (s *Sender) place(ctx context.Context, o *Outgoing) (m message.Message, t *sendTopic, choose client.Selector, err error) {
+	m = o.Message
 	// Each broker creates a new topic at its first message. A look-up would leave the producer with the
 	// route of the first broker alone, so only an ordered message, which needs the true route, makes one.
-	t := s.topics[m.Topic]
+	t = s.topics[m.Topic]
 	if t == nil || !t.isCreated || t.choose(m.Properties, o.HadQueue).Fixed {
 		if t, err = s.topic(ctx, m.Topic); err != nil {
-			return sent, err
+			return m, nil, nil, err
 		}
 	}
 	if s.HasWholeKeys {
 		m.Properties = m.Properties.Set(message.PropKeys, strings.Join(t.kind.Arrange(sharding.KeysOf(m.Properties)), " "))
 	}
-	var choose client.Selector
 	switch choice := t.choose(m.Properties, o.HadQueue); {
 	case choice.Fixed:
 		if t.vanished != nil {
-			return sent, fmt.Errorf("the queue of an ordered message depends on all brokers of topic %s: %v", m.Topic, t.vanished) // not wrapped: there is no partial result
+			return m, nil, nil, fmt.Errorf("the queue of an ordered message depends on all brokers of topic %s: %v", m.Topic, t.vanished) // not wrapped: there is no partial result
 		}
 		if choice.Group != "" {
 			m.Properties = m.Properties.Set(message.PropShardingKey, choice.Group)
@@ -105,15 +129,10 @@ func (s *Sender) begin(ctx context.Context, o *Outgoing) (sent flying, err error
 		}
 		choose = choice.Index
 	case o.HadQueue:
+		queueID := o.QueueID
 		choose = func(queues int32) int32 { return queueID % queues }
 	}
-	sent = flying{message: *o, topic: t, isFixed: choose != nil}
-	if o.Bodies == nil {
-		sent.Sending, err = p.Begin(ctx, &m, choose)
-	} else {
-		sent.Sending, err = p.BeginBatch(ctx, withBodies(m, o.Bodies), choose)
-	}
-	return sent, err
+	return m, t, choose, nil
 }
 
 // noteCreation tells of a topic that a successful send has created.

@@ -84,6 +84,9 @@ func (a *API) decodeSend(c *remoting.Conn, cmd *remoting.Command, req *ops.SendR
 		req.Sender = a.Clients.Producers.NoteSender(c)
 	}
 	req.IsCopy = cmd.Ext.Value(ownfield.Copy) == "true" || strings.Contains(h.ProducerGroup, traceProducer)
+	if h.Batch {
+		req.BornTimes = cmd.Ext.Value(ownfield.BornTimes)
+	}
 	req.Logical = a.Static.Get(h.Topic) != nil && statictopic.IsLogical(cmd)
 	return nil
 }

@@ -35,6 +35,8 @@ type SendRequest struct {
 	Message message.Message
 	// Batch says that the body holds several messages; see message.SplitBatch.
 	Batch bool
+	// BornTimes is "", or the ownfield.BornTimes of a batch.
+	BornTimes string
 	// Logical says that, for a static topic, the queue id of the message and the queue id and
 	// offset of the result are logical, not physical.
 	Logical bool

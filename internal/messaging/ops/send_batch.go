@@ -6,9 +6,11 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/traffic"
+	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -85,9 +87,31 @@ func (r *sendRun) addBatch(ctx context.Context, req *SendRequest, topic *remotin
 	if err := shareUserProperties(first.Properties, msgs, r.maxBody); err != nil {
 		return err
 	}
-	r.b.addTraceProperties(msgs, survey.wasForwarded)
+	if req.BornTimes == "" {
+		r.b.addTraceProperties(msgs, survey.wasForwarded)
+	} else if err := r.completeAsSingles(msgs, req.BornTimes); err != nil {
+		return err
+	}
 	o.QueueID, o.UniqKey = first.QueueID, first.Properties.UniqKey()
 	return r.addUnlessDuplicate(ctx, window, req, store.PutItem{Batch: msgs}, o, traffic.Normal)
+}
+
+// completeAsSingles gives the messages of a batch their own born times, and the properties that single messages get.
+func (r *sendRun) completeAsSingles(msgs []*message.Message, bornTimes string) (err error) {
+	if strings.Count(bornTimes, ",")+1 != len(msgs) {
+		return malformed.In(ownfield.BornTimes, errorf(ErrIllegalMessage, "the batch has %d messages, and another number of born times", len(msgs)))
+	}
+	var props message.Reserved
+	for _, m := range msgs {
+		var born string
+		born, bornTimes, _ = strings.Cut(bornTimes, ",")
+		if m.BornTimestamp, err = strconv.ParseInt(born, 10, 64); err != nil {
+			return malformed.In(ownfield.BornTimes, errorf(ErrIllegalMessage, "the born time %.30q is no number", born))
+		}
+		props.Parse(m.Properties)
+		r.b.addProperties(m, &props, &r.text)
+	}
+	return nil
 }
 
 // shareUserProperties gives each message of a batch the user properties of the request that it

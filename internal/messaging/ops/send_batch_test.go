@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -165,4 +166,25 @@ func TestBatchSharesItsUserProperties(t *testing.T) {
 	}
 	huge := batchRequest(slices.Repeat(batchOf(t, "a"), 1000), "k", strings.Repeat("v", 30_000))
 	r.want(errOf(r.Send(t.Context(), huge)), NotStored(store.MessageIllegal))
+}
+
+func TestBatchWithBornTimesIsStoredAsSingleMessages(t *testing.T) {
+	r := startRig(t, largeLog)
+	r.createTopic("T", 1)
+	withTimes := func(times string) *SendRequest {
+		req := batchRequest(batchOf(t, "a", "b"))
+		req.BornTimes = times
+		return req
+	}
+	for _, times := range []string{"7", "7,8,9", "7,", "7,x"} {
+		if _, err := r.Send(t.Context(), withTimes(times)); !errors.Is(err, ErrIllegalMessage) {
+			t.Errorf("%q: %v", times, err)
+		}
+	}
+	for i, id := range strings.Split(r.put(withTimes("7,8")).Stored.MsgID(), ",") {
+		m := must(r.env.Store.MessageByID(id))
+		if _, ok := m.Properties.Get(message.PropCluster); !ok || m.BornTimestamp != int64(7+i) || int(m.QueueOffset) != i {
+			t.Errorf("stored %+v", m)
+		}
+	}
 }

@@ -38,6 +38,10 @@ const Follows = "gantryFollows"
 // again, and the broker does not drop it as a duplicate.
 const Copy = "gantryCopy"
 
+// BornTimes goes with Copy in a batch: the born time of each message in ms, with commas between them. The broker
+// stores the messages as if each had come alone. A broker with KeepsSendOrder knows the field.
+const BornTimes = "gantryBornTimes"
+
 // Duplicate is Gantry's addition to the response to a send. The value "true" says that nothing was
 // stored, and that the other fields describe the first copy. The value "false" says that the broker has checked that.
 const Duplicate = "gantryDuplicate"
