@@ -67,8 +67,6 @@ func (p groupProbe) isMissing(ctx context.Context, masters []string) bool {
 
 // createAsClient creates a named group that no broker has, as the first receive of an application would: a
 // broker makes it ordered by queue if the topic is a FIFO topic. A pull would leave it unordered for good.
-//
-// Order by key would not do, because a consumer that pulls skips the messages that a pop has left waiting for their key.
 // Failures show again when the group reads.
 func (p groupProbe) createAsClient(ctx context.Context) {
 	route, err := p.c.Route(ctx, p.topic)
