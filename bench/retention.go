@@ -40,7 +40,7 @@ var keepings = []keeping{
 	{mode: "keep-backup", backup: true},
 }
 
-// retentionCost measures the keepings in turn, each for longer than a back-up's interval.
+// retentionCost measures the keepings in turn, each for longer than a backup's interval.
 func retentionCost(ctx context.Context, r *runner) error {
 	w := manyInFlight
 	w.sends.Messages = 2_000_000

@@ -155,7 +155,7 @@ func TestPromotedSlaveOwnsTheArchiveWithoutAnOperator(t *testing.T) {
 			t.Fatalf("the promoted slave says: %s", s.Dispute)
 		}
 
-		// The former master comes back as a master by mistake, and then as a slave.
+		// The old master comes back as a master by mistake, and then as a slave.
 		o := g.options(disk, "archiveLocation=/archive")
 		o.Dir, o.Config.NameServers = "/a", nil
 		a = g.startWith(o)

@@ -13,10 +13,10 @@ import (
 	"github.com/gantrymq/gantry/internal/tools/backup"
 )
 
-// lastCopyPatience bounds how long a shutdown waits for the back-up, apart from its wait for another writer.
+// lastCopyPatience bounds how long a shutdown waits for the backup, apart from its wait for another writer.
 const lastCopyPatience = 3 * time.Second
 
-// openBackup checks the place of the continuous back-up, without touching it.
+// openBackup checks the place of the continuous backup, without touching it.
 func (b *Broker) openBackup() error {
 	cfg := b.values.Load()
 	location := settings.BackupLocation.Of(cfg)

@@ -35,7 +35,7 @@ func withShortLog(t *testing.T, disk vfs.FS, dir string, settings ...string) fun
 	}
 }
 
-// outliveTheLog returns when all messages so far have left the log, and a back-up has seen that.
+// outliveTheLog returns when all messages so far have left the log, and a backup has seen that.
 func (r *rig) outliveTheLog(t *testing.T) {
 	t.Helper()
 	_, end := r.b.store.Range()
@@ -159,7 +159,7 @@ func TestRestoredBrokerSharesTheArchiveAndLeavesItAlone(t *testing.T) {
 		back.wantWhole(t, "T", "before restored")
 		back.wantWhole(t, "Prices", "before restored")
 
-		// Its own back-up has the messages of both generations.
+		// Its own backup has the messages of both generations.
 		if _, err := backup.New(objects.Dir(disk, "/second"), 0).Restore(t.Context(), backup.RestoreOptions{Out: "/third", Store: slowClock}); err != nil {
 			t.Fatal(err)
 		}

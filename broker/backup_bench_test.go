@@ -17,7 +17,7 @@ import (
 )
 
 // BenchmarkBackup measures the CPU time that a message of 1 KiB costs the whole process, with and without a
-// continuous back-up to a directory. It is BenchmarkSendOnly with bodies that differ, until all is copied.
+// continuous backup to a directory. It is BenchmarkSendOnly with bodies that differ, until all is copied.
 func BenchmarkBackup(b *testing.B) {
 	random := rand.NewChaCha8([32]byte{})
 	bodies := map[string]func() []byte{

@@ -31,7 +31,7 @@ func withBackup(t testing.TB, dir string) func(*Options) {
 	}
 }
 
-// restoreTo makes the store dir of the back-up on a disk, as of a time in ms or the newest copy.
+// restoreTo makes the store dir of the backup on a disk, as of a time in ms or the newest copy.
 func restoreTo(t testing.TB, disk vfs.FS, dir string, ms int64) {
 	t.Helper()
 	r, err := backup.New(objects.Dir(disk, "/backup"), 0).Restore(t.Context(), backup.RestoreOptions{Out: dir, Time: ms, Store: store.Options{FS: disk}})
@@ -247,7 +247,7 @@ func TestBadBackupLocationIsRefused(t *testing.T) {
 	}
 }
 
-// startOnSharedDisk starts a member under a controller whose back-up is on the same disk as the stores.
+// startOnSharedDisk starts a member under a controller whose backup is on the same disk as the stores.
 func (g *replicaGroup) startOnSharedDisk(disk *memfs.FS, dir string) *groupMember {
 	o := g.options(disk, asControlled+" backupLocation=/backup backupIntervalMillis=20")
 	o.Dir = dir
@@ -287,7 +287,7 @@ func TestGroupHasOneBackup(t *testing.T) {
 		stopBroker(t, a.b)
 		stopBroker(t, b.b)
 
-		// Neither the restored master nor a slave that has copied it writes to that back-up.
+		// Neither the restored master nor a slave that has copied it writes to that backup.
 		restoreTo(t, disk, "/c", 0)
 		c, d := g.startOnSharedDisk(disk, "/c"), g.startOnSharedDisk(disk, "/d")
 		c.lead(3, 3)

@@ -138,7 +138,7 @@ type Config struct {
 	// before it is confirmed; 0 means 2 for a SyncMaster. MinInSyncReplicas is a lower
 	// bound for that, and the smallest in-sync set that takes messages.
 	InSyncReplicas, MinInSyncReplicas int
-	NoAllAckInSyncStateSet            bool // allAckInSyncStateSet=false: a fail-over can lose messages
+	NoAllAckInSyncStateSet            bool // allAckInSyncStateSet=false: a failover can lose messages
 	SlaveTimeout                      time.Duration
 	SlaveReadEnable                   bool // consumers that are far behind are sent to a slave
 	AsyncLearner                      bool // the broker never joins the in-sync set

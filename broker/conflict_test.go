@@ -42,7 +42,7 @@ func wantPushed(t *testing.T, p *Peer, offset int64, want string, next int64) {
 	}
 }
 
-// After a switch, clients go on pulling at the former master, and send their heartbeats to both.
+// After a switch, clients go on pulling at the old master, and send their heartbeats to both.
 func TestForwardedPullHasItsMembersSubscription(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		a, b := g.controlledPair()
@@ -76,7 +76,7 @@ func (m *groupMember) sendTagged(bodies ...string) {
 	}
 }
 
-// The slave never hears of the new member, which is away from before the fail-over until after the grace.
+// The slave never hears of the new member, which is away from before the failover until after the grace.
 func TestPromotedSlaveKnowsASubscriptionWithoutMember(t *testing.T) {
 	afterFailover(t, func(_ *testing.T, a *groupMember) {
 		a.UpdateGroup("CG", letWait)

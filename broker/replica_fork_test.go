@@ -160,7 +160,7 @@ func TestToolThatWritesAfterACrashHidesNoFork(t *testing.T) {
 	}
 }
 
-// A power cut can keep an offset, and lose the messages before it.
+// A power loss can keep an offset, and lose the messages before it.
 func TestOffsetThatOutlastsItsMessageSkipsNothingOfATool(t *testing.T) {
 	for name, c := range map[string]struct {
 		added      []string
@@ -339,7 +339,7 @@ func TestRestoreIsAFork(t *testing.T) {
 	}
 }
 
-// The store of a lone broker delivers what is due as soon as it is open, before the broker has its role.
+// The store of a standalone broker delivers what is due as soon as it is open, before the broker has its role.
 func TestForkOfALoneBrokerIsBeforeItsFirstDeliveries(t *testing.T) {
 	for name, before := range map[string]func(*replicaGroup, *memfs.FS){
 		"the first start": func(*replicaGroup, *memfs.FS) {},
@@ -384,7 +384,7 @@ func TestOffsetThatOutlastsItsMessageSkipsNoFirstDelivery(t *testing.T) {
 	})
 }
 
-// pausedAfterTheStore returns the options of a lone broker that takes a second to read its groups.
+// pausedAfterTheStore returns the options of a standalone broker that takes a second to read its groups.
 func pausedAfterTheStore(g *replicaGroup, disk *memfs.FS) Options {
 	o := g.options(disk, "")
 	o.FS = slowGroups{disk}

@@ -161,7 +161,7 @@ func (m *groupMember) stop() *memfs.FS {
 	return m.b.opts.FS.(*memfs.FS)
 }
 
-// snapshot returns the disk as a power cut now would leave it.
+// snapshot returns the disk as a power loss now would leave it.
 func (m *groupMember) snapshot() *memfs.FS {
 	return m.b.opts.FS.(*memfs.FS).CrashClone(memfs.LoseUnsynced)
 }

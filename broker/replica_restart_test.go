@@ -16,7 +16,7 @@ import (
 
 const atOnePort = "listenPort=10911"
 
-// stoppedAtFork returns the disk of a lone broker that was stopped after a and b.
+// stoppedAtFork returns the disk of a standalone broker that was stopped after a and b.
 func (g *replicaGroup) stoppedAtFork(stop func(*groupMember) *memfs.FS) *memfs.FS {
 	m := g.start(nil, atOnePort)
 	m.storeUpToFork()

@@ -23,7 +23,7 @@ import (
 )
 
 // twoSites has a host with a controller for each of east, west and third, and name servers at the first
-// two. The administrator works in the third place.
+// two. The administrator works in the witness site.
 type twoSites struct {
 	*replicaGroup
 	hosts       map[string]*memnet.Host
@@ -140,7 +140,7 @@ func (m *groupMember) sendLocally(text string) {
 	}
 }
 
-// Over the slower link the hand-over outlasts the time for which a send is held, so one is refused.
+// Over the slower link the switchover outlasts the time for which a send is held, so one is refused.
 func TestSwitchOfSitesLosesAndRepeatsNothing(t *testing.T) {
 	for _, further := range []time.Duration{0, siteRoundTrip} {
 		t.Run(fmt.Sprint(siteRoundTrip+further), func(t *testing.T) {
@@ -230,7 +230,7 @@ func TestStandbysNameServerListsTheMasterWhileTheLinkIsCut(t *testing.T) {
 		east[1].awaitMastership()
 		master := east[1].b.Addr()
 		time.Sleep(5 * time.Second)
-		for range 15 { // the entry of the former master expires meanwhile
+		for range 15 { // the entry of the old master expires meanwhile
 			time.Sleep(10 * time.Second)
 			s.wantRouted("after a failover", master)
 		}

@@ -420,7 +420,7 @@ func TestSlaveJoinsAlthoughTheOffsetsExceedAFrame(t *testing.T) {
 	})
 }
 
-// The former master's log is the longer one, and its tables are the older ones.
+// The old master's log is the longer one, and its tables are the older ones.
 func TestChangeOfUsersAtAPromotedSlaveSurvivesTheWayBack(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		const alone = asSyncMaster + " inSyncReplicas=1"

@@ -64,7 +64,7 @@ func (m *groupMember) beforeSlip() {
 	m.b.offsets.Commit("CG", "T", 0, 2)
 }
 
-// wantRestored checks the new master 2, and then the former one after a second fail-over.
+// wantRestored checks the new master 2, and then the former one after a second failover.
 func (m *groupMember) wantRestored(former *groupMember) {
 	m.t.Helper()
 	m.wantOffset(2)

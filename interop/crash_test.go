@@ -21,7 +21,7 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// cut is what a power cut at some moment left.
+// cut is what a power loss at some moment left.
 type cut struct {
 	fs   *memfs.FS
 	what string
@@ -31,7 +31,7 @@ type cut struct {
 // crashedDir is the store's directory in the crashable file system.
 const crashedDir = "/store"
 
-// cutPolicies are the ways in which the sample's power cuts go. The first ones
+// cutPolicies are the ways in which the sample's power losses go. The first ones
 // come twice: while messages are put, and while what was left is recovered.
 var cutPolicies = []memfs.Policy{
 	memfs.LoseRandomPages | memfs.Torn, memfs.NewestFirst | memfs.Torn,

@@ -50,7 +50,7 @@ func TestRosterFollowsMembers(t *testing.T) {
 		want string
 	}{
 		{func() { enrol(t, table, "a", 0, "m:1"); enrol(t, table, "a", 2, "s:1") }, "m:1 s:1"},
-		{func() { enrol(t, table, "a", 0, "s:1") }, "m:1=disconnected s:1"}, // a fail-over
+		{func() { enrol(t, table, "a", 0, "s:1") }, "m:1=disconnected s:1"}, // a failover
 		{func() { enrol(t, table, "a", 1, "m:2") }, "m:2 s:1"},              // the old master is back at a new address
 		{func() { retire(rosterwire.Retirement{Addr: "m:2"}, true); table.unregister("a", "m:2", 0) }, "m:2=stopped s:1"},
 		{func() { retire(rosterwire.Retirement{}, true); retire(rosterwire.Retirement{Addr: "m:2"}, false) }, "s:1"},

@@ -40,7 +40,7 @@ type registration struct {
 	conn     uint64 // the id of the connection; later ones have larger ids
 
 	// displaced is set by register if a member in the same state has had the id until then. A
-	// fail-over is no such case, because it raises the version of the state.
+	// failover is no such case, because it raises the version of the state.
 	displaced bool
 }
 

@@ -111,7 +111,7 @@ func (t *routeTable) routeDataRLocked(name string, acting bool, orderConf string
 // routedMaster returns the address that clients get as the master's, or "".
 //
 // While the link between two sites is cut, the master cannot register with the standby's name server, although
-// clients may reach both. So a standby names the master. The newest epoch decides, which covers a fail-over during the cut.
+// clients may reach both. So a standby names the master. The newest epoch decides, which covers a failover during the cut.
 func (b *broker) routedMaster() (addr string) {
 	var epoch int64
 	for _, m := range b.members { // the master comes first

@@ -119,7 +119,7 @@ func (w *crashWork) kill() {
 	w.fs = w.wrap(w.mem)
 }
 
-// cut simulates a power cut and continues on the surviving files. Lost messages
+// cut simulates a power loss and continues on the surviving files. Lost messages
 // must never reappear.
 func (w *crashWork) cut() error {
 	policies := memfs.Policies()
@@ -341,7 +341,7 @@ func (w *crashWork) group() error {
 	return nil
 }
 
-// killed kills the process now and then. A later power cut may lose what it left
+// killed kills the process now and then. A later power loss may lose what it left
 // in the page cache.
 func (w *crashWork) killed() error {
 	for range 4 {

@@ -85,7 +85,7 @@ func (c *site) putUntilItPasses(t *testing.T, s *Store, topic string, n int) {
 }
 
 // The nth call that needs a descriptor or a mapping fails, for each n. The store goes on without being
-// opened again, and a power cut afterwards shows that no sync was left out.
+// opened again, and a power loss afterwards shows that no sync was left out.
 func TestStoreOutlastsEachFailedOpen(t *testing.T) {
 	t.Parallel()
 	eachShortage(t, func(t *testing.T, rule faultfs.Rule) bool {

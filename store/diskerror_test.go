@@ -388,7 +388,7 @@ func TestSlowCalls(t *testing.T) {
 
 // TestOneCallFails fails each file system call of a scenario in turn, reads and
 // lists included. The store must not hang, must close, and must keep every
-// acknowledged message, with or without a power cut. Without -crash.long it samples
+// acknowledged message, with or without a power loss. Without -crash.long it samples
 // the calls.
 func TestOneCallFails(t *testing.T) {
 	step := crashPick(170, 60, 4)

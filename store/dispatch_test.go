@@ -198,7 +198,7 @@ func TestDispatchContinuesWhenIndexCannotRoll(t *testing.T) {
 }
 
 // TestDispatchContinuesWhenIndexInsertFails: an insert that fails in a file that is not
-// full. The index gives up, the queues go on, and the next opening mends it.
+// full. The index gives up, the queues go on, and the next opening fixes it.
 //
 // Upstream fault D11.
 func TestDispatchContinuesWhenIndexInsertFails(t *testing.T) {

@@ -581,7 +581,7 @@ const (
 	recBody      = 88
 )
 
-// powerCut takes what a power cut leaves of the site's files.
+// powerCut takes what a power loss leaves of the site's files.
 func (c *site) powerCut(s *Store, policy memfs.Policy) {
 	c.t.Helper()
 	clone := c.fs.(*memfs.FS).CrashClone(policy)

@@ -242,7 +242,7 @@ type Options struct {
 	// SpareFrom, when not nil, is asked once before forced cleaning removes a file. The file of the
 	// position that it returns and later ones stay even then. It may put messages.
 	SpareFrom func() message.PhysicalOffset
-	// IsReplicated, when not nil, reports whether no fail-over cuts the log before a position. A file
+	// IsReplicated, when not nil, reports whether no failover cuts the log before a position. A file
 	// whose pending timers were copied to the end of the log is not removed for its age until then.
 	IsReplicated func(end message.PhysicalOffset) bool
 	// KeepQueueEnds, when not nil, is asked after log files have expired. If it reports true, the

@@ -176,7 +176,7 @@ func damagedMiddle(t *testing.T, c *site, d lengthDamage, how stop) {
 	name, off := c.logPlace(fifth.physical)
 	var err error
 	if how == stopKill {
-		// It may also be a power cut before anything was confirmed; then what
+		// It may also be a power loss before anything was confirmed; then what
 		// follows must be set aside, not dropped.
 		s, oerr := Open(t.Context(), c.dir, c.fork().options())
 		if oerr == nil {
@@ -217,7 +217,7 @@ func damagedMiddle(t *testing.T, c *site, d lengthDamage, how stop) {
 }
 
 // TestRecoverLostSector: sectors in the middle are zero. If they had been flushed,
-// that is damage and opening is refused. Otherwise it is a power cut, and the
+// that is damage and opening is refused. Otherwise it is a power loss, and the
 // later records are quarantined.
 func TestRecoverLostSector(t *testing.T) {
 	for _, v := range tierVariants(t, allVariants[:3]) {

@@ -199,7 +199,7 @@ func TestEndsThatCouldNotBeSavedAreSavedNextTime(t *testing.T) {
 	wantEmptyAt(t, openForEnds(t, disk.CrashClone(memfs.LoseUnsynced), newClock(), true), idleEnds...)
 }
 
-// crashImages returns the disk as a power cut before each change of f, and after f, leaves it.
+// crashImages returns the disk as a power loss before each change of f, and after f, leaves it.
 func crashImages(fs *faultfs.FS, disk *memfs.FS, f func()) (images []*memfs.FS) {
 	var mu sync.Mutex
 	take := func(faultfs.Call) {

@@ -66,7 +66,7 @@ var followerChanges = map[string]followerChange{
 }
 
 // The disk fills up at each step of a change. When it has room again, the follower becomes equal to
-// its leader: in the same process, after a stop, and after a power cut that follows the repair.
+// its leader: in the same process, after a stop, and after a power loss that follows the repair.
 func TestFollowerGoesOnWhenAFullDiskHasRoomAgain(t *testing.T) {
 	t.Parallel()
 	for name, prepare := range followerChanges {

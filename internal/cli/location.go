@@ -11,7 +11,7 @@ import (
 // locationPatience is how long a command repeats a request to a bucket that throttles or fails.
 const locationPatience = 15 * time.Minute
 
-// openLocation opens an archive or a back-up for a command, which waits while the bucket is unavailable.
+// openLocation opens an archive or a backup for a command, which waits while the bucket is unavailable.
 func (a *app) openLocation(location string) (objects.Store, error) {
 	store, err := place.Open(a.fs, a.network, location)
 	if err != nil {

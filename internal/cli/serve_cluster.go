@@ -71,7 +71,7 @@ func (f *serverFlags) clusterDefaults(n vnet.Network, src *settings.Source, isMa
 	src.Default("controllerAddr", strings.Join(c.machines.at(controllerPort), ";"))
 	src.Default("enableControllerMode", "true")
 	src.Default("minInSyncReplicas", "2")
-	// These two can change at run time. A reload must not put the default of a lone broker in their
+	// These two can change at run time. A reload must not put the default of a standalone broker in their
 	// place, and a change must not add a line to the file that the next start refuses.
 	src.Overrides = append(src.Overrides, settings.NameServers, "minInSyncReplicas")
 	switch {
@@ -200,7 +200,7 @@ func (o *serverOptions) lossySetting() string {
 	return ""
 }
 
-// checkNotOfCluster refuses to run the directory of one of three machines as a lone broker. It would
+// checkNotOfCluster refuses to run the directory of one of three machines as a standalone broker. It would
 // be a second master, and what it confirmed would be cut off when it returned to its cluster.
 func checkNotOfCluster(o *serverOptions) error {
 	if o.Broker == nil || o.Broker.Config.EnableControllerMode {

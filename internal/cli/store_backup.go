@@ -73,7 +73,7 @@ func (a *app) archiveOptions(o *store.Options, dir string) (archive objects.Stor
 	return archive, brokerName, a.applySettings(src, o, dir)
 }
 
-// withBackup calls use with the back-up at a location.
+// withBackup calls use with the backup at a location.
 func (a *app) withBackup(location string, use func(*backup.Backup) error) error {
 	target, err := a.openLocation(location)
 	if err != nil {
@@ -91,7 +91,7 @@ func (a *app) moment(ms int64) string {
 	return time.UnixMilli(ms).In(a.now().Location()).Format("2006-01-02T15:04:05.000Z07:00")
 }
 
-// reportLine is report for a line that may hold names from a back-up.
+// reportLine is report for a line that may hold names from a backup.
 func (a *app) reportLine(v any, format string, args ...any) error {
 	return a.report(v, "%s\n", msgtext.Printable(fmt.Sprintf(format, args...)))
 }

@@ -23,7 +23,7 @@ backupLocation. They may run while restore points are being added.`,
 	}, a.backupsList(), a.backupsCheck(), a.backupsPrune())
 }
 
-// onBackup makes cmd a command whose argument is a back-up.
+// onBackup makes cmd a command whose argument is a backup.
 func (a *app) onBackup(cmd *cobra.Command, use func(context.Context, *backup.Backup) error) *cobra.Command {
 	return runs(cmd, func(ctx context.Context, args []string) error {
 		return a.withBackup(args[0], func(b *backup.Backup) error { return use(ctx, b) })

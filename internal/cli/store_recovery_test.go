@@ -158,7 +158,7 @@ func recoverGroup(t *testing.T, recipe groupRecovery, roles []string, order []in
 	if isGuarded {
 		b.must(exitFound, "store", "grep", "/again", "--body", "before")
 	}
-	if isControlled { // a successor takes messages, and continues the back-up
+	if isControlled { // a successor takes messages, and continues the backup
 		members[0].stop()
 		until(send+"later", "")
 		time.Sleep(3 * time.Second)

@@ -184,7 +184,7 @@ func jsonFinding(f check.Finding) findingJSON {
 }
 
 // printFindings prints findings for people, the worst first. It says once what
-// findings of one kind mean and what mends them.
+// findings of one kind mean and what fixes them.
 func (a *app) printFindings(list []check.Finding) error {
 	type kind struct{ rule, meaning, repair string }
 	told := make(map[kind]bool)

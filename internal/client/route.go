@@ -32,7 +32,7 @@ type Route struct {
 
 	brokers map[string]map[int64]string // addresses by name and id
 	write   []remoting.MessageQueue
-	keyed   []remoting.MessageQueue // write and the queues of brokers without a master, so that no key moves in a fail-over
+	keyed   []remoting.MessageQueue // write and the queues of brokers without a master, so that no key moves in a failover
 	read    []remoting.MessageQueue
 	next    *atomic.Uint32 // counts sends; shared by the routes of a topic
 }

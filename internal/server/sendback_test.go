@@ -88,7 +88,7 @@ func TestRelayWithholdsTheRefusalOfASendBackThatNamesNoBroker(t *testing.T) {
 }
 
 // Access control reads the message before the request is forwarded. The consumer's route may still
-// name a former master that has come back with an empty disk.
+// name an old master that has come back with an empty disk.
 func TestSlaveThatLacksAMessageDoesNotCallItGone(t *testing.T) {
 	withSite(t, func(s *site) {
 		o := s.brokerOptions("10.0.0.3", "a", "brokerId=1", "brokerRole=SLAVE")

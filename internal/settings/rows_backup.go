@@ -2,7 +2,7 @@ package settings
 
 import "time"
 
-// Settings of the continuous back-up.
+// Settings of the continuous backup.
 var (
 	BackupLocation = ofBroker("backupLocation", text, "", atStart,
 		"Gantry's own. A directory or `s3://BUCKET/PREFIX` to which the master [backs up all the time](../operate/backup.md#back-up-continuously). Empty: nowhere.")

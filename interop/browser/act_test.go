@@ -12,7 +12,7 @@ import (
 
 var languages = []string{"en", "zh"}
 
-// TestActing looks at all pages of an ailing cluster in both languages, and mends it by its buttons.
+// TestActing looks at all pages of an ailing cluster in both languages, and fixes it by its buttons.
 //
 // operator.md, rows 13 and 14
 func TestActing(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// A backedUp is a broker with a continuous back-up.
+// A backedUp is a broker with a continuous backup.
 type backedUp struct {
 	*broker.Broker
 	t     *testing.T

@@ -1,3 +1,3 @@
-// Package buckets tests the S3 client, the archive and back-ups against a real S3 server.
+// Package buckets tests the S3 client, the archive and backups against a real S3 server.
 // It needs the build tag interop; `.ci/long buckets` runs it.
 package buckets

@@ -55,7 +55,7 @@ func TestPageOfKEDAManifest(t *testing.T) {
 	}
 }
 
-// The query runs in a real Prometheus, which scrapes a master with its slave, and a lone broker.
+// The query runs in a real Prometheus, which scrapes a master with its slave, and a standalone broker.
 // The group has no member whenever the query is checked.
 func TestPageOfKEDAQuery(t *testing.T) {
 	r, manifest := readKEDAPage(t)

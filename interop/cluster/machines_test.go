@@ -147,7 +147,7 @@ func (m *machines) start(s service) error {
 	env, options := readEnvironment(m.on(s.host, environmentFile.FindStringSubmatch(text)[1]))
 	command := strings.ReplaceAll(execStart.FindStringSubmatch(text)[1], "$OPTIONS", options)
 	argv := strings.Fields(m.on(s.host, "/usr/local/bin/"+command))
-	if instance == "" { // the lone broker, opened to the network
+	if instance == "" { // the standalone broker, opened to the network
 		argv = append(argv, "--listen", s.host+":10911", "--namesrv-listen", s.host+":9876", "--http", s.host+":5557")
 	}
 	if s.isBroker() {

@@ -242,7 +242,7 @@ func (l *steadyLoad) restartAll(verb string) {
 	}
 }
 
-// restartAllAtOnce leaves the hand-over to SIGTERM, as a supervisor does that knows no roles.
+// restartAllAtOnce leaves the switchover to SIGTERM, as a supervisor does that knows no roles.
 func (l *steadyLoad) restartAllAtOnce() {
 	l.lingers = true
 	l.restartAll("canStop")

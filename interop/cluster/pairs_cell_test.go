@@ -230,7 +230,7 @@ func (c *pairCell) seekBack(topic string, keys ...string) error {
 	return err
 }
 
-// resend mends the consumer, and gives it the dead letters again.
+// resend fixes the consumer, and gives it the dead letters again.
 func (c *pairCell) resend() error {
 	c.ledger.Resend()
 	args := []string{"deadletter", "resend", c.name}

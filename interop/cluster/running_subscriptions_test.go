@@ -19,7 +19,7 @@ import (
 
 const (
 	deployedTopic = "Deployed"
-	// deployLimit only ends a hang. After a fail-over a client needs up to 30 s for its route, and as long for its heartbeat.
+	// deployLimit only ends a hang. After a failover a client needs up to 30 s for its route, and as long for its heartbeat.
 	deployLimit = 150 * time.Second
 )
 

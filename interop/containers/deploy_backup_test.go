@@ -31,7 +31,7 @@ broker:
 	l.send(t)
 	r.awaitBackup(&l, "broker-a")
 
-	// The location has no {group}. The first group continues its back-up, and the second gets one.
+	// The location has no {group}. The first group continues its backup, and the second gets one.
 	if notes := r.mustInstall(values, "broker.groups=2"); strings.Contains(notes, "backup location") {
 		t.Errorf("a location has changed: %s", notes)
 	}

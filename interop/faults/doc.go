@@ -14,5 +14,5 @@
 //
 // A seed fixes the shape of a cluster and the sequence of its faults, not their timing
 // against the servers. With -artifacts the logs of the servers are kept. With -short
-// the time of a fail-over is not measured, so that no result depends on the machine's speed.
+// the time of a failover is not measured, so that no result depends on the machine's speed.
 package faults

@@ -36,7 +36,7 @@ func runPlan(t *testing.T, p *sim.Plan, o sim.Options) sim.Outcome {
 }
 
 // The time from killing the master to the next acknowledged send, with default time-outs.
-// The median decides, because a busy machine can delay any single fail-over.
+// The median decides, because a busy machine can delay any single failover.
 func TestFailOverTime(t *testing.T) {
 	skipUnlessAsked(t)
 	if testing.Short() {

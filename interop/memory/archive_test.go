@@ -22,7 +22,7 @@ const archivedQueues, archivedMessages = 8, 48
 
 var archivedTopics = [...]struct{ name, attributes string }{{"kept", "+reserve.time=100"}, {"compacted", "+cleanup.policy=COMPACTION"}}
 
-// withArchive starts a broker with a back-up, and returns when its large messages have left the
+// withArchive starts a broker with a backup, and returns when its large messages have left the
 // log. The tasks read them at different places, and send more.
 func withArchive(t *testing.T, limit int64) (*server, []task) {
 	var hours, args []string

@@ -16,7 +16,7 @@ func (c *Comparison) OrderOf(topic string) catalog.KeyOrder {
 }
 
 // AskMembers finds out which groups of some topics have orderly listeners. That is the only sign of order at
-// a Java broker, for a group that broadcasts, and while a group has yet to lock its queues after a fail-over.
+// a Java broker, for a group that broadcasts, and while a group has yet to lock its queues after a failover.
 func (c *Comparison) AskMembers(ctx context.Context, topics []string) error {
 	all := c.all()
 	err := admin.AtOnce(catalog.HoldingsWith(all, func(h *catalog.Holdings) bool { return h.Online == nil }), func(h *catalog.Holdings) error {

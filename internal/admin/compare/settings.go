@@ -125,7 +125,7 @@ func settingLoses(f settings.Shortfall, isUnknown bool) bool {
 	return f.Weight == settings.Keeping
 }
 
-// lacksOfSlaves returns the settings that a fail-over would change. With fixed roles a slave
+// lacksOfSlaves returns the settings that a failover would change. With fixed roles a slave
 // does not take over, and often flushes or keeps less on purpose.
 func lacksOfSlaves(h *catalog.Holdings) (all []Lack) {
 	for _, slave := range h.Slaves {

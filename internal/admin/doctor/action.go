@@ -56,7 +56,7 @@ type Action struct {
 }
 
 // offer adds an action to a finding. One that differs from an earlier one only in its brokers or
-// queues joins it, so that one button mends them all.
+// queues joins it, so that one button fixes them all.
 func (f *Finding) offer(a Action) {
 	i := slices.IndexFunc(f.Actions, func(b Action) bool {
 		return a.Kind == b.Kind && a.Kind != SkipMessage && a.Group == b.Group && a.Topic == b.Topic && a.Like == b.Like && a.To == b.To &&

@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// BackupBehind is a continuous back-up that fails or has no recent restore point.
+	// BackupBehind is a continuous backup that fails or has no recent restore point.
 	BackupBehind Cause = "backup-behind"
-	// BackupDamaged is a back-up with objects that the broker could not repair.
+	// BackupDamaged is a backup with objects that the broker could not repair.
 	BackupDamaged Cause = "backup-damaged"
-	// BackupHeld is a back-up that is not pruned, because it has the restore points of two logs.
+	// BackupHeld is a backup that is not pruned, because it has the restore points of two logs.
 	BackupHeld Cause = "backup-held"
 )
 

@@ -77,7 +77,7 @@ func (e *exam) lacksAfterSwitch(master *server, reported []compare.Lack) (all []
 		all = append(all, lacks...)
 	}
 	return only(all, func(l compare.Lack) bool {
-		// The role and the place of the back-up are each replica's own.
+		// The role and the place of the backup are each replica's own.
 		return !l.Shortfall.OwnValue && !slices.ContainsFunc(reported, func(r compare.Lack) bool { return r.Shortfall == l.Shortfall })
 	})
 }

@@ -33,7 +33,7 @@ func (r refusal) isRegistration() bool {
 }
 
 // severityOf returns how much a series says by itself, or "" if it says nothing. Clients are refused for
-// a while in every fail-over and rebalance, and until they have a new route.
+// a while in every failover and rebalance, and until they have a new route.
 func (e *exam) severityOf(r refusal) Severity {
 	switch r.Kind {
 	case refused.Denied:

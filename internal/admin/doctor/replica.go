@@ -119,7 +119,7 @@ func (e *exam) goneReplicas(master *server) []admin.AbsentMember {
 	}
 	return only(gone, func(m admin.AbsentMember) bool {
 		return slices.ContainsFunc(slices.Concat(set.InSync, set.NotInSync), func(r remoting.ReplicaIdentity) bool {
-			return r.BrokerAddress == m.Addr && !layout.IsStandby(r.BrokerID) // the name servers know a former master as 0
+			return r.BrokerAddress == m.Addr && !layout.IsStandby(r.BrokerID) // the name servers know an old master as 0
 		})
 	})
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// A trouble is planted in a live rig. plant returns how the operator mends it, which may be nil.
+// A trouble is planted in a live rig. plant returns how the operator fixes it, which may be nil.
 type trouble struct {
 	name     string
 	cause    Cause

@@ -119,7 +119,7 @@ func (c *count) addUncounted(topic, why string) {
 }
 
 // addTimers takes the number of timers from the wheel, and only their topics from the metrics. Java
-// saves its metrics apart from the wheel, so after a crash or a fail-over they stay too high or too low.
+// saves its metrics apart from the wheel, so after a crash or a failover they stay too high or too low.
 func (c *count) addTimers(ctx context.Context) error {
 	inWheel := int64(c.Runtime.Number(entryInWheel))
 	if inWheel < 0 { // each recall counts as -1, also a repeated one

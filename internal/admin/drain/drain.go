@@ -220,7 +220,7 @@ func Start(ctx context.Context, env Env, name string, force bool) (Status, error
 	return lookAgain(ctx, env, name, force), nil
 }
 
-// lookAgain is Look for a broker that is known to drain. A failure, as in a fail-over, is an unknown.
+// lookAgain is Look for a broker that is known to drain. A failure, as in a failover, is an unknown.
 func lookAgain(ctx context.Context, env Env, name string, force bool) Status {
 	d, err := Look(ctx, env, name, force)
 	if err != nil {
@@ -241,7 +241,7 @@ type Wait struct {
 const (
 	lookInterval = 2 * time.Second
 	// standstill is how long nothing must have moved before a drain is left to the operator. After
-	// a restart or a fail-over a group looks abandoned until its next heartbeat.
+	// a restart or a failover a group looks abandoned until its next heartbeat.
 	standstill = 35 * time.Second
 )
 

@@ -131,7 +131,7 @@ func (j *javaDrain) wasRoutedDuringCount(ctx context.Context) bool {
 	return err != nil || routesErr != nil || routed || table.DataVersion != j.last.Version
 }
 
-// look is Look for a drain that has begun. A failure, as in a fail-over, is an unknown.
+// look is Look for a drain that has begun. A failure, as in a failover, is an unknown.
 func (j *javaDrain) look(ctx context.Context, force bool) Status {
 	d, err := look(ctx, j.env, j.name, force, j)
 	if err != nil {

@@ -324,7 +324,7 @@ func ReadersAmong(ctx context.Context, a *admin.Admin, brokers []admin.Broker) (
 			return nil, err
 		}
 		byGroup := sh.topics()
-		// A group that broadcasts has no offsets. After a restart or a fail-over, the draining broker
+		// A group that broadcasts has no offsets. After a restart or a failover, the draining broker
 		// does not know of it until its next heartbeat.
 		withoutOffsets := slices.DeleteFunc(slices.Collect(maps.Keys(byGroup)), func(group string) bool { return len(byGroup[group]) > 0 })
 		online, err := a.ConsumersAt(ctx, b.Addr, withoutOffsets...)

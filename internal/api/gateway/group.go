@@ -159,7 +159,7 @@ func (gw *Gateway) warnOfDisorder(ctx context.Context, group string, topics []st
 	}
 }
 
-// Group is Cluster.Group, repeated during a fail-over.
+// Group is Cluster.Group, repeated during a failover.
 func (gw *Gateway) Group(ctx context.Context, name string) (g *remoting.GroupConfig, err error) {
 	err = gw.retry(ctx, func(bool) error {
 		g, err = gw.opts.Cluster.Group(ctx, name, "")

@@ -14,7 +14,7 @@ import (
 
 func (s *Server) serveAck(c *grpctransport.Call) { s.serveAckAfter(c, false) }
 
-// serveAckAgain serves an ack whose run has met a fail-over.
+// serveAckAgain serves an ack whose run has met a failover.
 func (s *Server) serveAckAgain(c *grpctransport.Call) { s.serveAckAfter(c, true) }
 
 func (s *Server) serveAckAfter(c *grpctransport.Call, tried bool) {

@@ -335,7 +335,7 @@ func TestFailedLookUpIsNotRepeatedAsTheNextAnswer(t *testing.T) {
 	}
 }
 
-// A former master first asks for a group during its hand-over, and that failure was kept for 2 s.
+// An old master first asks for a group during its switchover, and that failure was kept for 2 s.
 func TestGroupIsFetchedAgainSoonAfterAnElection(t *testing.T) {
 	withMock(t, func(t *testing.T, m *mock) {
 		m.become(mockBroker{masterless: true}, mockBroker{unlisted: true}, 0)

@@ -79,7 +79,7 @@ func (c *Cluster) watch(l *link) {
 		return
 	}
 	waiting := l.waiting.Load() > 0
-	// A former master gets one round to respond, or requests of known outcome would be repeated.
+	// An old master gets one round to respond, or requests of known outcome would be repeated.
 	replaced := waiting && c.isReplaced(l.broker, l.addr)
 	if replaced && l.replaced {
 		l.conn.Close()

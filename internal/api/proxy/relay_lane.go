@@ -28,7 +28,7 @@ const (
 	// The long polls in a lane may take maxPending bytes too, each at least minPollCost. Further
 	// ones are refused, or they would pile up before a broker that hangs.
 	minPollCost = 512
-	// retireTime is how long a former master may still respond.
+	// retireTime is how long an old master may still respond.
 	retireTime = time.Second
 	// redialInterval is how long requests fail at once after a master could not be reached.
 	redialInterval = 100 * time.Millisecond
@@ -189,7 +189,7 @@ func (l *lane) follow() {
 	}
 }
 
-// retire closes the connection once it has only long polls, or after some time. A former master
+// retire closes the connection once it has only long polls, or after some time. An old master
 // passes requests on to its successor, and later ones must not overtake them.
 func (l *lane) retire(limit time.Duration) {
 	if up := l.up; up != nil {

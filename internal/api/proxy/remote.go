@@ -227,7 +227,7 @@ func (b remote) Halves(ctx context.Context, id string) ([]byte, error) {
 }
 
 // EndTransaction compares topic and message id first, which the request does not.
-// The position comes from the client, and after a fail-over it may hold the half
+// The position comes from the client, and after a failover it may hold the half
 // message of another transaction.
 func (b remote) EndTransaction(ctx context.Context, o gateway.Outcome) error {
 	half, err := b.record(ctx, o.Topic, o.At)

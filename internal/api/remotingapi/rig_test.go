@@ -93,7 +93,7 @@ func (r *rig) restart() {
 	r.open(r.b.opts)
 }
 
-// crash is restart after a power cut. The file system has to be crashable.
+// crash is restart after a power loss. The file system has to be crashable.
 func (r *rig) crash(policy memfs.Policy) {
 	r.b.opts.FS = r.b.opts.FS.(*memfs.FS).CrashClone(policy)
 	r.restart()

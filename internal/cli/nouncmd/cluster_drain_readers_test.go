@@ -127,7 +127,7 @@ func TestDrainLeavesABroadcastingGroupToTheOperator(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.Put(r.B, 0, "m")
 		r.SetOffset("G", r.B, 0, 1)
-		// This member is known only to broker-a, as after a fail-over of broker-b.
+		// This member is known only to broker-a, as after a failover of broker-b.
 		mend := r.Cut(r.B.Addr())
 		_, err := client.NewConsumer(r.t.Context(), r.Connect(), client.ConsumerOptions{
 			Group: "all", Broadcast: true, Subscriptions: map[string]client.Expression{"T": {}},

@@ -93,7 +93,7 @@ func (g *testGroup) start(m string, disk *memfs.FS) {
 	g.nodes.Store(m, n)
 }
 
-// crash stops a member and returns what its disk holds after a power cut.
+// crash stops a member and returns what its disk holds after a power loss.
 func (g *testGroup) crash(m string) *memfs.FS {
 	if n := g.node(m); n != nil {
 		g.nodes.Delete(m)

@@ -155,7 +155,7 @@ func (e election) promoteFirst(asker int64) error {
 }
 
 // promoteFirstOfAll elects the first master of a group whose size is known, once all its brokers
-// have reported. The last may be slow because it recovers the log of a lone broker. If the empty
+// have reported. The last may be slow because it recovers the log of a standalone broker. If the empty
 // ones took messages meanwhile, the two logs could never be joined.
 func (e election) promoteFirstOfAll() error {
 	live := slices.DeleteFunc(e.liveHeartbeats(e.ids()), func(b heartbeat) bool { return b.Learner })
@@ -293,7 +293,7 @@ func compareEnds(a, b heartbeat) int {
 // in-sync set, given that all live members have crashed. The absent member may be the
 // only one that still has the last confirmed messages.
 //
-// A single crashed member waits without a limit, because one power cut must not lose a
+// A single crashed member waits without a limit, because one power loss must not lose a
 // confirmed message. Several crashed members lack a message only if all of them have lost
 // it, so they wait for absentMemberTimeout only. So does a single one if unclean
 // elections are enabled.

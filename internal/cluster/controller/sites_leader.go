@@ -13,8 +13,8 @@ import (
 )
 
 // When only the link between two sites is cut, a leader in the standby site keeps its majority through
-// the controller in the third place. It would take the home's brokers for dead, and they could neither
-// elect nor change their in-sync set. So the leadership goes to the home, or else to the third place.
+// the controller in the witness site. It would take the home's brokers for dead, and they could neither
+// elect nor change their in-sync set. So the leadership goes to the home, or else to the witness site.
 
 const (
 	// placeInterval is how often a controller asks the others for their sites, while a group has a home.
@@ -101,7 +101,7 @@ func (s *Server) describePeers(ownAddr string) (all []sitewire.Controller) {
 }
 
 // distance ranks a site as the leader's. One standby counts for more than any number of third places, so
-// that the third place leads while each site is the home of some group.
+// that the witness site leads while each site is the home of some group.
 func distance(site string, groups map[string]group) (sum int) {
 	const thirdPlace, standby = 1, maxGroups + 1
 	for _, g := range groups {

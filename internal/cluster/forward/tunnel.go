@@ -21,7 +21,7 @@ import (
 const (
 	// redialInterval is how long a tunnel that has failed or was refused is not replaced.
 	redialInterval = 100 * time.Millisecond
-	// graceTime is how long a former master may still respond through a tunnel.
+	// graceTime is how long an old master may still respond through a tunnel.
 	graceTime = time.Second
 	// onceTimeout bounds Forwarder.Once.
 	onceTimeout = 10 * time.Second

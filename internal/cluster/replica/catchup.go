@@ -104,7 +104,7 @@ func (n *Node) tryReturn(ctx context.Context) error {
 		return err
 	}
 	for id, addr := range v.Members {
-		// Id 0 is the former master, which a promoted slave must not wait for. If this
+		// Id 0 is the old master, which a promoted slave must not wait for. If this
 		// broker has taken over a slave's address, that slave counts as absent until it
 		// registers a new address.
 		if id != 0 && !slices.ContainsFunc(responders, func(f *profile) bool { return f.Addr == addr }) {

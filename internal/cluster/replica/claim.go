@@ -9,7 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/settings"
 )
 
-// A log without an epoch was written before controller mode, by a lone broker or a classic
+// A log without an epoch was written before controller mode, by a standalone broker or a classic
 // group. No election has seen it, so the master need not have its confirmed messages: an
 // empty broker that starts first is elected. Such a log is therefore never cut.
 //

@@ -14,7 +14,7 @@ var errLaterHistory = errors.New("this broker does not become the master")
 // checkDivergedSlave is for a starting master whose log differs from a slave's after common. It returns
 // an errLaterHistory if the group went on at that slave after the local log had ended.
 //
-// That happens when a snapshot is put back whose last records a takeover or a power cut has lost
+// That happens when a snapshot is put back whose last records a takeover or a power loss has lost
 // since, or when a replaced master is started as a master again. Such a master would give queue
 // offsets a second time. It does not set its own end aside either, because it may have acknowledged
 // those messages while the slave was down. Only the operator can choose between the two logs.

@@ -183,7 +183,7 @@ func (n *Node) recordBefore(end offset) (record, error) {
 	return lastRecord(n.env.Log, first, end, func(record) (bool, error) { return true, nil })
 }
 
-// inheritedEnd returns the end of the log before this master's own records. The store of a lone broker
+// inheritedEnd returns the end of the log before this master's own records. The store of a standalone broker
 // leads from the start, so it may have delivered delayed messages at the offsets of lost ones already.
 func (n *Node) inheritedEnd() offset {
 	if n.env.InGroup {
@@ -192,7 +192,7 @@ func (n *Node) inheritedEnd() offset {
 	return n.env.OpenedAt
 }
 
-// wasRestoredTo reports whether the store is from a back-up whose log has this end. Consumers may have
+// wasRestoredTo reports whether the store is from a backup whose log has this end. Consumers may have
 // read further at the original.
 func (n *Node) wasRestoredTo(end offset) bool {
 	var mark struct {

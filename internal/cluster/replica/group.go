@@ -133,7 +133,7 @@ func (n *Node) SetMembers(ids map[string]int64) {
 		rs.quorum.update(func() { rs.quorum.peakSlaves = min(rs.quorum.peakSlaves, len(addrs)-1) })
 	}
 	if !rs.Slave && !slices.Contains(addrs, n.upstream.master()) {
-		n.upstream.setMaster("") // the former master
+		n.upstream.setMaster("") // the old master
 	}
 	// A lookup may wait for name servers, and the caller must stay free for a change of role.
 	n.background.run(func(ctx context.Context) {

@@ -90,7 +90,7 @@ func (n *Node) catchUpRestoredMark(ctx context.Context, slave remoteLog) error {
 // completeWithoutVersion is Broker.CompleteTables from a slave without a version, which has given
 // this broker the end of its log. wasEmpty says that it has given all of it.
 //
-// Two kinds of slave have no version. One that was restored from a back-up has the users, removals
+// Two kinds of slave have no version. One that was restored from a backup has the users, removals
 // and purges that belong to its log. One that has followed a master without versions may have
 // removals that were undone. So removals count only if the whole log has come from that slave.
 func (n *Node) completeWithoutVersion(ctx context.Context, slave remoteLog, wasEmpty bool) error {

@@ -17,7 +17,7 @@ type Step struct {
 	// slave. Restarts as a master do not end it.
 	Run string `json:"run"`
 	// Process names the process that made the changes, and is empty for the promotion. A master that
-	// is started from a back-up thus never repeats a step.
+	// is started from a backup thus never repeats a step.
 	Process string `json:"process,omitempty"`
 	Epoch   int32  `json:"epoch,omitempty"`
 	Version int64  `json:"version"` // of the promotion or the last change
@@ -93,7 +93,7 @@ func compareTables(a, b VersionResponse) int {
 }
 
 // goesOnFrom reports whether a slave's lineage passes through the present run of its master. Under a
-// controller it must end there, since a former master may be elected before it has copied anything.
+// controller it must end there, since an old master may be elected before it has copied anything.
 func (n *Node) goesOnFrom(slave, master Lineage) bool {
 	if n.protocol == controlled {
 		slave = slave[max(len(slave)-1, 0):]
@@ -107,7 +107,7 @@ var errMasterIsBehind = errors.New("this slave keeps its log and tables, and doe
 // confirmed. common is where the two logs stop matching.
 //
 // A slave normally gives up what its master lacks, because that master was elected or promoted in
-// spite of it. But nobody has chosen a master that was started from a back-up, with an empty disk,
+// spite of it. But nobody has chosen a master that was started from a backup, with an empty disk,
 // or again after it had been replaced. Only the operator can decide between the two states then.
 func (n *Node) checkMasterIsCurrent(master remoteLog, theirs VersionResponse, common offset) error {
 	first, end := n.env.Log.Range()

@@ -174,7 +174,7 @@ func TestRunIsConfirmedAsFarAsEachMessageIs(t *testing.T) {
 func TestSlaveThatCopiesTheLogAgainIsNoSecondSlave(t *testing.T) {
 	withRig(t, classic, 2, func(r *rig) {
 		r.put(nil, r.ackedBy(r.connect(0, 0)))
-		again := r.connect(0, 0) // after a power cut, so the first connection is still open
+		again := r.connect(0, 0) // after a power loss, so the first connection is still open
 		r.acknowledge(again, r.end)
 		r.put(nil, r.ackedBy(again))
 		if r.peakSlaves != 1 {

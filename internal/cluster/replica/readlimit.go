@@ -68,7 +68,7 @@ func (q *Quorum) currentReadLimit() offset {
 // while the limit is unlimited, so a promoted slave and a directory of another program
 // show their whole log.
 //
-// Under a controller every member keeps its confirm offset there. It is for a back-up that
+// Under a controller every member keeps its confirm offset there. It is for a backup that
 // is taken from the files, because after a start the queues cover unconfirmed messages too.
 type limitFile struct {
 	env      *Env

@@ -32,7 +32,7 @@
 // when inSyncReplicas brokers have it, the master included. In controller mode, with
 // allAckInSyncStateSet, every broker that the controller could elect must also have it
 // (see syncSet). The quorum also limits how far consumers may read (the confirm offset),
-// because a fail-over can give the queue offset of an unconfirmed message to another
+// because a failover can give the queue offset of an unconfirmed message to another
 // message, which a running consumer would then skip.
 //
 // # A planned switch
@@ -43,7 +43,7 @@
 //
 // # Logs that differ
 //
-// A former master may have records that its successor never received. Before it
+// An old master may have records that its successor never received. Before it
 // replicates, a slave therefore finds the last record that it shares with the master and
 // moves the rest of its log to the directory diverged/. Conversely, a master may have
 // lost the end of its log in a crash. Before it accepts messages, it fetches from its
@@ -152,7 +152,7 @@ type Broker interface {
 	// tables have no versions, or have them.
 	Mirror(master Peer) Mirror
 	ExactMirror(master Peer) ExactMirror
-	// CatchUpRestoredMark makes an empty store count as restored from a back-up if a slave's does.
+	// CatchUpRestoredMark makes an empty store count as restored from a backup if a slave's does.
 	CatchUpRestoredMark(ctx context.Context, slave Peer) error
 	// TakeTables replaces all tables by those of a slave, whose log begins at first, and
 	// saves them.

@@ -11,11 +11,11 @@ import (
 	"github.com/gantrymq/gantry/internal/settings"
 )
 
-// The members share an archive, so no fail-over brings back what was deleted there. A deletion
+// The members share an archive, so no failover brings back what was deleted there. A deletion
 // therefore waits for every slave that may replace the master, and not only for those that a send
 // waits for. Without a controller that is any known slave, also one that is away.
 
-// Replicated returns the position before which no fail-over loses a message.
+// Replicated returns the position before which no failover loses a message.
 func (n *Node) Replicated(ctx context.Context) offset {
 	rs := n.state.Load()
 	if !rs.Master {
@@ -35,8 +35,8 @@ func (n *Node) Replicated(ctx context.Context) offset {
 	return lowest
 }
 
-// ChangesReplicated reports whether no fail-over undoes a change that this broker has published.
-// A former master knows the outcome once it has copied its successor's tables, unless the
+// ChangesReplicated reports whether no failover undoes a change that this broker has published.
+// An old master knows the outcome once it has copied its successor's tables, unless the
 // group has further slaves that an operator may promote.
 func (n *Node) ChangesReplicated(ctx context.Context) bool {
 	rs := n.state.Load()
@@ -85,7 +85,7 @@ func (set *syncSet) electable() []int64 {
 
 // Slaves counts the other members that this broker knows of, also those that are away.
 //
-// A former master that has not come back is still known by the id 0. It counts until it is retired.
+// An old master that has not come back is still known by the id 0. It counts until it is retired.
 // Members outside the home do not count, because nothing at home may wait for them.
 func (n *Node) Slaves(ctx context.Context) int {
 	if l := n.Layout(); l.Home != "" {

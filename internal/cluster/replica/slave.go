@@ -175,7 +175,7 @@ func (n *Node) findMaster(ctx context.Context) (*profile, error) {
 
 // electedMaster returns the master that the controller names. The controller has only its address
 // for clients, so the name servers are asked for others if that fails. They are not asked first,
-// because a fail-over must not wait for them.
+// because a failover must not wait for them.
 func (n *Node) electedMaster(ctx context.Context) (*profile, error) {
 	addr := n.upstream.master()
 	known := n.env.Addresses.Get(addr)

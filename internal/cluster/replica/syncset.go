@@ -44,7 +44,7 @@ type syncSet struct {
 
 	// inherited is set from the election until the controller stores a new set, or until
 	// the wanted set equals the inherited one. Until then agreed may contain dead
-	// brokers, such as the former master, so its size must not satisfy minInSyncReplicas.
+	// brokers, such as the old master, so its size must not satisfy minInSyncReplicas.
 	inherited bool
 	elected   time.Time
 

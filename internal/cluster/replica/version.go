@@ -116,7 +116,7 @@ func (f *versionFile) isPromoted() bool {
 	return f.now.isPromoted()
 }
 
-// demote records that a former master runs as a classic slave. It may be promoted again before it has
+// demote records that an old master runs as a classic slave. It may be promoted again before it has
 // saved its successor's tables. That must be a new step, or the successor would take it for a
 // replaced master that was started by mistake, and refuse to follow.
 //
@@ -191,7 +191,7 @@ func (f *versionFile) setForksLocked(forks []Fork) error {
 	return f.saveForksLocked()
 }
 
-// saveForksLocked does not share the version. A lone broker with nothing to save has no file.
+// saveForksLocked does not share the version. A standalone broker with nothing to save has no file.
 func (f *versionFile) saveForksLocked() error {
 	f.hasUnsavedForks = true
 	hasForks := len(f.now.Forks) > 0
@@ -338,7 +338,7 @@ func (n *Node) nextVersion() int64 {
 }
 
 // savePromotion repeats a nextVersion that has failed, until the disk has room. Without that step the
-// former master takes this broker for an old snapshot, and does not follow it.
+// old master takes this broker for an old snapshot, and does not follow it.
 func (n *Node) savePromotion(ctx context.Context, q *Quorum) {
 	const interval = 100 * time.Millisecond
 	for !n.version.isPromoted() && base.Sleep(ctx, interval) {

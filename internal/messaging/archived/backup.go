@@ -7,7 +7,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// Holdings tells a back-up what is known of the archive. It makes no request.
+// Holdings tells a backup what is known of the archive. It makes no request.
 func (s *Store) Holdings() (all []archive.Holding) {
 	for _, t := range s.archivedTopics() {
 		h := archive.Holding{Topic: t.name, IDs: t.ids, Compacts: t.compacts, Grows: t.copies, Lineage: append(slices.Clone(t.oldGenerations), t.generation)}
@@ -28,7 +28,7 @@ func (s *Store) Holdings() (all []archive.Holding) {
 	return all
 }
 
-// forBackup converts evictions to the form that a back-up's catalog has.
+// forBackup converts evictions to the form that a backup's catalog has.
 func forBackup(evictions []eviction) (all []archive.Departed) {
 	for _, d := range evictions {
 		all = append(all, archive.Departed{From: d.From, To: d.To, Settled: d.Settled})
@@ -36,7 +36,7 @@ func forBackup(evictions []eviction) (all []archive.Departed) {
 	return all
 }
 
-// AddDeparted adds the evictions of the store in dir to its holdings, for a back-up that no broker makes.
+// AddDeparted adds the evictions of the store in dir to its holdings, for a backup that no broker makes.
 func AddDeparted(fsys vfs.FS, dir string, holdings []archive.Holding) {
 	l, _ := loadLedger(fsys, dir) // without them, a restored broker leaves those holes to an operator
 	for _, h := range holdings {

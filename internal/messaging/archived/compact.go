@@ -41,7 +41,7 @@ func (q *queue) compact(ctx context.Context) error {
 		Limits: s.env.Limits, DirtyBefore: now - maxDirtyAge.Milliseconds(),
 		MaxKeys: int(min(settings.CompactionMemory.Of(cfg), s.env.Memory) / memoryOfKey),
 	}
-	// A message that a fail-over may lose must not replace its key's older value, or the new master
+	// A message that a failover may lose must not replace its key's older value, or the new master
 	// would have neither. A slave that stays away holds compaction up only as long as the log lasts.
 	logStart, _ := s.Store.Range()
 	c.DirtyFrom = new(max(s.env.Replicated(ctx), logStart))

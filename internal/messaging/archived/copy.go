@@ -150,7 +150,7 @@ func (q *queue) reachLog(ctx context.Context) error {
 
 // removedTo returns the offset before which a deletion of the topic has taken the queue's messages.
 //
-// A crash or a fail-over may come after a deletion has removed the queues and before the table of topics has changed.
+// A crash or a failover may come after a deletion has removed the queues and before the table of topics has changed.
 // The topic then keeps its generation, and its queues go on from their former ends. No member will copy what the
 // archive lacks before those, so a hole there would never close.
 func (q *queue) removedTo(firstInLog message.QueueOffset) message.QueueOffset {

@@ -196,7 +196,7 @@ func (s *Store) beginDeletions(ctx context.Context) error {
 	}
 	defer s.undoing.Release()
 	due := slices.DeleteFunc(s.deletions(), func(d deletion) bool { return !s.isDeletionDue(d) })
-	// A fail-over to a slave that lacks the deletion would bring the topic back without its archive.
+	// A failover to a slave that lacks the deletion would bring the topic back without its archive.
 	if len(due) > 0 && !s.env.ChangesReplicated(ctx) {
 		s.deletionWaits.Note(s.env.Log, slog.LevelInfo, due[0].Topic, "the archive of a deleted topic stays until the slaves have that change", "topic", due[0].Topic)
 		return nil

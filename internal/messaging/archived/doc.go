@@ -87,7 +87,7 @@
 //  2. It is in an old generation of this group, and the newest one's mark has risen: beyond it, or so
 //     far that nothing is read there (queue.sweepOldGenerations).
 //  3. Compaction has written the segment that replaces it (compact.go).
-//  4. Its topic was deleted, the same time as in 1 has passed, no fail-over can bring the topic
+//  4. Its topic was deleted, the same time as in 1 has passed, no failover can bring the topic
 //     back, and no other topic reads the generation (delete.go).
 //
 // A full disk deletes no segment whose messages have not ended. If the archive is on that disk, as by

@@ -17,7 +17,7 @@ import (
 // is counted while a master runs, and never read from the clock, which may jump.
 
 const (
-	// runningTimeInterval is how often the running time is saved and sent to the slaves. A crash or a fail-over
+	// runningTimeInterval is how often the running time is saved and sent to the slaves. A crash or a failover
 	// loses up to that much, which only keeps segments for longer.
 	runningTimeInterval = 10 * time.Minute
 	// The archive's disk counts as full so many percent before log files would be deleted by force.

@@ -120,7 +120,7 @@ func (s *Store) shareEvictions() {
 	})
 }
 
-// inheritEvictions takes over the former master's evictions, as far as this log lacks their offsets and no eviction of
+// inheritEvictions takes over the old master's evictions, as far as this log lacks their offsets and no eviction of
 // its own has them.
 func (t *topic) inheritEvictions() {
 	var theirs map[int32][]eviction

@@ -19,7 +19,7 @@ import (
 // ignores and removes the notes. It cannot ignore a mark, because the segments are gone. So it reports those messages
 // as lost, once, and copies again what its log still has. The ledger has the marks that are accounted for.
 
-// maxMasters bounds the former masters that a member remembers.
+// maxMasters bounds the old masters that a member remembers.
 const maxMasters = 16
 
 // writer stands for this broker's address and directory in its marks.
@@ -143,7 +143,7 @@ func (q *queue) reportErased(m archive.Mark, from, to message.QueueOffset) {
 		s.losses.addErased(q.name, int64(to-from))
 	}
 	s.env.Expired([]store.Expiry{{Topic: q.name, QueueID: q.id, From: from, To: to, Purged: true}})
-	s.mustNotifySlaves.Store(true) // this takes the ledger to the slaves, which would report them again after a fail-over
+	s.mustNotifySlaves.Store(true) // this takes the ledger to the slaves, which would report them again after a failover
 }
 
 // states returns the states of all generations that a view has read, by id.

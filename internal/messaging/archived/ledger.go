@@ -71,7 +71,7 @@ type memberLedger struct {
 	Followed bool `json:"followed,omitempty"`
 	// Masters has the Writer of the last ledgers that this broker has copied, the newest last.
 	Masters []string `json:"masters,omitempty"`
-	// Obsolete has the claims of former masters of this group that the present master does not know, each with the name of
+	// Obsolete has the claims of old masters of this group that the present master does not know, each with the name of
 	// its register. They are to be withdrawn.
 	Obsolete map[string]string `json:"obsolete,omitempty"`
 	// Uncompared has, for each topic, where the log ended when this broker became the master. An entry stays, also across

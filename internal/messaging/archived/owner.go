@@ -114,7 +114,7 @@ func (s *Store) awaitOwner(ctx context.Context) error {
 }
 
 // refreshOwnership lists the claims, makes this master's if the archive lacks it, and withdraws those of the group's
-// former masters. It updates st: a dispute is a result, and no error. The caller holds s.claiming.
+// old masters. It updates st: a dispute is a result, and no error. The caller holds s.claiming.
 func (s *Store) refreshOwnership(ctx context.Context, st *ownership) error {
 	if err := s.env.CheckShared(); err != nil {
 		st.isKnown, st.dispute = true, err
@@ -372,7 +372,7 @@ func (s *Store) publishLedger(ctx context.Context, change func(*ledgerContent)) 
 
 // discardMissedClaims is for a promoted slave, which may have missed the last claims of its master. If one claim in
 // the archive lists all others as earlier, a single master has made them. There is then no dispute, and the unknown
-// claims are withdrawn. Their notes never count: they are changes that the fail-over has lost, or those of a copy.
+// claims are withdrawn. Their notes never count: they are changes that the failover has lost, or those of a copy.
 func (s *Store) discardMissedClaims(ctx context.Context, register archive.Register, active []string) error {
 	followed := false
 	s.ledger.use(func(c *ledgerContent) { followed = c.Member.Followed })

@@ -110,7 +110,7 @@ func (q *queue) purge(ctx context.Context, p Purge, copyUntil time.Time) (messag
 	return messages, q.finishPurge(ctx, n)
 }
 
-// finishPurge erases what is due, and makes sure that the purge survives a fail-over. A full archive and a late
+// finishPurge erases what is due, and makes sure that the purge survives a failover. A full archive and a late
 // listing are no failures: the messages have ended, and a later pass erases them.
 func (q *queue) finishPurge(ctx context.Context, n archive.Note) error {
 	err := q.erase(ctx)
@@ -252,7 +252,7 @@ func (q *queue) othersKnowPurge(ctx context.Context) bool {
 		return true
 	}
 	err := q.s.publishLedger(ctx, func(*ledgerContent) {})
-	// A lone broker's ledger may be on the same full disk, and only the segments can make room for it.
+	// A standalone broker's ledger may be on the same full disk, and only the segments can make room for it.
 	isOnlyWayOut := errors.Is(err, base.ErrDiskFull) && !q.s.env.HasReplicas()
 	if isOnlyWayOut {
 		return true

@@ -21,7 +21,7 @@ type restoreCache struct {
 	changes atomic.Uint64
 }
 
-// restore returns how the directory was restored from a back-up, or the zero value.
+// restore returns how the directory was restored from a backup, or the zero value.
 func (s *Store) restore() (r archive.Restore, err error) {
 	m := &s.restored
 	if known := m.content.Load(); known != nil {
@@ -53,7 +53,7 @@ func (s *Store) RestoredMarkChanged() {
 	s.TopicsChanged()
 }
 
-// The original is the broker whose back-up was restored. A restored broker may read the original's archive, in which
+// The original is the broker whose backup was restored. A restored broker may read the original's archive, in which
 // messages go on ending. Its readers skip those too, although no rule of its own has ended them. So it reports them
 // once, as it reports a purge.
 

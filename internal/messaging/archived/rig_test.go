@@ -374,7 +374,7 @@ func (r *rig) takeAway(names []string) (putBack func()) {
 // generationIDs returns the topic's generations, the newest first.
 func (r *rig) generationIDs() []string { return strings.Split(r.topicOf("T").ids, ":") }
 
-// fork gives T another generation, as an asynchronous fail-over does.
+// fork gives T another generation, as an asynchronous failover does.
 func (r *rig) fork() {
 	before := len(r.generationIDs())
 	r.stop()

@@ -32,7 +32,7 @@ func (s *Store) Site() string { return settings.BrokerSite.Of(s.env.Settings()) 
 
 // A barrier is the master's state at the moment when a deletion became due. The deletion waits until the standby has
 // that log and a later version of the tables. A standby that is away or was promoted acknowledges no later version, so
-// its former master deletes nothing.
+// its old master deletes nothing.
 type barrier struct {
 	cause   any // comparable
 	epoch   int32

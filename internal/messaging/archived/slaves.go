@@ -90,7 +90,7 @@ func (s *Store) aSlaveLacks(at message.PhysicalOffset) bool {
 }
 
 // lostTo returns the offset before which the messages of an eviction are gone for the whole group. Every slave must
-// have said that it lacks them. One that is away, or is a Java broker, may have them. So may the former master of a
+// have said that it lacks them. One that is away, or is a Java broker, may have them. So may the old master of a
 // promoted slave. Skipping them earlier would lose messages that a member has. A member of a standby site counts only
 // while it is heard, because readers at home must not wait for it.
 func (q *queue) lostTo(ctx context.Context, d eviction) message.QueueOffset {

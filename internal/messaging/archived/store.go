@@ -44,9 +44,9 @@ type Env struct {
 	// MayWrite reports whether the broker is the master, consumers may see all of its queues, and it has recovered the
 	// messages in flight.
 	MayWrite func() bool
-	// Replicated returns the position from which a fail-over may lose the log.
+	// Replicated returns the position from which a failover may lose the log.
 	Replicated func(context.Context) message.PhysicalOffset
-	// ChangesReplicated reports whether no fail-over undoes the changes of the topics so far.
+	// ChangesReplicated reports whether no failover undoes the changes of the topics so far.
 	ChangesReplicated func(context.Context) bool
 	// MarkChanges returns a ChangesReplicated that ignores later changes.
 	MarkChanges func() func(context.Context) bool
@@ -153,7 +153,7 @@ func (s *Store) start(f func(ctx context.Context)) {
 	}
 }
 
-// Promoted tells the store that the broker has become the master. The former master may have changed the archive, so
+// Promoted tells the store that the broker has become the master. The old master may have changed the archive, so
 // every queue is read and compared with the log again.
 func (s *Store) Promoted() error {
 	_, end := s.Store.Range()

@@ -23,7 +23,7 @@ func (e *Editor) CreateOrderedGroup(ctx context.Context, name string) (*remoting
 	if e.AdoptGroup(name, metadata.GroupTraits{Ordered: true}) {
 		ctx, cancel := context.WithTimeout(ctx, FirstUseTime)
 		defer cancel()
-		// If a crash or a fail-over loses the group, the consumer's next call creates it again.
+		// If a crash or a failover loses the group, the consumer's next call creates it again.
 		_ = e.env.Publisher.Administer(ctx, e.env.Groups.Save)
 	}
 	return e.Group(name)

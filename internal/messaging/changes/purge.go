@@ -51,7 +51,7 @@ func (e *Editor) Purge(ctx context.Context, p archived.Purge) (messages int64, e
 		}
 		defer e.env.WatchPurge(config)()
 	}
-	// No fail-over undoes the archive's part of a purge. So it does not begin while the slaves cannot confirm the rest.
+	// No failover undoes the archive's part of a purge. So it does not begin while the slaves cannot confirm the rest.
 	if !dryRun && e.env.IsMaster() && e.env.Archive.Covers(topic) {
 		switch err := e.env.Publisher.Administer(ctx, func() error { return nil }); {
 		case opserr.Unreplicated(err) != nil:

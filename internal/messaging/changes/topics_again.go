@@ -231,7 +231,7 @@ func (e *Editor) continueTopics(isBatch map[string]bool) {
 }
 
 // continueExisting continues those of the topics that exist without a decision by beginTopics. A crash
-// or a fail-over may have lost that, or the topic was made from its queues.
+// or a failover may have lost that, or the topic was made from its queues.
 func (e *Editor) continueExisting(topics []string) {
 	isBatch := make(map[string]bool)
 	for _, topic := range topics {

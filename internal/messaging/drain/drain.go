@@ -146,7 +146,7 @@ func (t *Tracker) closeGrace(ctx context.Context, d *metadata.Drain) error {
 }
 
 // ResumeGrace is called when the broker has become the master. It takes the last record of its log for
-// the former master's last send, which cannot have been later.
+// the old master's last send, which cannot have been later.
 func (t *Tracker) ResumeGrace() {
 	t.closed.Store(nil)
 	d := t.env.Topics.Drain()

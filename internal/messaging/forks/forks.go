@@ -175,7 +175,7 @@ const (
 // at that fork, and its kind.
 //
 // Commits are checked, so a stored offset after a fork shows that the group has joined the history
-// after it. That holds across restarts and fail-overs, which forget what was served.
+// after it. That holds across restarts and failovers, which forget what was served.
 func (g *Guard) forkOf(q metadata.GroupQueue, stored message.QueueOffset) (message.QueueOffset, forkKind) {
 	forks := g.env.Forks()
 	for i, f := range forks.List {

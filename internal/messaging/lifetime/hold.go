@@ -24,7 +24,7 @@ type Kind string
 // The kinds of holds.
 const (
 	Archive          Kind = "archive"            // messages that are not copied to the archive yet
-	Backup           Kind = "backup"             // records that the continuous back-up lacks
+	Backup           Kind = "backup"             // records that the continuous backup lacks
 	DeadLetters      Kind = "dead-letters"       // those of a group in use
 	Delayed          Kind = "delayed"            // messages that wait for their delay level
 	Dispatch         Kind = "dispatch"           // records that the queues lack, as a rule because no slave has confirmed them

@@ -35,9 +35,9 @@ type Env struct {
 	IsMaster func() bool
 	// IsCaughtUp reports whether the broker has compared its log with that of its replica group.
 	IsCaughtUp func() bool
-	// Replicated returns the position before which no fail-over loses a message of a master.
+	// Replicated returns the position before which no failover loses a message of a master.
 	Replicated func(context.Context) message.PhysicalOffset
-	// ChangesReplicated reports whether no fail-over undoes the administrators' changes so far.
+	// ChangesReplicated reports whether no failover undoes the administrators' changes so far.
 	ChangesReplicated func(context.Context) bool
 	// Administer makes a change at the master, and waits for the slaves.
 	Administer func(ctx context.Context, change func() error) error
@@ -151,7 +151,7 @@ func (k *Keeper) MayDelete(ctx context.Context, g Grounds) error {
 	return nil
 }
 
-// Replicated returns the position before which no fail-over cuts the log. A slave knows only what
+// Replicated returns the position before which no failover cuts the log. A slave knows only what
 // its master has confirmed, which is what its store has dispatched.
 func (k *Keeper) Replicated(ctx context.Context) message.PhysicalOffset {
 	switch {

@@ -134,7 +134,7 @@ func (ms *Members) SubscribeDifferently(groupName string) bool {
 
 // displacedLocked returns the member that a heartbeat over conn is about to replace, if that may be
 // another process with the same client id. During a switch, one client arrives both directly and
-// through the former master. A client with a pool sends its heartbeats over several connections.
+// through the old master. A client with a pool sends its heartbeats over several connections.
 func (ms *Members) displacedLocked(conn Conn, clientID string, b *consumerBeat, now time.Time) *Member {
 	g := ms.mu.groups[b.GroupName]
 	if g == nil {

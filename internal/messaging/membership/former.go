@@ -101,7 +101,7 @@ func (v *Version) merge(other Version, wait time.Duration) {
 func (ms *Members) noteLogEndLocked(groupName string, f *formerVersions, v *Version, wait time.Duration) {
 	ends, now := v.Left.Add(wait), ms.now()
 	if !ends.After(now) {
-		v.LogEnd = min(v.LogEnd, ms.logEnd()) // a fail-over may also have shortened the log
+		v.LogEnd = min(v.LogEnd, ms.logEnd()) // a failover may also have shortened the log
 		return
 	}
 	v.LogEnd = NoLogEnd

@@ -84,7 +84,7 @@ func (l *Locks) handOver() (all []HandedLock) {
 	return all
 }
 
-// Inherit takes over the locks of the former master, and adds those of its consumers
+// Inherit takes over the locks of the old master, and adds those of its consumers
 // that have not sent this broker a heartbeat.
 func (r *Registry) Inherit(h *Handover) error {
 	r.Locks.inherit(h.Locks)

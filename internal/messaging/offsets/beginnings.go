@@ -25,7 +25,7 @@ const maxRoundPause = 100 * time.Millisecond
 
 // beginnings makes the first offset of a group in a queue as durable as a message.
 //
-// A later commit that a crash or a fail-over loses only repeats messages. But without its first
+// A later commit that a crash or a failover loses only repeats messages. But without its first
 // offset the group is a new one, whose consumer may choose the end of the queue and skip what was
 // sent in between. So a first offset is pending, and the requests for its queue wait, until a round
 // has saved the table and the slaves have saved it too. One round runs at a time, and the next one

@@ -11,7 +11,7 @@ const maxGuesses = 1 << 16
 
 // guessedOffsets are the first offsets that pulls have stored for groups without a known member.
 //
-// A pull does not say whether its consumer broadcasts, and after a restart or a fail-over it may come
+// A pull does not say whether its consumer broadcasts, and after a restart or a failover it may come
 // before the heartbeat that does. The broker then takes the group for a clustering one, which could
 // lose messages. If the heartbeat proves that wrong, the offsets go, or they would show as lag for ever.
 type guessedOffsets struct {

@@ -90,7 +90,7 @@ func (k *Keeper) CorrectOffsets() error {
 	return k.env.Offsets.Save()
 }
 
-// ResumeResets makes the resets pending that no pull had taken at the former master. A running
+// ResumeResets makes the resets pending that no pull had taken at the old master. A running
 // consumer would otherwise commit over them. The reset of a group that pops is in the log, and may
 // have been overtaken there. Call it after pop.Tracker.Start.
 func (k *Keeper) ResumeResets(pending metadata.OffsetTable) {

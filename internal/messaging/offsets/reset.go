@@ -236,7 +236,7 @@ func (k *Keeper) CorrectionOffsets(topic, compare string, ignored []string) map[
 
 // BeginOffsets makes a group begin at the start of each queue of a topic in which it has no offset.
 // Unlike a first commit, it fails unless that is saved and replicated: a consumer that finds no offset
-// after a crash or a fail-over may choose the end of the queue. elsewhere has the group's
+// after a crash or a failover may choose the end of the queue. elsewhere has the group's
 // subscriptions to the topic at other brokers, as far as these have stored them.
 func (k *Keeper) BeginOffsets(ctx context.Context, group, topic string, elsewhere []metadata.Version) error {
 	return k.env.Administer(ctx, func() error {

@@ -61,7 +61,7 @@ func TestBrokerWithoutPOPJudgesNoHandle(t *testing.T) {
 	}
 }
 
-// TestAcksSurvivePowerCuts consumes at random between power cuts. No message is lost.
+// TestAcksSurvivePowerCuts consumes at random between power losses. No message is lost.
 // When only the process dies, none comes after its ack. With synchronous flushing, a power loss takes only
 // the acks of the last half second.
 func TestAcksSurvivePowerCuts(t *testing.T) {

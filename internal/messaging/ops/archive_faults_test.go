@@ -29,7 +29,7 @@ func (r *archiveRig) wantPullError(from message.QueueOffset, text string) {
 	}
 }
 
-// restored starts a broker as if a back-up of r had been restored.
+// restored starts a broker as if a backup of r had been restored.
 func (r *archiveRig) restored() *archiveRig {
 	return r.clone(func(fs vfs.FS) {
 		r.want(vfs.WriteFileAtomic(fs, "/store/config/restored.json", fmt.Appendf(nil, `{"restoredAt":%d}`, r.env.Now())), nil)
@@ -249,7 +249,7 @@ func TestReplicaBeginsNoArchiveOfItsOwn(t *testing.T) {
 	})
 }
 
-// As after an asynchronous fail-over, the second broker has other messages at the same offsets.
+// As after an asynchronous failover, the second broker has other messages at the same offsets.
 func TestArchiveOfAnotherLogHidesNoMessage(t *testing.T) {
 	for _, purged := range []bool{false, true} {
 		withArchive(t, compaction, func(a *archiveRig) {

@@ -54,7 +54,7 @@ func startArchiveRig(t *testing.T, bucket *objectstest.Faulty, change ...func(*o
 }
 
 // crash first lets the broker become idle. Its disk is copied before it stops, so it could otherwise write to the
-// archive after the power cut, and the next start would take that for the work of a copy.
+// archive after the power loss, and the next start would take that for the work of a copy.
 func (r *archiveRig) crash(policy memfs.Policy) {
 	r.t.Helper()
 	synctest.Wait()

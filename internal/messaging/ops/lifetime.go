@@ -113,7 +113,7 @@ func (b *Broker) popHolds() []lifetime.Hold {
 // and the retries of archived messages.
 //
 // An archived message outlasts the log, and its group's offset has passed it. Without its POP
-// checkpoint, nothing would redeliver it after a crash or a fail-over. Those records are at the end
+// checkpoint, nothing would redeliver it after a crash or a failover. Those records are at the end
 // of the log, because the master writes old checkpoints again; see pop.Env.RewriteBefore.
 func (b *Broker) SpareFrom() message.PhysicalOffset {
 	if !b.queues.InUse() {

@@ -23,7 +23,7 @@ func (b *Broker) Lite() *lite.Topics { return b.lites }
 //
 // Lite topics come and go by the thousand, which is too often for a save of all offsets. But they
 // are always begun at their first message, and the record of the pop gives the group its offset
-// back after a crash or a fail-over. While such records are not confirmed, no further pop waits.
+// back after a crash or a failover. While such records are not confirmed, no further pop waits.
 func (b *Broker) awaitLiteBeginning(ctx context.Context) {
 	if b.popWritesAreLate.Load() {
 		return

@@ -92,7 +92,7 @@ func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
 	if err != nil {
 		return err
 	}
-	// The consumer will go on past the original, so a fail-over or a power cut without the copy
+	// The consumer will go on past the original, so a failover or a power loss without the copy
 	// would lose the message. So the copy is awaited as a send is.
 	res, err := b.replicateSend(ctx, func() (store.PutResult, error) { return b.putAgain(ctx, m) })
 	if opserr.Unreplicated(err) != nil || errors.Is(err, ErrTooFewInSync) {

@@ -226,7 +226,7 @@ func (r *rig) restart(change ...func(*options)) {
 	r.open(change...)
 }
 
-// crash starts again on what a power cut leaves of the files. It needs the option crashable.
+// crash starts again on what a power loss leaves of the files. It needs the option crashable.
 func (r *rig) crash(policy memfs.Policy) {
 	r.t.Helper()
 	left := r.opts.FS.(*memfs.FS).CrashClone(policy)

@@ -59,7 +59,7 @@ func (b *Broker) ReportUnread(ranges []store.Expiry) { progressTable{b: b}.repor
 
 // report logs and counts the messages that have ended before groups read them. A slave counts
 // them apart, because its master serves the groups and may still have the messages. After a
-// fail-over nobody else would tell of that loss.
+// failover nobody else would tell of that loss.
 func (t progressTable) report(ranges []store.Expiry) {
 	b := t.b
 	isMaster := b.IsMaster()

@@ -121,7 +121,7 @@ func TestGroupThatReadsWhileItsMessagesEndHasThemCounted(t *testing.T) {
 	}
 }
 
-// A fail-over can lose a new group and keep its offsets. mqadmin leaves those of a deleted group too.
+// A failover can lose a new group and keep its offsets. mqadmin leaves those of a deleted group too.
 func TestEachLossOfAMissingGroupIsReported(t *testing.T) {
 	var log bytes.Buffer
 	withClock(t, func(r *rig, _ func(time.Duration)) {

@@ -10,15 +10,15 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// successorInterval is how often a former master asks whether its successor has registered.
+// successorInterval is how often an old master asks whether its successor has registered.
 const successorInterval = 20 * time.Millisecond
 
-// awaitSuccessor lets a former master stay the master of a name server's routes until its
+// awaitSuccessor lets an old master stay the master of a name server's routes until its
 // successor has registered there, for replica.SwitchTime at most.
 //
 // A broker becomes a slave faster than another becomes the master. If it registered at once, the
 // routes would have no master for a moment. A Java client that fetched one then would not send
-// to the group for 30 s, although the former master forwards its requests.
+// to the group for 30 s, although the old master forwards its requests.
 func (r *Registrar) awaitSuccessor(s *nameServer) {
 	if !s.electedMaster {
 		return

@@ -93,7 +93,7 @@ func (f transcribedFS) Rename(from, to string) error {
 	return f.FS.Rename(from, to)
 }
 
-// The order of requests and of saves decides what a crash or a fail-over in the middle of a copy leaves.
+// The order of requests and of saves decides what a crash or a failover in the middle of a copy leaves.
 func TestTranscriptOfCopies(t *testing.T) {
 	s := new(transcript)
 	withGroup(t, func(master, slave *member) {

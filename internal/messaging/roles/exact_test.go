@@ -144,7 +144,7 @@ func TestConnectedSlaveRepeatsARestoreAndCanMakeOne(t *testing.T) {
 		must(slave.Ops.Changes().RestoreTopic(ctx, undo.Request{Topic: "T"}))
 		slave.wantTopic("T", true, 2)
 
-		// The former master lacks the restore, and must not end the messages again.
+		// The old master lacks the restore, and must not end the messages again.
 		slave.Demote()
 		slave.check(slave.CompleteTables(ctx, master.peer(), true))
 		slave.wantTopic("T", true, 2)

@@ -156,7 +156,7 @@ func askPageOfEnds(ctx context.Context, from replica.QueueSource, req *remoting.
 }
 
 // surveyQueueEnds is CopyQueueEnds after errNoQueueEnds. A survey takes a request for each topic, which
-// would delay every fail-over. One is enough, because all later ends follow from the log.
+// would delay every failover. One is enough, because all later ends follow from the log.
 func (r *Roles) surveyQueueEnds(ctx context.Context, from replica.QueueSource, first message.PhysicalOffset, empty bool) error {
 	if r.hasQueueEnds {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
-// A restored broker does not write to its original's back-up and archive. Its slaves have the same
+// A restored broker does not write to its original's backup and archive. Its slaves have the same
 // log, so they need the same mark before they are promoted. Conversely, a restored directory that
 // has become a slave of the original group loses its mark.
 

@@ -8,7 +8,7 @@ import (
 	"github.com/gantrymq/gantry/internal/settings"
 )
 
-// BackupStatus is the state of the continuous back-up; see backup.Status.
+// BackupStatus is the state of the continuous backup; see backup.Status.
 type BackupStatus struct {
 	Age              time.Duration
 	Failures, Breaks int64

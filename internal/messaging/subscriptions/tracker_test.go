@@ -44,7 +44,7 @@ func withRig(t *testing.T, others OtherBrokers, test func(*rig)) {
 	})
 }
 
-// start makes a tracker from what a power cut would leave of the files.
+// start makes a tracker from what a power loss would leave of the files.
 func (r *rig) start(others OtherBrokers) {
 	r.fs = r.fs.CrashClone(memfs.LoseUnsynced)
 	log, clients := slog.New(slog.DiscardHandler), membership.New(membership.Options{})

@@ -31,7 +31,7 @@ type Send struct {
 	Messages, Bytes int            // what counts against the limit
 	Size            int            // its bytes in memory
 	From            netip.AddrPort // its connection
-	Indirect        bool           // a relay or a former master passes it on
+	Indirect        bool           // a relay or an old master passes it on
 	// Follows says that the send belongs to a request whose first message has passed. It counts,
 	// but does not wait: a request that is stored in part would be repeated as a whole.
 	Follows bool

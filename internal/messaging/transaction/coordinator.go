@@ -76,7 +76,7 @@ type Coordinator struct {
 	// mu is held for reading while table is used, and for writing to replace it.
 	mu    sync.RWMutex
 	table *table
-	// abandons is set by AbandonCommits. A master whose hand-over has failed may get a new table after that.
+	// abandons is set by AbandonCommits. A master whose switchover has failed may get a new table after that.
 	abandons atomic.Bool
 }
 

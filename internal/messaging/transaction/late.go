@@ -128,7 +128,7 @@ func (t *table) isRenewed(m *message.Ext) bool {
 }
 
 // waitDispatched waits until all stored messages are in their queues and the index, or until the
-// broker stops being master. A former master never dispatches the end of its log that the slaves
+// broker stops being master. An old master never dispatches the end of its log that the slaves
 // have not acknowledged, so the wait would not end.
 func (t *table) waitDispatched(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)

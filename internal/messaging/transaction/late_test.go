@@ -186,7 +186,7 @@ func TestLateCommitOfLostMessage(t *testing.T) {
 	})
 }
 
-// A master whose hand-over fails resumes while it stops.
+// A master whose switchover fails resumes while it stops.
 func TestCommitsStayAbandonedInALaterTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

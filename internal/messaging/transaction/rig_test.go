@@ -168,7 +168,7 @@ func (r *rig) restart() {
 	r.open()
 }
 
-// crash starts again on what a power cut leaves of the files. It needs the option crashable.
+// crash starts again on what a power loss leaves of the files. It needs the option crashable.
 func (r *rig) crash(policy memfs.Policy) {
 	r.t.Helper()
 	r.opts.FS = r.opts.FS.(*memfs.FS).CrashClone(policy)

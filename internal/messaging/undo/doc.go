@@ -17,5 +17,5 @@
 //
 // A restore has several steps, each of which only brings messages back and can be repeated. The record
 // says that one has begun, and loses the deletion only after the last step. So after a crash, an
-// error or a fail-over, a second restore does the rest.
+// error or a failover, a second restore does the rest.
 package undo

@@ -7,7 +7,7 @@ import (
 
 // UniqKeyOf returns the id of the message that a producer means, or "" if the request does not tell.
 //
-// After a fail-over or a power cut, another half message may have the position and the offset that a
+// After a failover or a power loss, another half message may have the position and the offset that a
 // producer was told, and would get its outcome. Apache's clients send the message's own id in both
 // fields. Its broker reads neither, so whatever other clients put there has to pass.
 func UniqKeyOf(req *remoting.EndTransactionRequest) string {

@@ -75,7 +75,7 @@ func (c Choice) Index(queues int32) int32 {
 }
 
 // Queue returns the chosen queue. writable is sorted by broker name and has at least one queue. It
-// includes the brokers that have no master at present, or keys would move during a fail-over.
+// includes the brokers that have no master at present, or keys would move during a failover.
 func (c Choice) Queue(writable []remoting.QueueData) (broker string, queueID int32) {
 	var queues int32
 	for _, q := range writable {

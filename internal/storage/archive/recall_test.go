@@ -65,7 +65,7 @@ func keyed(t testing.TB, h History, off offset) (found []offset, err error) {
 	return found, nil
 }
 
-// transferred returns the offsets of the records that a back-up would get, and those at which gaps begin.
+// transferred returns the offsets of the records that a backup would get, and those at which gaps begin.
 func transferred(t testing.TB, p Part) (records, gaps []offset) {
 	take := func(r Record) error { records = append(records, r.Offset); return nil }
 	check(t, p.Read(t.Context(), take, func(g Gap) error { gaps = append(gaps, g.From); return nil }))

@@ -14,15 +14,15 @@ import (
 // all notes there, the purge of a stray copy would hide messages that the original still has. So it asks
 // the register: a note hides messages only if it does so for every master whose claim stands.
 //
-// While the original is down, its copy is the only such master. So a purge also needs a claim that the back-up knew.
+// While the original is down, its copy is the only such master. So a purge also needs a claim that the backup knew.
 
 type claimSet map[string]bool
 
-// Restore says how a store was restored from a back-up. It is a part of config/restored.json.
+// Restore says how a store was restored from a backup. It is a part of config/restored.json.
 type Restore struct {
 	// RestoredAt is the time in ms, or 0 for a store that was not restored.
 	RestoredAt int64 `json:"restoredAt"`
-	// KnownClaims are those that the back-up knew. It may have known none.
+	// KnownClaims are those that the backup knew. It may have known none.
 	KnownClaims []string `json:"claims,omitempty"`
 }
 

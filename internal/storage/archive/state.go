@@ -196,7 +196,7 @@ func (q Queue) stateOf(mark Mark, last *Segment, noted message.QueueOffset, note
 }
 
 // lastSegment returns the segment that ends last, or nil. That is the one with the highest start,
-// unless a former master has copied or compacted a segment in the place of one that compaction had
+// unless an old master has copied or compacted a segment in the place of one that compaction had
 // joined to its neighbours.
 //
 // A segment that is gone was either replaced after the listing, which then lacks its replacement, or is listed late.
@@ -309,7 +309,7 @@ func (q Queue) readMark(ctx context.Context, name string, first message.QueueOff
 // SetMark ends the messages before m.First for good. Sweep deletes them.
 func (q Queue) SetMark(ctx context.Context, m Mark) error {
 	err := q.markIndex().Create(ctx, offsetName(m.First)+markSuffix, m.encode())
-	if errors.Is(err, objects.ErrExists) { // a former master's write may have arrived late
+	if errors.Is(err, objects.ErrExists) { // an old master's write may have arrived late
 		if found, readErr := q.readMark(ctx, q.markName(m.First), m.First); readErr == nil && found.Began == m.Began && found.Last == m.Last {
 			return nil
 		}

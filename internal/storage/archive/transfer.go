@@ -10,7 +10,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// This file has what a back-up needs to take messages out of an archive, and to put them into another.
+// This file has what a backup needs to take messages out of an archive, and to put them into another.
 
 // A Holding says what the archive has of a topic.
 type Holding struct {

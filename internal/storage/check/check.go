@@ -78,7 +78,7 @@ type Finding struct {
 	Count    int64  // how many places this finding stands for, at least 1
 	Detail   string // what is there, with the values
 	Meaning  string // what that means for messages
-	Repair   string // what mends it
+	Repair   string // what fixes it
 }
 
 // String is the finding in one line.

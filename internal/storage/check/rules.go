@@ -5,7 +5,7 @@ type rule struct {
 	name     string   // Finding.Rule
 	severity Severity // a finding may be milder
 	meaning  string   // what a violation means for messages
-	repair   string   // what mends it
+	repair   string   // what fixes it
 }
 
 // rules lists every rule.

@@ -167,7 +167,7 @@ func (f *File) Save(v Values, ext *Ext) error {
 }
 
 // WithdrawFingerprint saves a fingerprint that no queues have. It is called before queues are
-// rebuilt. They get back the ends that the old fingerprint names, and after a power cut those would
+// rebuilt. They get back the ends that the old fingerprint names, and after a power loss those would
 // vouch for earlier pages that were never synced. A checkpoint without an Ext is left as it is.
 func (f *File) WithdrawFingerprint() error {
 	v, ext := f.Load()

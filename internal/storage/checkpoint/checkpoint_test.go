@@ -296,7 +296,7 @@ func TestOpenAnyContent(t *testing.T) {
 }
 
 // At every call of every Save, and with every mixture of old and new sectors
-// that a power cut may leave, Load gives the pair of the last finished Save or
+// that a power loss may leave, Load gives the pair of the last finished Save or
 // of the one that was interrupted.
 func TestCrashDuringSave(t *testing.T) {
 	for k := 0; ; k++ {

@@ -36,7 +36,7 @@ func (l *Log) TruncateTo(end message.PhysicalOffset) error {
 // Renew writes the bytes in [from, end) once more, so that the next flush writes
 // them out even if the kernel counts them as clean. A sync that failed before this
 // process began may have left pages that read as they were written, count as
-// clean, and are not on the disk: recovery would find them good, and a power cut
+// clean, and are not on the disk: recovery would find them good, and a power loss
 // would find them missing. It is for the time before SetEnd, which flushes. Files
 // in directories that are only read stay as they are.
 func (l *Log) Renew(from, end message.PhysicalOffset) error {

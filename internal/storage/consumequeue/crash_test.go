@@ -229,7 +229,7 @@ func crashVerify(t *testing.T, fsys vfs.FS, l *crashLog) {
 	must(t, table.Close())
 }
 
-// TestCrashAtEveryWrite: whatever a power cut leaves of what was not synced,
+// TestCrashAtEveryWrite: whatever a power loss leaves of what was not synced,
 // all that was synced is there, and replaying the log from that position makes
 // the queues whole.
 func TestCrashAtEveryWrite(t *testing.T) {

@@ -29,7 +29,7 @@ func putIntoAll(t *testing.T, table *Table, from, to int64) {
 	}
 }
 
-// wantInAll checks the queues of lightAndPlain after a power cut.
+// wantInAll checks the queues of lightAndPlain after a power loss.
 func wantInAll(t *testing.T, mem *memfs.FS, want []Unit) {
 	t.Helper()
 	table, _ := openTable(t, small(mem.CrashClone(memfs.LoseUnsynced)), all)
@@ -98,7 +98,7 @@ func TestWriteAfterTheSharedSyncBeganIsSyncedNextTime(t *testing.T) {
 	}
 }
 
-// The first opening is killed at each of its changes, and the second one ends in a power cut.
+// The first opening is killed at each of its changes, and the second one ends in a power loss.
 func TestTrimOfManyLightQueuesIsDurable(t *testing.T) {
 	disk := memfs.NewCrashable(1)
 	table, _ := openTable(t, fewAreMany(disk), all)

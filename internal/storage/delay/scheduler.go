@@ -47,7 +47,7 @@ type Env struct {
 	Failed  func(error)       // a delivery that is tried again
 }
 
-// Scheduler delivers at least once: a copy that a power cut takes back is made again.
+// Scheduler delivers at least once: a copy that a power loss takes back is made again.
 type Scheduler struct {
 	env     Env
 	arrived chan struct{}   // a message has come into the schedule topic

@@ -75,7 +75,7 @@ type doubt struct {
 	end      message.QueueOffset // of the level's queue at the start
 	lastCopy message.PhysicalOffset
 	// lags says that the offset is right but for the last deliveries, as after a crash or a
-	// fail-over. Repeating those costs little, and a mistaken copy costs a message, so a copy
+	// failover. Repeating those costs little, and a mistaken copy costs a message, so a copy
 	// must then have the message's own level. The doubt ends at the first message without one.
 	lags bool
 	// needsKey says that the copy of the message before is unknown. It could be taken for that

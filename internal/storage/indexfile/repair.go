@@ -11,7 +11,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// sectorSize is what a disk writes at once. After a power cut a sector holds
+// sectorSize is what a disk writes at once. After a power loss a sector holds
 // what it held at some time since the last sync, and neighbours may differ.
 const sectorSize = 512
 
@@ -19,7 +19,7 @@ const sectorSize = 512
 // that can be trusted without knowing what was synced, at most limit, and why the
 // next one cannot. Links are not looked at: they follow from the rest.
 //
-// Sectors lost in a power cut read as zeros. An entry that was lost whole shows by
+// Sectors lost in a power loss read as zeros. An entry that was lost whole shows by
 // its position, which must not decrease. (Where it decreases without such a loss,
 // either side may be wrong, and neither is trusted.) One that crosses a sector
 // border may have lost its first part: then its hash is 0; a key that really has

@@ -125,7 +125,7 @@ func (q *Queue) syncCutOff() error {
 // settle makes the names of files durable, and the lengths and blocks of fresh
 // ones. Creating a file does that before the first byte is written; but a process
 // that is killed on the way leaves a file whose name and length are not durable,
-// and a power cut would take what is written into it.
+// and a power loss would take what is written into it.
 func (q *Queue) settle(files, fresh []*File) error {
 	for _, f := range fresh {
 		if f == nil || f.readOnly {

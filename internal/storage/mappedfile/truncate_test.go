@@ -291,7 +291,7 @@ func TestUnusedAdoptedFileGoesAtClose(t *testing.T) {
 }
 
 // TestMarkUnflushed: after a crash of the process alone the bytes found may
-// be in memory only; a power cut later must not take what was flushed since.
+// be in memory only; a power loss later must not take what was flushed since.
 func TestMarkUnflushed(t *testing.T) {
 	const size = 2 * PageSize
 	for _, mapped := range []bool{true, false} {

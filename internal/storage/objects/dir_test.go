@@ -56,7 +56,7 @@ func apply(t *testing.T, s objects.Store, step string) error {
 	return s.Create(t.Context(), step, content(step))
 }
 
-// After a power cut the interrupted step has happened wholly or not at all. After a kill another
+// After a power loss the interrupted step has happened wholly or not at all. After a kill another
 // process repeats the step, and that makes it durable, whatever the first one had left unsynced.
 func TestCrashAtEveryStep(t *testing.T) {
 	steps := []string{"a/b/1", "a/b/2", "-a/b/1", "-a/b/2", "a/b/1"}

@@ -1,5 +1,5 @@
 // Package objects keeps immutable objects in a directory or a bucket, for the archive and for
-// back-ups. An object is written whole or not at all, and never replaced. So whatever a reader
+// backups. An object is written whole or not at all, and never replaced. So whatever a reader
 // finds is complete, and of two writers that choose one name, one learns that it has lost.
 //
 // Names have parts that are separated by "/". A part consists of ASCII letters, digits and

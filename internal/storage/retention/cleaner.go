@@ -38,7 +38,7 @@ type Env struct {
 	SpareFrom   func() message.PhysicalOffset          // later records stay even then
 	TimersFrom  func() (message.PhysicalOffset, error) // later records stay until CopyForward has copied their timers
 	CopyForward func(timer.Range)
-	// CopiesAreSafe reports whether no fail-over undoes the copies of the timers that the log still has twice.
+	// CopiesAreSafe reports whether no failover undoes the copies of the timers that the log still has twice.
 	CopiesAreSafe func() bool
 	Checkpoint    func() error         // makes all that was derived from the log durable
 	Removing      func() (done func()) // encloses a pass that removes log files

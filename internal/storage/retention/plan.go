@@ -105,7 +105,7 @@ func (p *pass) spareMovable(plan []Removal, files []commitlog.FileInfo, dryRun b
 }
 
 // spareTimers ends a plan for the first of files before one that holds a pending
-// timer, and has the timers copied out of the rest. A fail-over may cut the copies off, and this
+// timer, and has the timers copied out of the rest. A failover may cut the copies off, and this
 // member would then lack those timers. So their originals wait for the slaves, except under forced cleaning.
 func (c *Cleaner) spareTimers(plan []Removal, files []commitlog.FileInfo, isForced, dryRun bool) ([]Removal, error) {
 	from, err := c.env.TimersFrom()

@@ -10,7 +10,7 @@
 //
 // A timer is pending until it is cancelled or the commit log holds its delivery or roll
 // record. That record repeats the fields that identify the timer, so the two can be
-// matched. This is why a timer is delivered only once after a crash or a fail-over:
+// matched. This is why a timer is delivered only once after a crash or a failover:
 // before it delivers, the engine reads the delivery and roll records that its files do
 // not reflect yet, and skips their timers.
 //

@@ -8,7 +8,7 @@ import (
 )
 
 // A timer gets another time by two records: its replacement, and then its cancellation. A crash or a
-// fail-over may keep only the first, and both timers would be delivered. So the replacement names the
+// failover may keep only the first, and both timers would be delivered. So the replacement names the
 // slot of the original, and whoever delivers or rolls it writes that cancellation first.
 
 // propReplaces is the TIMER_OUT_MS of the timer, with the same topic and unique key, that a timer replaces.

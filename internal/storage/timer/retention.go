@@ -100,7 +100,7 @@ func (s *schedule) copyForward(ctx context.Context, r Range) (bool, error) {
 
 // imminentCancellations returns those that are overdue or due within skipGrace. Their timers must not
 // be copied. A slave can be a few slots ahead of its master, and passes a cancelled timer without a
-// record. It would get the copy without the cancellation, and deliver it after a fail-over. Later
+// record. It would get the copy without the cancellation, and deliver it after a failover. Later
 // cancelled timers are copied, because a slave would keep its log for them until they are due.
 func (s *schedule) imminentCancellations(ctx context.Context) (cancellations, error) {
 	imminent, until := make(cancellations), max(s.env.Now(), s.wheel.readTime)+skipGrace

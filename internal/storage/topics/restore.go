@@ -257,7 +257,7 @@ func (p *RestorePlan) unlessOvertaken(f func() error) error {
 
 // refill prepends the units of the removed records, the newest first.
 //
-// The last unit of each queue is synced before the others are written. A power cut may keep any
+// The last unit of each queue is synced before the others are written. A power loss may keep any
 // pages of those, and recovery notices removed units only if they adjoin the queue's other ones.
 func (p *RestorePlan) refill(ctx context.Context) error {
 	if len(p.found.runs) == 0 {

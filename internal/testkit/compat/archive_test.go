@@ -24,7 +24,7 @@ func (r recorded) checkKept(t *testing.T, name string, kept ...string) {
 	s.run(t, "archive", "verify", r.dir(name))
 }
 
-// restore checks the back-up, and restores its newest copy as a directory of this name.
+// restore checks the backup, and restores its newest copy as a directory of this name.
 func (r recorded) restore(t *testing.T, name string) {
 	t.Helper()
 	m := newMachine()
@@ -40,7 +40,7 @@ func TestArchive(t *testing.T) {
 	})
 }
 
-// The back-up alone is enough: the directory that it was made of is gone, with its archive.
+// The backup alone is enough: the directory that it was made of is gone, with its archive.
 func TestBackupIsRestored(t *testing.T) {
 	since(t, "a6646012", func(t *testing.T, r recorded) {
 		if err := os.RemoveAll(r.dir("archived")); err != nil {
@@ -52,7 +52,7 @@ func TestBackupIsRestored(t *testing.T) {
 	})
 }
 
-// An upgraded broker adds its copies to the back-up that the release has begun.
+// An upgraded broker adds its copies to the backup that the release has begun.
 func TestBackupIsContinued(t *testing.T) {
 	since(t, "a6646012", func(t *testing.T, r recorded) {
 		s := newMachine().serve(t, r.flags("archived", "--set", "backupLocation="+r.dir("backup"))...)

@@ -137,7 +137,7 @@ func (n *nemesis) restoreTopic(name, slip string) {
 	n.restartMaster()
 }
 
-// restartMaster does so half of the time. Under controllers that is a fail-over.
+// restartMaster does so half of the time. Under controllers that is a failover.
 func (n *nemesis) restartMaster() {
 	if n.chance(2) {
 		n.master.stop()

@@ -24,10 +24,10 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// toolMemory keeps the buffers of the back-up's tools small.
+// toolMemory keeps the buffers of the backup's tools small.
 const toolMemory = 256 << 20
 
-// openBackup opens the back-up in a directory of the share.
+// openBackup opens the backup in a directory of the share.
 func (g *group) openBackup(dir string) *backup.Backup { return backup.New(g.location(dir), toolMemory) }
 
 // location opens a directory of the share for a tool.
@@ -49,7 +49,7 @@ func (g *group) sharedArchive() objects.Store {
 	return g.location(g.shared("archive"))
 }
 
-// awaitBackup waits until the continuous back-up has a copy of what the master has now, and
+// awaitBackup waits until the continuous backup has a copy of what the master has now, and
 // returns its time.
 func (g *group) awaitBackup() (at int64) {
 	var p *probe
@@ -95,7 +95,7 @@ func (g *group) awaitWholeCopy() {
 }
 
 // replaceForeignBackup names a new location, as a master asks that has gone back so far that
-// the back-up has nothing in common with its log.
+// the backup has nothing in common with its log.
 func (g *group) replaceForeignBackup() bool {
 	g.mu.Lock()
 	isRefused := g.reports.foreignBackup == g.backup
@@ -120,7 +120,7 @@ func (g *group) newBackupLocation() string {
 	return filepath.Join(filepath.Dir(g.backup), fmt.Sprint("backup-", g.name, "-", g.lastID.Add(1)))
 }
 
-// moments returns some times in ms, in order, to which the back-up's last series can be restored.
+// moments returns some times in ms, in order, to which the backup's last series can be restored.
 // The last is that of the newest copy. It also checks the breaks between the series.
 func (g *group) moments(r *rand.Rand, count int) (moments []int64) {
 	series, err := g.openBackup(g.backup).List(context.Background())
@@ -140,7 +140,7 @@ func (g *group) moments(r *rand.Rand, count int) (moments []int64) {
 	return append(moments, last)
 }
 
-// checkBackup restores the back-up of a stopped group to some moments of the run, and to its end.
+// checkBackup restores the backup of a stopped group to some moments of the run, and to its end.
 // It prunes what is older than each.
 func (n *nemesis) checkBackup(g *group) {
 	ctx, b := context.Background(), g.openBackup(g.backup)
@@ -168,10 +168,10 @@ func (n *nemesis) checkBackup(g *group) {
 	g.must(model.Restoring, errors.Join(restored.verify(), diff(g.master.volume(), restored, true, !g.hasSkippedIndex)))
 }
 
-// lackBeforeLog is how a back-up reports archived messages that it could not copy.
+// lackBeforeLog is how a backup reports archived messages that it could not copy.
 var lackBeforeLog = regexp.MustCompile(`^topic (\S+), queue \d+: the restore point is missing the offsets [^:]*, which are older than its log$`)
 
-// explainsLack reports whether a back-up's report repeats a true finding of the doctor: the archive of
+// explainsLack reports whether a backup's report repeats a true finding of the doctor: the archive of
 // that topic lacks messages, so no copy can have them.
 func (g *group) explainsLack(report string) bool {
 	m := lackBeforeLog.FindStringSubmatch(report)
@@ -197,7 +197,7 @@ func idAt(s *store.Store, queue int, offset int64) (id string, beforeEnd bool) {
 	return idOf(m), true
 }
 
-// backUpStopped takes a back-up from the directory of a stopped master. The tool may refuse, but
+// backUpStopped takes a backup from the directory of a stopped master. The tool may refuse, but
 // it must not copy a message that the group has not confirmed.
 func (n *nemesis) backUpStopped(h *host) {
 	n.bounce(h, func() {

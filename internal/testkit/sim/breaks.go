@@ -12,7 +12,7 @@ import (
 // This file has the excuse backup-break. Only confirmed messages are copied and retention waits, so
 // a break needs a cause at its own position.
 
-// A lostEnd is the end of a log that an accepted loss may have taken after the back-up had copied it.
+// A lostEnd is the end of a log that an accepted loss may have taken after the backup had copied it.
 type lostEnd struct {
 	location string
 	from     int64 // the position of the last message that must have survived
@@ -28,7 +28,7 @@ func (g *group) noteLostEnd(from int64) {
 	if g.backup == "" {
 		return
 	}
-	if newest, err := g.openBackup(g.backup).Newest(context.Background()); err == nil { // an empty back-up cannot break
+	if newest, err := g.openBackup(g.backup).Newest(context.Background()); err == nil { // an empty backup cannot break
 		g.lostEnds = append(g.lostEnds, lostEnd{g.backup, from, newest.Number, newest.Epoch})
 	}
 }

@@ -40,7 +40,7 @@ type routing struct {
 	at   time.Time
 }
 
-// routeInterval is shorter than that of Java's client, so that clients follow a fail-over within a run.
+// routeInterval is shorter than that of Java's client, so that clients follow a failover within a run.
 const routeInterval = 4 * time.Second
 
 // newClient returns a client that signs as a user if the cluster has access control. mux may be nil.

@@ -13,7 +13,7 @@ import (
 // committedTo has the highest offset that each reader has asked a broker to store. A stored offset that
 // is higher passes messages which the group has not processed, and loses them if its consumer dies.
 //
-// A crash or a fail-over only takes a stored offset back, and expiry leaves it alone, so the bound needs
+// A crash or a failover only takes a stored offset back, and expiry leaves it alone, so the bound needs
 // no excuse. It is for the readers that commit by their pulls alone, and whose groups nobody moves forward.
 type committedTo struct {
 	mu      sync.Mutex

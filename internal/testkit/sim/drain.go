@@ -22,7 +22,7 @@ func (n *nemesis) drain(master *host) {
 	n.awaitFirstReads()
 	held, release := n.prepareFlights()
 	var w *waiting
-	if !n.plan.has(Async) { // an asynchronous fail-over may lose its messages
+	if !n.plan.has(Async) { // an asynchronous failover may lose its messages
 		w = n.newWaiting(0)
 	}
 	began := time.Now()
@@ -34,7 +34,7 @@ func (n *nemesis) drain(master *host) {
 	if err := n.sendToDraining(); call.Code(err) == remoting.CodeNoPermission && time.Since(began) < drainwire.Grace/2 {
 		n.must(draining, fmt.Errorf("a send is refused within the grace: %w", err))
 	}
-	if n.plan.isLone() || n.plan.isRedundant() { // an asynchronous fail-over may lose a change
+	if n.plan.isLone() || n.plan.isRedundant() { // an asynchronous failover may lose a change
 		n.pause(5 * time.Second)
 		n.crash(master)
 	}

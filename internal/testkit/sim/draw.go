@@ -53,10 +53,10 @@ var (
 	noFocus  = focus{shapes: anyShape}
 	focuses  = []focus{
 		noFocus, noFocus, noFocus, noFocus, noFocus,
-		// A lone broker and its archive disagree.
+		// A standalone broker and its archive disagree.
 		{[]Shape{OneBroker}, []Trait{Archive}, "compaction long-reserve-time", `log-rolls-on long-pause hour-passes restarted
 			snapshot-put-back group-restored copy-purges slip-undone archive-late queue-directory-late old-generation-late`},
-		// A lone broker goes back in time, and its archive gets new generations.
+		// A standalone broker goes back in time, and its archive gets new generations.
 		{[]Shape{OneBroker}, []Trait{Archive}, "long-reserve-time -compaction", "log-rolls-on long-pause snapshot-put-back old-generation-late"},
 		// A master changes the archive while it is ahead of its slaves.
 		{[]Shape{Pair, TwoBrokers}, []Trait{Archive, Async}, "compaction spare-topics", "log-rolls-on long-pause hour-passes topic-made-again isolated"},
@@ -190,7 +190,7 @@ func (p *Plan) drawSetUp(r *rand.Rand, focus focus, rarity int) {
 	with(Async, 35, !p.isLone() && !isRecommended)
 	with(ByAge, 35, true)
 	with(ExpireAll, 50, true)
-	// The test cannot follow the positions of a log that any fail-over may cut.
+	// The test cannot follow the positions of a log that any failover may cut.
 	with(ByAge, 100*rarity, p.has(Async) && p.isControlled() && !p.has(ByAge))
 	for _, v := range variations {
 		if r.IntN(4) == 0 {

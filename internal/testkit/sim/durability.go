@@ -90,7 +90,7 @@ func (g *group) judgeCopies(c confirmation, at int64) (isFound bool, err error) 
 		}
 		_, dir := h.machine.Disk()
 		switch {
-		case g.isKeptOut(h): // no fail-over would find its copy
+		case g.isKeptOut(h): // no failover would find its copy
 		case h.mayHaveLostSince(c.asked):
 			holders = append(holders, h)
 		case !has:

@@ -55,7 +55,7 @@ func (g *group) newEntries() []*tableEntry {
 }
 
 // changeFields changes at most so many fields of a new entry of each kind, and returns those entries.
-// After a late fail-over it begins again with new ones.
+// After a late failover it begins again with new ones.
 func (g *group) changeFields(most int) (entries []*tableEntry) {
 	g.eventually(changes, func() error {
 		if _, err := g.inSync(); err != nil {

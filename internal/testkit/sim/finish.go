@@ -15,7 +15,7 @@ import (
 )
 
 // finish ends the faults and the load, and checks what the clients were told against the brokers,
-// their stores and their back-ups.
+// their stores and their backups.
 func (n *nemesis) finish() {
 	n.random = rand.New(rand.NewPCG(n.plan.Seed, 1))
 	n.recover()
@@ -31,7 +31,7 @@ func (n *nemesis) finish() {
 			g.awaitBackup() // it may need a new location
 		}
 		g.awaitHealth()
-		stopCrews(g.crews.producers) // a late fail-over starts them again
+		stopCrews(g.crews.producers) // a late failover starts them again
 		g.ledger.AtRisk(time.Time{})
 		g.deleteUnknownTopics()
 		g.awaitDelivery()
@@ -87,13 +87,13 @@ func (n *nemesis) finish() {
 	}
 }
 
-// awaitDelivery waits until the readers have all messages. A late fail-over may block them again.
+// awaitDelivery waits until the readers have all messages. A late failover may block them again.
 func (g *group) awaitDelivery() {
 	g.eventually(model.Delivery, func() error { return cmp.Or(g.giveUpLeftOut(), g.ledger.CheckDelivered()) })
 }
 
 // deleteUnknownTopics is the remedy for topics whose deletion a snapshot or a restore may have
-// undone. Their archives are gone. A fail-over must undo a deletion wholly or not at all.
+// undone. Their archives are gone. A failover must undo a deletion wholly or not at all.
 func (g *group) deleteUnknownTopics() {
 	for _, s := range g.subjects {
 		if s.isUnknown && s.kind == topicKind && g.wasPutBack {

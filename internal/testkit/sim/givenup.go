@@ -212,7 +212,7 @@ func (p *silentProducer) answer() {
 }
 
 // checkAsked returns an error if the broker has asked more often than its limit, or never. The
-// count of a check is stored before the producer is asked, and a fail-over may lose the last one.
+// count of a check is stored before the producer is asked, and a failover may lose the last one.
 func (p *silentProducer) checkAsked(limit int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

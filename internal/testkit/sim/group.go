@@ -42,7 +42,7 @@ type group struct {
 	operator   *client
 	crews      crews
 	spares     []*subject // see remakeTopic
-	backup     string     // the location of the continuous back-up, or ""
+	backup     string     // the location of the continuous backup, or ""
 	preparedAt int64      // the time of its first copy that has all that the workloads need
 	epoch      int32      // of the master when the group was last healthy
 	copiedAt   time.Time  // all members have had what was acknowledged before

@@ -120,7 +120,7 @@ func (t *trial) sendSeldom(to ...*group) {
 }
 
 // keepConsumersWaiting gives simple consumers little traffic, also after their topic was spread and
-// after a fail-over.
+// after a failover.
 func (n *nemesis) keepConsumersWaiting(master *host) {
 	homes, spreads := n.groups, forSpread.isMet(n.plan) && n.chance(2)
 	if spreads {

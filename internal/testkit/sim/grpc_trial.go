@@ -64,7 +64,7 @@ func (n *nemesis) beginTrial(homes ...*group) *trial {
 	return t
 }
 
-// judge ends the run if the applications have seen a failure, unless a late fail-over has voided the trial.
+// judge ends the run if the applications have seen a failure, unless a late failover has voided the trial.
 func (t *trial) judge() {
 	t.mu.Lock()
 	failure := t.failure
@@ -249,7 +249,7 @@ func (t *trial) isOver(p model.Promise, limit time.Duration, isLate bool) bool {
 }
 
 // crash kills a master, and waits until the cluster is healthy. It does nothing and returns false
-// if the fail-over could lose messages.
+// if the failover could lose messages.
 func (t *trial) crash(master *host) bool {
 	n := t.n
 	if !n.plan.isLone() && !n.plan.isRedundant() {

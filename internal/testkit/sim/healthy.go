@@ -27,7 +27,7 @@ func (n *nemesis) recoverAndCheck(*host) {
 }
 
 // checkWhileHealthy restarts no server and no client. The readers must get all that is acknowledged
-// so far. Then every member must serve one of the topics, or the back-up must catch up.
+// so far. Then every member must serve one of the topics, or the backup must catch up.
 func (n *nemesis) checkWhileHealthy() {
 	if n.isOutside() {
 		return
@@ -53,7 +53,7 @@ func (g *group) awaitDeliveryOf(before time.Time) {
 	}
 }
 
-// awaitDeliveryOrFailOver reports whether an earlier fault has caused a late fail-over.
+// awaitDeliveryOrFailOver reports whether an earlier fault has caused a late failover.
 func (g *group) awaitDeliveryOrFailOver(before time.Time) (hasFailedOver bool) {
 	g.delivering.Lock()
 	defer g.delivering.Unlock()

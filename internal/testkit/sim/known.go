@@ -3,7 +3,7 @@ package sim
 import "slices"
 
 // Known names a kind of fault that the product still has. The faults and checks that would show it
-// are switched off, unless a plan names it. When the product is mended, remove the name, and
+// are switched off, unless a plan names it. When the product is fixed, remove the name, and
 // its scenario stays.
 type Known string
 

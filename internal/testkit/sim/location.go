@@ -19,7 +19,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// impair makes the share of archive and back-up fail for one member, or for all.
+// impair makes the share of archive and backup fail for one member, or for all.
 func impair(how Impairment) func(*nemesis, *host) {
 	return func(n *nemesis, _ *host) {
 		hosts := pick(n.random, n.brokers, n.brokers, []*host{n.master}, []*host{pick(n.random, n.brokers...)})
@@ -40,7 +40,7 @@ func impair(how Impairment) func(*nemesis, *host) {
 // usualListingLag is how late a bucket lists at most without an outage. Episodes meet only that.
 const usualListingLag = 8 * time.Second
 
-// hasBucket reports whether archive and back-up are in buckets, which they are for a whole run.
+// hasBucket reports whether archive and backup are in buckets, which they are for a whole run.
 func (p *Plan) hasBucket() bool {
 	return slices.ContainsFunc(p.Steps, func(s Step) bool { return s.Fault == "listings-late" })
 }

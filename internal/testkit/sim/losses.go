@@ -40,7 +40,7 @@ func (g *group) goBack(e model.Excuse, since time.Time, repair func()) {
 	})
 }
 
-// mayLoseWithMaster reports whether h is a lone broker or an ASYNC_MASTER, which may have the only
+// mayLoseWithMaster reports whether h is a standalone broker or an ASYNC_MASTER, which may have the only
 // copy of some acknowledged messages. Under controllers, awaitHealth accepts such a loss.
 func (n *nemesis) mayLoseWithMaster(h *host) bool {
 	return h == n.master && !n.plan.isRedundant() && !n.plan.isControlled()

@@ -85,7 +85,7 @@ func (n *nemesis) takeSnapshot(h *host) {
 func (n *nemesis) putSnapshotBack(h *host) {
 	h.snapshots = h.snapshots[:1+n.random.IntN(len(h.snapshots))] // the later ones are of a history that ends
 	s := h.snapshots[len(h.snapshots)-1]
-	if n.chance(2) { // so that archive and back-up are ahead of it
+	if n.chance(2) { // so that archive and backup are ahead of it
 		n.rollLog(h)
 	}
 	n.pause(2 * time.Second)

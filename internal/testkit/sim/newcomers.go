@@ -28,7 +28,7 @@ type newcomer struct {
 	offset   int64
 	answered time.Time
 	logEnd   int64 // of the master, just after that response
-	// mayBeUncopied says that a fail-over has come before a replica was known to have the offset.
+	// mayBeUncopied says that a failover has come before a replica was known to have the offset.
 	mayBeUncopied bool
 }
 
@@ -68,7 +68,7 @@ func (c *client) pullAtEnd(addr string, r reader) (int64, error) {
 }
 
 // checkNewcomers returns an error if a newcomer would skip a message. The master must have it with its offset, or
-// a lower one, which only repeats messages. If a fail-over may have lost it, new groups must start no later than it did.
+// a lower one, which only repeats messages. If a failover may have lost it, new groups must start no later than it did.
 func (g *group) checkNewcomers() error {
 	g.mu.Lock()
 	newcomers := slices.Clone(g.newcomers)

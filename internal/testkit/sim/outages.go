@@ -27,7 +27,7 @@ func (n *nemesis) killSlaves(master *host) {
 	}
 }
 
-// switchOff is a power cut that may overlap other outages, so it spares a broker that
+// switchOff is a power loss that may overlap other outages, so it spares a broker that
 // acknowledges what is not synced.
 func (n *nemesis) switchOff(h *host) {
 	if h.Kind != Broker || n.plan.syncs() {

@@ -51,7 +51,7 @@ const (
 	TwoBrokers   Shape = "two-brokers"   // under one controller
 	ThreeBrokers Shape = "three-brokers" // under three controllers
 	TwoGroups    Shape = "two-groups"    // of two brokers, under one controller
-	TwoSites     Shape = "two-sites"     // with two brokers and a controller each; the third controller is in a third place
+	TwoSites     Shape = "two-sites"     // with two brokers and a controller each; the third controller is in a witness site
 	TwoPlaces    Shape = "two-places"    // the same, but the third controller is in the site that begins as the standby
 
 	// ThreeMachines each run name server, controller and broker in one process, as with --cluster.
@@ -71,7 +71,7 @@ const (
 	Users        Trait = "users"         // access control is on
 	WithProxy    Trait = "proxy"         // gRPC clients also use a separate proxy
 	Archive      Trait = "archive"       // topics outlive the log, in an archive on the share
-	LocalArchive Trait = "local-archive" // or on the disk of a lone broker
+	LocalArchive Trait = "local-archive" // or on the disk of a standalone broker
 	Backup       Trait = "backup"        // the master backs up all the time
 	AsyncFlush   Trait = "async-flush"   // the brokers have ASYNC_FLUSH in place of the default
 	Async        Trait = "async"         // a send waits for no slave

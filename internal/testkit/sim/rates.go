@@ -192,7 +192,7 @@ func (g *group) replayAtLimit(ctx context.Context, c *client) {
 // popBetweenPauses is a consumer that pauses its own group for a few seconds now and then, so it
 // knows when it must get nothing. The ledger checks that it gets every message in the end.
 func (g *group) popBetweenPauses(ctx context.Context, c *client) {
-	// A resume without a response may take effect later, and an asynchronous fail-over may lose a pause.
+	// A resume without a response may take effect later, and an asynchronous failover may lose a pause.
 	var resumeFailedAt time.Time
 	keepsChanges := g.plan.isLone() || g.plan.isRedundant()
 	for pause := false; ctx.Err() == nil; pause = !pause {

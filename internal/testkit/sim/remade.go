@@ -51,7 +51,7 @@ func (n *nemesis) remakeUnderConsumer(master *host) {
 		c.offsets = before.offsets
 	}
 	mayCrash := func() {
-		if n.random.IntN(3) == 0 && (n.plan.isLone() || n.plan.isRedundant()) { // an asynchronous fail-over may lose a change
+		if n.random.IntN(3) == 0 && (n.plan.isLone() || n.plan.isRedundant()) { // an asynchronous failover may lose a change
 			n.crash(master)
 			master = n.awaitHealth()
 		}

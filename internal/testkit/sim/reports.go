@@ -280,7 +280,7 @@ func (g *group) explains(f doctor.Finding) bool {
 	case doctor.LostDelayed:
 		return g.hasCleanedByForce()
 	case doctor.ArchiveLacks:
-		// A fail-over that undoes a deletion brings back no message from before the new master's log.
+		// A failover that undoes a deletion brings back no message from before the new master's log.
 		return len(g.ledger.Joins()) > 0 && g.mayHaveLostDeletion(f.Topic)
 	case doctor.UnansweredTransactions:
 		return g.hasCleanedByForce() || g.hasGivenUpTransactions && strings.Contains(f.Summary.String(), "has abandoned")

@@ -9,7 +9,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// An asynchronous fail-over may lose what these steps have been told.
+// An asynchronous failover may lose what these steps have been told.
 var withoutAsync = need{"a plan without async", func(p *Plan) bool { return !p.has(Async) }}
 
 // crashAndHeal lets the master die at one of its next writes. In some runs a slave is elected, and

@@ -160,7 +160,7 @@ func (n *nemesis) cutLink(*host) {
 	}
 }
 
-// cutOffStandby separates the standby site from the home, and half of the time also from the third place.
+// cutOffStandby separates the standby site from the home, and half of the time also from the witness site.
 func (n *nemesis) cutOffStandby(how Severance) {
 	home := n.master.Site
 	from := pick(n.random, []string{home}, []string{home, thirdPlace})

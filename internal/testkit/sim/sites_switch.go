@@ -151,7 +151,7 @@ func (n *nemesis) interruptSwitch(*host) {
 	cut := func() { n.cutOffStandby(pick(n.random, BothWays, Incoming, Outgoing, WithResets)) }
 	n.interruptMove(sites.Switch, target, cut, cut,
 		n.strike(n.master), n.strike(cmp.Or(n.glance(), n.controllers[0])), n.strike(n.electableAt(target)...), n.strike(n.hosts()...))
-	// With a third place and all servers alive, the switch must end although the link stays cut.
+	// With a witness site and all servers alive, the switch must end although the link stays cut.
 	if n.plan.Shape == TwoSites && !slices.ContainsFunc(n.outages, func(o lasting) bool { return o.takes == process }) {
 		n.must(standing, n.poll(sitewire.JoinTimeout+failOverTime, n.hasEndedSwitch))
 	}

@@ -182,7 +182,7 @@ func (g *group) changeGroup(c *client, addr, name string, e entry) (what string,
 	return "reset", e, c.resetOffset(addr, reader{Topic: faultsTopic, Group: name, Queue: target.Queue}, target.Offset)
 }
 
-// resetTarget returns a message that is too old for a power cut to take it. A broker that
+// resetTarget returns a message that is too old for a power loss to take it. A broker that
 // has lost the end of a queue rightly lowers the offsets in it.
 func (g *group) resetTarget() (*model.Message, bool) {
 	const newer, choices = 200, 100

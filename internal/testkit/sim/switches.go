@@ -23,7 +23,7 @@ func (n *nemesis) switchBySignal(master *host) {
 }
 
 // switchBesideHungSlave stops the master just after one of its slaves has hung. That slave must
-// leave the in-sync set during the hand-over, so that the master's last sends still succeed.
+// leave the in-sync set during the switchover, so that the master's last sends still succeed.
 // That needs the leading controller, so it does not hold if that one hangs with the slave.
 func (n *nemesis) switchBesideHungSlave(slave *host) {
 	// A slave gets a second at least, and with a shorter slaveTimeout nothing is left after that.
@@ -43,8 +43,8 @@ func (n *nemesis) switchBesideHungSlave(slave *host) {
 	n.master.start()
 }
 
-// plannedSwitch checks that a queue lock survives a hand-over. With real processes it only counts
-// that, because on a slow machine the hand-over may run out of time.
+// plannedSwitch checks that a queue lock survives a switchover. With real processes it only counts
+// that, because on a slow machine the switchover may run out of time.
 func (n *nemesis) plannedSwitch(change func()) {
 	before, epoch, began := n.master, n.epoch, time.Now()
 	probe := reader{Topic: faultsTopic, Group: fmt.Sprint("holding", n.lastID.Add(1))}
@@ -95,7 +95,7 @@ func (g *group) electID(leader *host, id int64) error {
 }
 
 // promote is a takeover by hand. The master of a pair dies, its slave restarts as the master, and
-// the former master comes back as a slave.
+// the old master comes back as a slave.
 func (n *nemesis) promote(slave *host) { n.takeOver(slave, math.MaxInt64, (*host).start) }
 
 // promoteAfterDiskLoss is promote for a master that comes back with an empty disk.
@@ -145,7 +145,7 @@ func (n *nemesis) takeOver(slave *host, forkAt int64, startFormer func(*host)) {
 		return
 	}
 	takeOver()
-	// Until the former master has followed, only the new one has what it confirms with it.
+	// Until the old master has followed, only the new one has what it confirms with it.
 	n.isFragile = true
 }
 
@@ -165,7 +165,7 @@ func (n *nemesis) promoteWhileDiscarding(slave *host) {
 	n.promote(slave)
 }
 
-// promoteBack promotes the slave, and then the former master before that has copied anything.
+// promoteBack promotes the slave, and then the old master before that has copied anything.
 func (n *nemesis) promoteBack(slave *host) {
 	former, forkAt := n.master, slave.logEnd()
 	n.promote(slave)

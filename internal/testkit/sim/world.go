@@ -89,7 +89,7 @@ type VirtualMachine interface {
 	// Snapshot copies the disk atomically. The func replaces the disk of a machine without a
 	// server by that copy.
 	Snapshot() (putInto func(VirtualMachine))
-	// IsSynced reports whether n bytes of a file, and its name, would survive a power cut.
+	// IsSynced reports whether n bytes of a file, and its name, would survive a power loss.
 	IsSynced(name string, off, n int64) bool
 	// DiskResetAt returns when the disk last lost power, was replaced, or was recovered by a server that started.
 	DiskResetAt() time.Time

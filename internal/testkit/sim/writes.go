@@ -30,7 +30,7 @@ func (n *nemesis) drawWrite(h *host) Write {
 	return Write{kind, 1 + n.random.IntN(most)}
 }
 
-// setTrap makes a server die at a write, by a power cut if power is not nil. The channel is closed then.
+// setTrap makes a server die at a write, by a power loss if power is not nil. The channel is closed then.
 func (n *nemesis) setTrap(h *host, w Write, power *rand.Rand) <-chan struct{} {
 	crashed := make(chan struct{})
 	h.virtual().CrashAt(w, power, func(write string) {
@@ -59,10 +59,10 @@ func (n *nemesis) dieAtWrite(h *host, w Write, power *rand.Rand) {
 	h.kill()
 }
 
-// ownPower returns the chance of a power cut that may come during a later step.
+// ownPower returns the chance of a power loss that may come during a later step.
 func (n *nemesis) ownPower() *rand.Rand { return rand.New(rand.NewPCG(n.random.Uint64(), 0)) }
 
-// powerIfHarmless returns nil, which stands for a kill, if a power cut could take what h has
+// powerIfHarmless returns nil, which stands for a kill, if a power loss could take what h has
 // acknowledged. Otherwise it does so half of the time.
 func (n *nemesis) powerIfHarmless(h *host) *rand.Rand {
 	if h.Kind == Broker && n.plan.has(AsyncFlush) || n.chance(2) {

@@ -1,6 +1,6 @@
 // Package backup backs a store up to a directory or a bucket, and restores it from there.
 //
-// A back-up is a numbered series of restore points. Each has the commit log, the archived messages
+// A backup is a numbered series of restore points. Each has the commit log, the archived messages
 // and config/ as of one moment, and shares with its predecessor what has not changed. [Backup.Take]
 // adds a restore point from outside a broker, [Continuous] from inside. docs/internals/backup.md
 // has the format and the crash argument.
@@ -29,7 +29,7 @@ var errMissing = errors.New("the object is missing; it was deleted, or its resto
 // readAttempts is how often an object is read before it counts as damaged.
 const readAttempts = 3
 
-// Backup is a back-up in some location.
+// Backup is a backup in some location.
 type Backup struct {
 	// Progress, unless nil, is told how far long work has come. Its calls do not overlap.
 	Progress func(store.Progress)
@@ -41,11 +41,11 @@ type Backup struct {
 	codec
 	objects    objects.Store
 	workers    int   // blocks in transit; each takes twice its size of memory
-	blockSize  int64 // for a back-up that is still empty
+	blockSize  int64 // for a backup that is still empty
 	extentSize int64 // bytes of records after which an extent is closed
 }
 
-// New returns the back-up in a location, for a process with so many bytes of memory; 0 means plenty.
+// New returns the backup in a location, for a process with so many bytes of memory; 0 means plenty.
 // It makes no request.
 func New(location objects.Store, memory int64) *Backup {
 	b := &Backup{codec: newCodec(), objects: location, workers: 6, blockSize: defaultBlockSize, extentSize: 1 << 30}
@@ -322,7 +322,7 @@ func (b *Backup) Points(ctx context.Context) iter.Seq2[*Point, error] {
 // A Series is consecutive restore points without a break. Any moment from the first to the last can be restored.
 type Series struct{ First, Last *Point }
 
-// List returns the series of the back-up, oldest first, or ErrEmpty. It reads two restore points of each.
+// List returns the series of the backup, oldest first, or ErrEmpty. It reads two restore points of each.
 func (b *Backup) List(ctx context.Context) (list []Series, err error) {
 	var s Series
 	for s.Last, _, err = b.newestReadable(ctx); err == nil; s.Last, err = b.pointUpTo(ctx, s.First.Number-1) {

@@ -32,7 +32,7 @@ const (
 
 var errArchiveAhead = errors.New("the archive has been compacted with messages that this store is missing; back up the master")
 
-// An archiveUploader tracks which archived messages the back-up has, and uploads the others.
+// An archiveUploader tracks which archived messages the backup has, and uploads the others.
 type archiveUploader struct {
 	head    *Point  // the restore point that the catalog continues, or nil
 	catalog catalog // head's, with what has been uploaded since

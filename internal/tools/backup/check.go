@@ -12,7 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/objects"
 )
 
-// A Finding is damage in a back-up.
+// A Finding is damage in a backup.
 type Finding struct {
 	Point  int64  `json:"copy"` // the first that has it
 	Detail string `json:"detail"`

@@ -56,7 +56,7 @@ func (k bracket) isSteady(ms int64) bool {
 	return k.after == nil || k.before.Moment() == ms || k.after.Moment()-k.before.Moment() <= k.after.Ran-k.before.Ran+clockSlack
 }
 
-// periods returns the periods of the back-up, oldest first, without their from.
+// periods returns the periods of the backup, oldest first, without their from.
 func (b *Backup) periods(ctx context.Context) (all []period, err error) {
 	oldest, last, err := b.bounds(ctx)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// slavePolls is after how many intervals a slave reads again how far the back-up has come.
+	// slavePolls is after how many intervals a slave reads again how far the backup has come.
 	slavePolls = 15
 	// maxPruneInterval is the longest time between two prunings.
 	maxPruneInterval = 10 * time.Minute
@@ -27,7 +27,7 @@ const (
 	maxCountedDelay = time.Minute
 	// damagePatience is how long restore points wait for another replica to have a record that is damaged here.
 	damagePatience = time.Minute
-	// lackPatience is how long the back-up may lack archived messages before the log says so.
+	// lackPatience is how long the backup may lack archived messages before the log says so.
 	lackPatience = time.Minute
 )
 
@@ -37,7 +37,7 @@ var (
 	errUnconfirmed = errors.New("the slaves have not acknowledged the end of the log")
 )
 
-// Env is what a continuous back-up gets from its broker.
+// Env is what a continuous backup gets from its broker.
 type Env struct {
 	Store  *store.Store
 	Broker string // CLUSTER/NAME
@@ -53,7 +53,7 @@ type Env struct {
 	Archived func() []archive.Holding
 	// Interval is the time from one restore point to the next. Keep is how long restore points stay; negative is for ever.
 	Interval, Keep func() time.Duration
-	// VerifyTime is the time within which the master reads its whole back-up once; 0 is never.
+	// VerifyTime is the time within which the master reads its whole backup once; 0 is never.
 	VerifyTime func() time.Duration
 	Log        *slog.Logger
 }
@@ -78,14 +78,14 @@ type Continuous struct {
 	waitsAtStop atomic.Bool
 }
 
-// NewContinuous returns a back-up that keeps the whole log until it has been started.
+// NewContinuous returns a backup that keeps the whole log until it has been started.
 func NewContinuous(b *Backup) *Continuous {
 	c := &Continuous{backup: b, finish: make(chan struct{}), done: make(chan struct{})}
 	c.keepFrom.Store(int64(lifetime.Unknown))
 	return c
 }
 
-// KeepFrom returns the position from which the back-up needs the log. It is lifetime.Unknown
+// KeepFrom returns the position from which the backup needs the log. It is lifetime.Unknown
 // until a restore point has been read or written.
 func (c *Continuous) KeepFrom() message.PhysicalOffset {
 	return message.PhysicalOffset(c.keepFrom.Load())
@@ -96,7 +96,7 @@ func (c *Continuous) Holds() []lifetime.Hold {
 	return []lifetime.Hold{{Kind: lifetime.Backup, From: c.KeepFrom(), Why: c.Status().Error}}
 }
 
-// Status is what the metrics show of a continuous back-up.
+// Status is what the metrics show of a continuous backup.
 type Status struct {
 	Age      time.Duration // of the newest restore point that lacks no archived message and has no known damage; 0 unless the broker is the master
 	Failures int64         // attempts to add, upload or prune
@@ -130,7 +130,7 @@ func (c *Continuous) Status() (s Status) {
 	return s
 }
 
-// Start begins to add restore points in the background. It does not wait for the back-up's location.
+// Start begins to add restore points in the background. It does not wait for the backup's location.
 func (c *Continuous) Start(env Env) {
 	var ctx context.Context
 	ctx, c.stop = context.WithCancel(context.Background())
@@ -216,7 +216,7 @@ func (l *loop) run(ctx context.Context) {
 	}
 }
 
-// watch lets a slave keep the log that the back-up lacks, because it may become the master.
+// watch lets a slave keep the log that the backup lacks, because it may become the master.
 func (l *loop) watch(ctx context.Context) error {
 	l.stepDown()
 	l.coveredTo.Store(new(time.Now()))
@@ -313,7 +313,7 @@ func (l *loop) attempt(ctx context.Context) (Added, error) {
 	if err := cmp.Or(t.loadHead(ctx), ctx.Err()); err != nil {
 		return Added{}, err
 	}
-	if t.ownHead == "" && t.head != nil { // a restart does not make an old back-up look young
+	if t.ownHead == "" && t.head != nil { // a restart does not make an old backup look young
 		age := time.Duration(l.Store.Options().Now()-t.head.Moment()) * time.Millisecond
 		if at := time.Now().Add(-age); at.Before(*l.coveredTo.Load()) {
 			l.coveredTo.Store(&at)
@@ -380,7 +380,7 @@ func (l *loop) uploadArchive(ctx context.Context) {
 	}
 }
 
-// startVerifying begins to verify the back-up in the background, unless that is under way.
+// startVerifying begins to verify the backup in the background, unless that is under way.
 func (l *loop) startVerifying(ctx context.Context) {
 	if t := l.master; t.stopVerifying == nil {
 		ctx, t.stopVerifying = context.WithCancel(ctx)

@@ -22,7 +22,7 @@ import (
 
 const testInterval = 4 * time.Second
 
-// A member is a store with a continuous back-up, in virtual time.
+// A member is a store with a continuous backup, in virtual time.
 type member struct {
 	*source
 	*Continuous
@@ -251,7 +251,7 @@ func TestNewMasterContinuesOrForks(t *testing.T) {
 				intervals(1)
 				last, before := b.points()[2], s.contents()
 
-				next.epoch.Store(2) // the former master does not know
+				next.epoch.Store(2) // the old master does not know
 				next.put("T", 20)
 				intervals(3)
 				b.wantPoint(0, next.contents())

@@ -7,7 +7,7 @@ import (
 	"fmt"
 )
 
-// This file decides whether a store may add to a back-up. Two logs that have the same record are
+// This file decides whether a store may add to a backup. Two logs that have the same record are
 // the same up to its end, because a record contains its position, store time and host.
 
 var errRestored = errors.New("this store was restored, and never writes to a backup from before that; name a new place")
@@ -21,7 +21,7 @@ func (w *writer) follow(ctx context.Context, m *draft) (shared int64, err error)
 		m.setTimes(nil)
 		return m.LogStart, nil
 	}
-	// The empty members of a restored group may start first, and write to its new location. A back-up
+	// The empty members of a restored group may start first, and write to its new location. A backup
 	// that has never had a message is not the one from which a store with messages was restored.
 	takesOver := m.Restored != h.Restored && h.LogEnd == 0 && m.mark.LogEnd > 0
 	switch {

@@ -33,7 +33,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// A target is a back-up in a directory of its own file system.
+// A target is a backup in a directory of its own file system.
 type target struct {
 	*Backup
 	t      testing.TB
@@ -46,7 +46,7 @@ func newTarget(t testing.TB) *target {
 	return targetOn(t, disk, disk)
 }
 
-// targetOn returns the back-up on disk, as a new process sees it through fsys.
+// targetOn returns the backup on disk, as a new process sees it through fsys.
 func targetOn(t testing.TB, disk *memfs.FS, fsys vfs.FS) *target {
 	faults := objectstest.Wrap(objects.Dir(fsys, "/backup"))
 	b := New(faults, 0)

@@ -18,7 +18,7 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// The format. Changing a value here breaks every existing back-up.
+// The format. Changing a value here breaks every existing backup.
 const (
 	version = 1
 
@@ -186,7 +186,7 @@ func (s Shape) fill(o *store.Options) {
 
 func formatNumber(n int64) string { return fmt.Sprintf("%0*d", numberDigits, n) }
 
-// numberedName matches the names that a back-up gives its objects and directories.
+// numberedName matches the names that a backup gives its objects and directories.
 var numberedName = regexp.MustCompile(`^\d{19}(-[a-z2-7]+)?/?$`)
 
 func parseNumber(name string) (int64, bool) {

@@ -12,7 +12,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// ErrNotCovered says that a back-up does not have a moment.
+// ErrNotCovered says that a backup does not have a moment.
 var ErrNotCovered = errors.New("the backup does not cover that moment")
 
 // A plan says what a restore writes.

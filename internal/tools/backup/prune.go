@@ -106,7 +106,7 @@ func (b *Backup) prune(ctx context.Context, isYoung func(*Point) bool, dryRun bo
 	if p.Oldest, err = b.firstValid(ctx, young-1, newest); err != nil {
 		return Pruned{}, err
 	}
-	// Other processes find the restore points from a listed one. Without any, they would take the back-up for empty.
+	// Other processes find the restore points from a listed one. Without any, they would take the backup for empty.
 	if !dryRun && p.Oldest.Number > oldest {
 		if err := objects.AwaitListed(ctx, b.objects, manifestName(p.Oldest.Number)); err != nil {
 			return Pruned{}, err

@@ -59,7 +59,7 @@ func (l logFiles) readChecked(ctx context.Context, content []byte, from, logEnd,
 	return next, damage, err
 }
 
-// read fills buf as readChecked does. Where the disk has damaged what the back-up has already, it takes the back-up's bytes.
+// read fills buf as readChecked does. Where the disk has damaged what the backup has already, it takes the backup's bytes.
 func (u *pointUpload) read(ctx context.Context, buf *blockBuffers, from, to, boundary int64) (next int64, err error) {
 	buf.content = slices.Grow(buf.content[:0], int(to-from))[:to-from]
 	next, damage, err := u.log.readChecked(ctx, buf.content, from, u.LogEnd, boundary)

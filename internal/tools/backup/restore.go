@@ -51,13 +51,13 @@ type Restored struct {
 	Archived int64 `json:"archivedMessages,omitempty"`
 	// ArchiveDir is where they are, or "" if no topic has got an archive.
 	ArchiveDir string `json:"-"`
-	// Lacks names the archived messages that the back-up does not have.
+	// Lacks names the archived messages that the backup does not have.
 	Lacks []string `json:"lacks,omitempty"`
 	// Shared are the topics that read the original's archive, as it is then.
 	Shared []string `json:"sharedTopics,omitempty"`
 	// Unconfigured are the topics that were created and deleted between two restore points, so that none has their settings.
 	Unconfigured []string `json:"unconfiguredTopics,omitempty"`
-	// Holes names what is lost because objects of the back-up are missing or damaged. The store has the rest.
+	// Holes names what is lost because objects of the backup are missing or damaged. The store has the rest.
 	Holes []string `json:"holes,omitempty"`
 	// CanContinue says that the restore has failed, and has left its work for the next call.
 	CanContinue bool `json:"-"`

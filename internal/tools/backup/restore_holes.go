@@ -17,7 +17,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
-// This file makes a usable store of what is left in a damaged back-up, and names what is lost.
+// This file makes a usable store of what is left in a damaged backup, and names what is lost.
 
 func (r *restore) noteHole(text string) {
 	switch {
@@ -29,7 +29,7 @@ func (r *restore) noteHole(text string) {
 	}
 }
 
-// readTable returns the content of a table of c. If the back-up has lost it, that is a hole, and
+// readTable returns the content of a table of c. If the backup has lost it, that is a hole, and
 // the nearest version that is safe takes its place. found is false if there is none.
 func (r *restore) readTable(ctx context.Context, c *Point, t Table) (content []byte, found bool, err error) {
 	content, earlier, later, damage := r.salvageTable(ctx, c, t)
@@ -150,7 +150,7 @@ func lostManifests(c *Point, wanted int64) []string {
 	return []string{fmt.Sprintf("restore point %d is lost, because %s is missing or corrupt; %s takes its place", wanted, manifestName(wanted), c.describe())}
 }
 
-// A holedLog is the log of a restore point, with zeros where the back-up has lost it.
+// A holedLog is the log of a restore point, with zeros where the backup has lost it.
 type holedLog struct {
 	*pointLog
 	holes []logHole // that have been read

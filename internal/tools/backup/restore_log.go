@@ -15,7 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// A logHole is a range of the log that the back-up has lost. The restore writes zeros there.
+// A logHole is a range of the log that the backup has lost. The restore writes zeros there.
 type logHole struct {
 	base.Range[int64]
 	cause error

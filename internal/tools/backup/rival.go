@@ -11,15 +11,15 @@ import (
 )
 
 // A copy or a snapshot of a broker's directory has the broker's name, settings and log. Without a
-// controller's epochs, the back-up cannot tell it from the original after a restart. So:
+// controller's epochs, the backup cannot tell it from the original after a restart. So:
 //
 //   - A broker adds no restore point while another one is adding them.
-//   - A broker that forks, or that meets another one, puts a hold on the back-up. No broker prunes
-//     a back-up with a hold, so the original's restore points stay, whichever of the two it is.
-//   - A broker that knows that it is the copy needs no hold, and never takes the back-up over.
+//   - A broker that forks, or that meets another one, puts a hold on the backup. No broker prunes
+//     a backup with a hold, so the original's restore points stay, whichever of the two it is.
+//   - A broker that knows that it is the copy needs no hold, and never takes the backup over.
 
 const (
-	// The back-up must have had no new restore point for stalledToContinue intervals before a master
+	// The backup must have had no new restore point for stalledToContinue intervals before a master
 	// continues what another broker has written, and for stalledToFork before it forks.
 	stalledToContinue = 2
 	stalledToFork     = 3
@@ -45,7 +45,7 @@ type rival struct {
 	isCopy   bool
 }
 
-// admit returns nil if the master may add to a back-up whose newest restore point is another
+// admit returns nil if the master may add to a backup whose newest restore point is another
 // writer's. ancestor is nil unless the master would fork.
 func (l *loop) admit(ctx context.Context, log logFiles, ancestor *Point) error {
 	t := l.master
@@ -84,7 +84,7 @@ func (l *loop) admit(ctx context.Context, log logFiles, ancestor *Point) error {
 
 func (l *loop) stallInterval() time.Duration { return max(l.Interval(), minStalledInterval) }
 
-// stopWait returns how much longer a master that stops has to see the back-up stalled.
+// stopWait returns how much longer a master that stops has to see the backup stalled.
 func (l *loop) stopWait() time.Duration {
 	stall := min(stalledToContinue*l.stallInterval(), maxStopWait)
 	return min(stall-time.Since(l.master.rival.seenAt), time.Until(l.stopWaitEnd))
@@ -92,7 +92,7 @@ func (l *loop) stopWait() time.Duration {
 
 // addLastPoint adds the restore point of a master that stops. A broker that was killed and a copy
 // beside its original both find another writer's restore point. If the copy wrote at once, the
-// original would have to fork. So the master first waits for the back-up to stall.
+// original would have to fork. So the master first waits for the backup to stall.
 func (l *loop) addLastPoint(ctx context.Context, epoch int32) error {
 	err := l.addPoint(ctx, epoch, false)
 	if errors.Is(err, errNotStalled) && l.master.rival.points == 0 {
@@ -147,7 +147,7 @@ func (l *loop) judgeRival(ctx context.Context, log logFiles, ancestor *Point) er
 	return nil
 }
 
-// hold keeps all brokers from pruning the back-up, until an operator prunes it. It returns when they can list the hold.
+// hold keeps all brokers from pruning the backup, until an operator prunes it. It returns when they can list the hold.
 func (l *loop) hold(ctx context.Context, head *Point) error {
 	name := holdsDir + formatNumber(head.Number)
 	if err := l.backup.objects.Create(ctx, name, []byte(holdText)); err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/archive"
 )
 
-// This file finds the content of a damaged object elsewhere in the back-up. Restore points of one
+// This file finds the content of a damaged object elsewhere in the backup. Restore points of one
 // series have the same log, and a broker uploads again what it has found damaged.
 
 // isDamage reports whether an error says that an object is missing or has wrong bytes.

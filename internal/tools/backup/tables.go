@@ -31,7 +31,7 @@ const (
 type restoredMark struct {
 	archive.Restore
 	LogEnd int64 `json:"logEnd"`
-	// ID is the same in all stores that were restored to one moment of one back-up.
+	// ID is the same in all stores that were restored to one moment of one backup.
 	ID string `json:"id"`
 }
 
@@ -42,7 +42,7 @@ func readRestoredMark(fsys vfs.FS, dir string) (mark restoredMark, err error) {
 		return mark, nil
 	}
 	if json.Unmarshal(data, &mark) != nil || mark.ID == "" {
-		mark = restoredMark{ID: "unknown"} // a damaged mark still protects the original's back-up
+		mark = restoredMark{ID: "unknown"} // a damaged mark still protects the original's backup
 	}
 	return mark, err
 }

@@ -61,7 +61,7 @@ func (b *Backup) Take(ctx context.Context, dir string, o store.Options) (t Taken
 // A taker is the writer of a command.
 type taker struct {
 	writer
-	notes []string // what could not be read of the archive or the back-up
+	notes []string // what could not be read of the archive or the backup
 }
 
 func (w *taker) note(err error) {
@@ -222,7 +222,7 @@ func isHeld(fsys vfs.FS, dir string) bool {
 func (w *writer) awaitConfirmed(ctx context.Context, dir string, m *draft) error {
 	fsys := m.log.fs
 	// Only the last two files can be unflushed. Windows cannot sync a file that is open for
-	// reading, and a failure costs no more than a restore point that is ahead of a broker after a power cut.
+	// reading, and a failure costs no more than a restore point that is ahead of a broker after a power loss.
 	for _, pos := range []int64{m.LogEnd - 1 - m.log.fileSize, m.LogEnd - 1} {
 		if pos >= m.LogStart {
 			_ = m.log.with(pos, vfs.File.Sync)

@@ -155,7 +155,7 @@ func TestAnotherLogIsRefused(t *testing.T) {
 	wantError(t, err, "was restored")
 }
 
-// afterInterruptedCopy checks that a back-up has the restore points it had, and takes the next.
+// afterInterruptedCopy checks that a backup has the restore points it had, and takes the next.
 func afterInterruptedCopy(s *source, b *target, old, now []string) {
 	s.t.Helper()
 	b.wantValid()

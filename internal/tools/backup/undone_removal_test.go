@@ -7,7 +7,7 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// afterUndoneRemoval returns a former master whose removal of T a fail-over has undone. The new master's
+// afterUndoneRemoval returns an old master whose removal of T a failover has undone. The new master's
 // log began after the messages of T, so they stay removed here, and only the ends of the queues are back.
 func afterUndoneRemoval(t *testing.T) *source {
 	s := newSource(t)

@@ -430,7 +430,7 @@ func TestRestoredStoreCarriesNothingToTheOldBackup(t *testing.T) {
 	}
 }
 
-// From the n-th request to the back-up or the archive on, all fail until the broker is restarted; or just that one does.
+// From the n-th request to the backup or the archive on, all fail until the broker is restarted; or just that one does.
 func TestUploadingIsInterruptedAtEveryStep(t *testing.T) {
 	t.Parallel()
 	for _, rule := range []objectstest.Rule{{}, {Fault: objectstest.LoseResponse, Count: 1}, {Ops: objectstest.Read, Fault: objectstest.Damage, Count: 1}} {

@@ -15,7 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/objects"
 )
 
-// This file reads a master's back-up in the background, and finds the objects that are missing or
+// This file reads a master's backup in the background, and finds the objects that are missing or
 // damaged. verify_repair.go says what becomes of them.
 
 const (
@@ -64,7 +64,7 @@ func newVerifier(b *Backup, env Env, checkRole func() error, failures *atomic.In
 	return &verifier{Backup: b, Env: env, paced: &paced, budget: limit, checkRole: checkRole, failures: failures, defects: make(map[part]*defect)}
 }
 
-// run verifies the back-up at once, and then again and again until ctx ends. A pass takes half of
+// run verifies the backup at once, and then again and again until ctx ends. A pass takes half of
 // VerifyTime at most, and the next one begins by then, so no object stays unread for longer.
 func (v *verifier) run(ctx context.Context) {
 	var began time.Time
@@ -86,7 +86,7 @@ func (v *verifier) run(ctx context.Context) {
 	}
 }
 
-// pass reads each object of the back-up once. It begins with those of the newest restore point.
+// pass reads each object of the backup once. It begins with those of the newest restore point.
 func (v *verifier) pass(ctx context.Context, period time.Duration) error {
 	v.passes++
 	head := v.head.Load()

@@ -26,7 +26,7 @@ var (
 // Zstandard would take more processor time than the sends, and fall behind them.
 const busyBlocks = 8
 
-// A writer adds restore points to a back-up, one at a time.
+// A writer adds restore points to a backup, one at a time.
 type writer struct {
 	*Backup
 	broker string
@@ -60,7 +60,7 @@ type writer struct {
 	missing []int64
 }
 
-// Added says what a new restore point has added to a back-up.
+// Added says what a new restore point has added to a backup.
 type Added struct {
 	Point *Point
 	// Before is the restore point before it, or nil.
@@ -161,7 +161,7 @@ func (w *writer) newDraft(ctx context.Context, s *store.Store, end func() (end, 
 			return nil, err
 		}
 		m.forks = !has && !w.ownsHead() && h.Last.Hash != "" && h.Last.Position >= m.LogStart
-		// A new master may have older log than its predecessor had, which the back-up does not need.
+		// A new master may have older log than its predecessor had, which the backup does not need.
 		// After a fork it does: the messages there were consumed, and the timers copied, only in the lost log.
 		if !m.forks && h.LogStart <= m.LogEnd {
 			m.LogStart = max(m.LogStart, h.LogStart)

@@ -25,7 +25,7 @@ func stagingSource(t *testing.T) *memfs.FS {
 	return mem
 }
 
-// After a kill or a power cut there is either the whole result or none, and then the same command succeeds.
+// After a kill or a power loss there is either the whole result or none, and then the same command succeeds.
 func TestCrashAtEveryStep(t *testing.T) {
 	for k, crashed := 0, true; crashed; k += tier.Pick(7, 1) {
 		mem := stagingSource(t)

@@ -61,7 +61,7 @@ func (p Policy) String() string {
 	return name
 }
 
-// CrashClone returns the crashable file system that a power cut at this moment
+// CrashClone returns the crashable file system that a power loss at this moment
 // leaves: everything in it is durable, and no file is open or locked. f and its
 // open files stay usable. The choice depends on the policy, on the seed of
 // NewCrashable, on what was done so far, and on the seeds given here. Pages are

@@ -2,7 +2,7 @@
 // 4 KiB pages, so a file of 1 GiB costs what was written into it.
 //
 // A crashable file system (NewCrashable) also knows what is on stable storage,
-// and CrashClone makes the file system that a power cut might leave. The model:
+// and CrashClone makes the file system that a power loss might leave. The model:
 //
 //   - A page of a file is durable as it was at the last File.Sync, or at the
 //     last Mapping.Flush of a range that touches the page. Stores through a

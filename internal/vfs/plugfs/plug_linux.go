@@ -49,7 +49,7 @@ type daemon struct {
 	dir  string
 	mem  *memfs.FS // what is or will be mounted
 	srv  *server   // nil while the plug is pulled and nothing is mounted
-	next *memfs.FS // what the power cut left
+	next *memfs.FS // what the power loss left
 }
 
 func (d *daemon) answer(err error) {
@@ -191,7 +191,7 @@ func (p *FS) Pull(policy memfs.Policy, seed int64) error {
 	return p.ask("pull %d %d", policy, seed)
 }
 
-// Plug mounts what the last power cut left at the same place. Files that were
+// Plug mounts what the last power loss left at the same place. Files that were
 // opened before answer with errors. Without a cut it mounts
 // what there is again, without the kernel's page cache.
 func (p *FS) Plug() error { return p.ask("plug") }

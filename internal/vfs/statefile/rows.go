@@ -49,7 +49,7 @@ var (
 		Damage: Stops, Text: "correct the file, or remove it to discard the settings that were changed at run time"})
 
 	Archive = add(Row{Name: "archive.json", By: Broker, Method: Atomic, Slave: Copied, Compared: Local, Backup: Left, Damage: Returned})
-	// Restored marks a store that was restored from a back-up, and must not write where its original does.
+	// Restored marks a store that was restored from a backup, and must not write where its original does.
 	Restored = add(Row{Name: "restored.json", By: Restore, Method: Atomic, Slave: Copied, Compared: Local, Backup: Taken, Damage: Returned})
 	LeftOut  = add(Row{Name: "leftOut.json", By: Broker, Method: Atomic, Slave: Copied, Compared: Local, Backup: Taken,
 		Damage: Warns, Text: "cannot read what this replica has left out when it joined; it goes by the start of its log"})

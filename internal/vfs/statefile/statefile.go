@@ -76,7 +76,7 @@ const (
 	Local Compared = "leaves it out"
 )
 
-// Backup says what a back-up does with a file. It also takes the files that have no row.
+// Backup says what a backup does with a file. It also takes the files that have no row.
 type Backup string
 
 const (

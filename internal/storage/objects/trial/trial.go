@@ -1,5 +1,5 @@
 // Package trial tries whether a location has what objects.Store promises, before an archive or a
-// back-up depends on it. It makes about sixty small requests.
+// backup depends on it. It makes about sixty small requests.
 package trial
 
 import (

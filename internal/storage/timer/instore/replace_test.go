@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A fail-over or a power cut may end the log after any record of a correction.
+// A failover or a power loss may end the log after any record of a correction.
 func TestInterruptedCorrectionDeliversEachTimerOnce(t *testing.T) {
 	const records = 1 + 3 + 3 // the correction, the replacements and the cancellations
 	for name, then := range map[string]func(f *rig){

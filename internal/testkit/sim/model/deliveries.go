@@ -121,7 +121,7 @@ func (l *Ledger) Acknowledging(group, member, id string) (answered func(error)) 
 }
 
 // latestTo returns the deliveries in the last response that has given a member the message. A gRPC
-// server repeats a send after a fail-over, so that response may have the message twice.
+// server repeats a send after a failover, so that response may have the message twice.
 func (m *Message) latestTo(group, member string) (all []*delivery) {
 	for _, d := range slices.Backward(m.deliveries) {
 		if d.Group == group && d.Member == member && (all == nil || d.Response == all[0].Response) {

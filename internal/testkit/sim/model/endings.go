@@ -144,7 +144,7 @@ func (l *Ledger) ExcuseAwaited(e Excuse, match func(*Message) bool) {
 	}
 }
 
-// AtRisk says that a fail-over may lose what is acknowledged from a time on. That excuses nothing while
+// AtRisk says that a failover may lose what is acknowledged from a time on. That excuses nothing while
 // the master of that time is the only one. The zero time ends the risk.
 func (l *Ledger) AtRisk(since time.Time) {
 	l.mu.Lock()

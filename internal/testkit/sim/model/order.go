@@ -234,7 +234,7 @@ func (l *Ledger) Locked(r Reader, member, from string, asked time.Time) error {
 	l.locks[r] = &lock{member, from, asked}
 	switch {
 	case held == nil || held.member == member || !lasts(held.asked, lockTrust):
-	case held.from != from: // one of them has the route of a former master, and a slave of a pair grants locks itself
+	case held.from != from: // one of them has the route of an old master, and a slave of a pair grants locks itself
 		l.used[OtherMaster] = true
 	case !l.excusesOverlapLocked(earlier(held.asked, asked), false):
 		return violation(Holding, nil, "%s grants %s the lock of %v, which %s has had since %s", from, member, r, held.member, held.asked.Format(Clock))

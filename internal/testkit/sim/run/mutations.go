@@ -13,9 +13,9 @@ import (
 // costs more than finding most of them.
 const mutationVariable = "GANTRY_MUTATION"
 
-// A mutation puts a mended fault back. In its edits, ON is true when it is chosen, and OFF otherwise.
+// A mutation puts a fixed fault back. In its edits, ON is true when it is chosen, and OFF otherwise.
 type mutation struct {
-	name, commit string // the commit has mended the fault
+	name, commit string // the commit has fixed the fault
 	edits        []seeded.Edit
 }
 
@@ -125,12 +125,12 @@ var mutations = []mutation{
 			`(ON && q.lackingInSetLocked(n.env.Config(), version) == nil || !slices.ContainsFunc(q.set.electable(), func(id int64) bool { return !q.hasVersionLocked(id, version) }))`),
 		edit("cluster/replica/replicated.go", `(n.protocol == controlled || n.knownSlaves(`, `(ON || n.protocol == controlled || n.knownSlaves(`),
 	}},
-	// A back-up of a stopped member has messages that the group has never confirmed.
+	// A backup of a stopped member has messages that the group has never confirmed.
 	{"backup-takes-unconfirmed", "2022b42f", []seeded.Edit{
 		never("tools/backup/take.go", `err == nil && confirmed < m.LogEnd`),
 		unless("cluster/replica/readlimit.go", `n.limitFile.set(n.lastConfirmed)`),
 	}},
-	// A change succeeds before the slaves have polled it. The later hand-over still wakes them.
+	// A change succeeds before the slaves have polled it. The later switchover still wakes them.
 	// The commit has also begun to copy users; that stays, or every run with users would fail at its start.
 	{"change-done-before-slaves-have-it", "958afee4", []seeded.Edit{
 		skip("cluster/replica/changes.go", `c.quorum.awaitTables(ctx, c.version, c.node.version.isShared())`),

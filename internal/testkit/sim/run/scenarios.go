@@ -17,7 +17,7 @@ const (
 	outsidePrefix = "outside-"
 )
 
-// scenarios runs the failures that were mended, which must pass, and those of known faults, which must
+// scenarios runs the failures that were fixed, which must pass, and those of known faults, which must
 // fail. So nobody can mend a known fault and leave its checks switched off.
 func scenarios(s *simulator, flags source) error {
 	files, err := filepath.Glob(filepath.Join(s.root, simDir, "scenarios", "*.txt"))

@@ -79,7 +79,7 @@ func liteConsumer(s string, l *log, liteTopics ...string) rmq.LitePushConsumer {
 	return c
 }
 
-// expect waits for exactly these deliveries, in order within each lite topic. A fail-over may repeat some.
+// expect waits for exactly these deliveries, in order within each lite topic. A failover may repeat some.
 func (l *log) expect(want string) {
 	got := func() string {
 		var list []string
