@@ -76,6 +76,7 @@ func TestEndedRetriesAreNotPulled(t *testing.T) {
 					endThem(r)
 					r.failPulled("T", "new", 2)
 					happen(r)
+					r.pass(time.Second) // the new retry is dispatched, and after a crash the levels find out what they have delivered
 					if got := must(r.ListDelayed(r.t.Context(), waitwire.Query{Group: "G"})); got.Total != 1 || len(got.Messages) != 1 {
 						r.t.Errorf("the list of what waits is %+v", got)
 					}
