@@ -241,6 +241,9 @@ func TestClusterWithThreeFullDisksSurvivesAFailover(t *testing.T) {
 			t.Fatalf("%d messages were sent and %d received, but the lag is %s", acked, len(s.three), lag)
 		}
 		// The group may have received just the messages of the oldest file, which then has made room.
+		o.sendUntilRejected()
+		// The replicas notice their full disks one after the other, and until then one may take over.
+		time.Sleep(10 * time.Second)
 		_, rejection := o.sendUntilRejected()
 		o.followAdvice(rejection)
 	})
