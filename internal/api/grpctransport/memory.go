@@ -66,9 +66,11 @@ func (m *memory) hasTooManyOrphans() bool { return m.orphaned.Load() > m.maxBuff
 // isPlentiful reports whether buffers may grow only to save system calls.
 func (m *memory) isPlentiful() bool { return m.buffered.Load() < m.maxBuffered/4 }
 
-// takesRuns reports whether there is room for calls that may wait without a worker. Beyond that they get
-// one, and so are refused before their connection would have to be closed.
-func (m *memory) takesRuns() bool { return m.buffered.Load()+m.orphaned.Load() < m.maxBuffered/2 }
+func (m *memory) isHalfFree() bool { return m.buffered.Load()+m.orphaned.Load() < m.maxBuffered/2 }
+
+// takesRuns reports whether there is room for calls that may wait without a worker, and then continue on one. Beyond
+// that they get a worker at once, and so are rejected before their connection would have to be closed.
+func (m *memory) takesRuns() bool { return m.isHalfFree() && m.running.Load() < m.maxRunning }
 
 // beginRunning counts a worker with a request of size bytes, unless there is no room for it.
 func (c *Conn) beginRunning(size int) bool {

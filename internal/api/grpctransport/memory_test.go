@@ -64,11 +64,36 @@ func TestWorkersAreBoundedAndSmallCallsGoOn(t *testing.T) {
 	})
 }
 
+func TestCallsThatContinueOnWorkersAreBounded(t *testing.T) {
+	withRig(t, smallBudget, func(t *testing.T, r *rig) {
+		block := func(c *Call) {
+			<-c.Done()
+			c.Finish(Piece{}, ErrAborted)
+		}
+		r.handle("/t/Later", Method{Serve: block, ServeRun: func(run []*Call) {
+			for _, c := range run {
+				c.Keep()
+				r.Go(func() { block(c) })
+			}
+		}})
+		p := r.peer()
+		most := 2 * int(r.memory.maxRunning) / workerCost
+		for range most + 100 {
+			p.call("/t/Later", "")
+		}
+		equal(t, "calls", p.outcomes(), map[string]int{"open": most, "status 8": 100})
+		other := r.peer()
+		equal(t, "a call of another connection", other.stream(other.call(runPath, "")).outcome(), "status 0")
+	})
+}
+
 func TestRunOnAWorkerIsRefusedAsAWhole(t *testing.T) {
 	withRig(t, smallBudget, func(t *testing.T, r *rig) {
-		r.handle("/t/Go", Method{ServeRun: func(run []*Call) { GoRun(run, func([]*Call) { t.Error("it runs") }) }})
-		r.memory.running.Add(smallBudget)
-		defer r.memory.running.Add(-smallBudget)
+		r.handle("/t/Go", Method{ServeRun: func(run []*Call) {
+			r.memory.running.Add(smallBudget)
+			defer r.memory.running.Add(-smallBudget)
+			GoRun(run, func([]*Call) { t.Error("it runs") })
+		}})
 		p := r.peer()
 		p.call("/t/Go", "")
 		p.call("/t/Go", "")

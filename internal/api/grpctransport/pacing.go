@@ -116,7 +116,7 @@ func (c *Call) leavePacerLocked() {
 // admitLocked admits as many requests as the link can carry. When memory is short, that is one at a time.
 func (c *Conn) admitLocked() {
 	m := &c.server.memory
-	hasRoom := func() bool { return c.expected == 0 || (c.expected < m.connWindow && m.takesRuns()) }
+	hasRoom := func() bool { return c.expected == 0 || (c.expected < m.connWindow && m.isHalfFree()) }
 	for c.line.Len() > 0 && hasRoom() {
 		call := c.line.Front().Value.(*Call)
 		call.leaveLineLocked()

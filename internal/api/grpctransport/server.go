@@ -130,8 +130,15 @@ func (s *Server) sweep() {
 	}
 }
 
-// Go runs f on a worker, whose stack has grown already. It is for calls that go on after a wait.
-func (s *Server) Go(f func()) { s.workers.do(f) }
+// Go runs f on a worker, whose stack has grown already. It is for calls that continue after a wait.
+// Those cannot be rejected any more, but their workers count against the calls that arrive meanwhile.
+func (s *Server) Go(f func()) {
+	s.memory.running.Add(workerCost)
+	s.workers.do(func() {
+		defer s.memory.running.Add(-workerCost)
+		f()
+	})
+}
 
 // Drain refuses new connections and tells the peers to begin no more calls. The result is closed when
 // all connections are, each after its last response.
