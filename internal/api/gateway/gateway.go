@@ -79,6 +79,7 @@ func New(opts Options) *Gateway {
 	gw.clients.meter = opts.Memory.Quota().Meter(base.ForClients, "client ids")
 	gw.watches.gateway, gw.watches.all = gw, make(map[watchKey]*watch)
 	gw.watches.freeToWait = opts.Memory.Quota().RoomFor(base.WaitingReceives)
+	gw.watches.keptForFirst = gw.watches.freeToWait / 4
 	gw.watches.freeToWatch = opts.Memory.Quota().RoomFor(base.Watches)
 	gw.loops.Go(func() { gw.leases.run(gw.stopping) })
 	gw.loops.Go(gw.watches.run)

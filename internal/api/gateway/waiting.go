@@ -11,8 +11,9 @@ import (
 // parked for the first time, so one that finds messages needs none. A receive without a place is rejected, and its
 // client finds the next messages when it asks again.
 //
-// A client gets a further place only while it has less of the room than is free. So one greedy client takes half of
-// the room, two take a third each, and something is left for a client that has few receives.
+// A place is never taken back, so the last quarter of the room is kept for the first receive of each client. Of the
+// rest, a client gets a further place only while it has less than is free. So one greedy client takes half of that,
+// two take a third each, and any number of them leave room for a consumer with one receive.
 
 // receiveCost is the memory of a parked receive with its call, in bytes.
 const receiveCost = 4 << 10
@@ -21,7 +22,10 @@ var errNoRoomToWait = fmt.Errorf("%w: the server's memory limit has no room for 
 
 // mayWaitLocked reports whether r has a place, or would get one.
 func (ws *watches) mayWaitLocked(r *Receive) bool {
-	return r.place > 0 || r.client.places < ws.freeToWait
+	if r.client.places == 0 {
+		return ws.freeToWait > 0
+	}
+	return r.place > 0 || r.client.places < ws.freeToWait-ws.keptForFirst
 }
 
 // isKnownEmpty reports whether the broker has had no messages for the watch, and is going to tell of the next.

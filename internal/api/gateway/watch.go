@@ -95,7 +95,8 @@ type watches struct {
 	// freeToWatch is what all watches have left of their room. Without any, no watch lingers, and none is created
 	// for an onlooker. A receive's own watches are always created: they are part of its place.
 	freeToWatch int64
-	freeToWait  int64 // see waiting.go
+
+	freeToWait, keptForFirst int64 // see waiting.go
 }
 
 func (ws *watches) unlock() {

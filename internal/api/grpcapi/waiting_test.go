@@ -40,13 +40,27 @@ func (c *testClient) crowd(n int) (waiting int) {
 	return n - len(ended)
 }
 
-func TestGreedyClientLeavesRoomForOthersToWait(t *testing.T) {
+// greedyClients returns n clients that share a connection, since the quota has room for few of those.
+func (r *rig) greedyClients(n int) (all []*testClient) {
+	r.topic("Idle", func(*remoting.TopicConfig) {})
+	first := r.dial("greedy")
+	for i := range n {
+		c := first.in("Greedy", "Idle")
+		c.ctx = headers.AppendToOutgoingContext(r.t.Context(), "x-mq-client-id", fmt.Sprint("greedy", i))
+		all = append(all, c)
+	}
+	return all
+}
+
+func TestGreedyClientsLeaveRoomForOthersToWait(t *testing.T) {
 	withRoomToWait(t, func(t *testing.T, r *rig, c *testClient) {
-		r.topic("Idle", func(*remoting.TopicConfig) {})
-		greedy := r.dial("greedy").in("Greedy", "Idle")
+		greedy := r.greedyClients(10)
 		for range 2 { // the places are given back
-			if n := greedy.crowd(100); n < 20 || n > 30 {
-				t.Errorf("%d receives wait, want a little less than half of the 60 that fit", n)
+			if n := greedy[0].crowd(100); n < 15 || n > 22 {
+				t.Errorf("%d receives wait, want a little less than three eighths of the 60 that fit", n)
+			}
+			for _, further := range greedy[1:] {
+				further.crowd(40)
 			}
 			got := make(chan received)
 			go func() { got <- c.receive() }()
@@ -62,10 +76,9 @@ func TestGreedyClientLeavesRoomForOthersToWait(t *testing.T) {
 
 func TestWaitingReceivesHaveABoundForTheServer(t *testing.T) {
 	withRoomToWait(t, func(t *testing.T, r *rig, c *testClient) {
-		r.topic("Idle", func(*remoting.TopicConfig) {})
 		waiting := 0
-		for i := range 10 {
-			waiting += r.dial(fmt.Sprint("greedy", i)).in("Greedy", "Idle").crowd(40)
+		for _, greedy := range r.greedyClients(30) {
+			waiting += greedy.crowd(20)
 		}
 		if waiting < 50 || waiting > 60 {
 			t.Errorf("%d receives wait, want almost the 60 that fit", waiting)
