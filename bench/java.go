@@ -23,7 +23,7 @@ const (
 
 	javaNameServer = "127.0.0.1:9876" // free, since bench/run makes a new network
 
-	// The long waits keep the broker from refusing sends under load.
+	// The long waits keep the broker from rejecting sends under load.
 	javaBrokerConf = "brokerName=broker-a\nbrokerIP1=127.0.0.1\nwaitTimeMillsInSendQueue=60000\nosPageCacheBusyTimeOutMills=60000\n"
 )
 

@@ -19,7 +19,7 @@ const (
 	kafkaMaxBytes = 50 << 20
 )
 
-// untilReady repeats try while Kafka refuses it, as it does while it creates topics and elects their leaders.
+// untilReady repeats try while Kafka rejects it, as it does while it creates topics and elects their leaders.
 func untilReady(try func() error) error {
 	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		err := try()

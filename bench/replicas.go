@@ -105,7 +105,7 @@ func natsMember(i int) server {
 }
 
 // natsPlacesStreams reports whether the cluster has a leader that knows all members. Until then,
-// it refuses a new stream, or does not respond.
+// it rejects a new stream, or does not respond.
 func natsPlacesStreams(context.Context, *runner) bool {
 	conn, err := dialWithin(brokerAddr, time.Second)
 	if err != nil {

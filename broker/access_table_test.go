@@ -150,7 +150,7 @@ func (l *accessLine) agrees(got *remoting.Command) bool {
 	case l.Ours == "without the password":
 		want.Body = strings.Replace(want.Body, `"password":"pw",`, "", 1)
 	case strings.Contains(l.Request, "HEART_BEAT") && strings.Contains(want.Remark, "permission"):
-		// Java refuses the producer too. Here only the consumer is left out, and asked for again.
+		// Java rejects the producer too. Here only the consumer is left out, and asked for again.
 		return got.Code == 0 && got.Ext.Value("IS_SUB_CHANGE") == "true"
 	case isException: // the sentence, without Java's stack frame
 		sentence, _, _ := strings.Cut(exception, ", org.apache")

@@ -85,7 +85,7 @@ func (b *Broker) publishPort(t settings.Target, request remoting.Fields) remotin
 	return request
 }
 
-// checkAddresses refuses a change that would take the running broker out of its clients' reach.
+// checkAddresses rejects a change that would take the running broker out of its clients' reach.
 func (b *Broker) checkAddresses(next *Config) error {
 	now := b.config()
 	if len(next.NameServers) == 0 && len(now.NameServers) > 0 && b.opts.OwnNameServer == "" {

@@ -359,7 +359,7 @@ func (b *Broker) Metrics() http.Handler { return b.metrics }
 // Collector gives the same to a registry that has more.
 func (b *Broker) Collector() prometheus.Collector { return b.reporter }
 
-// Malformed returns the record of the requests that were refused for their form. Only this module can use it.
+// Malformed returns the record of the requests that were rejected for their form. Only this module can use it.
 func (b *Broker) Malformed() *malformed.Record { return &b.malformed }
 
 // Healthy returns why the broker cannot take messages, or nil.
@@ -405,7 +405,7 @@ func (b *Broker) Failed() <-chan error { return b.failed }
 // once and concurrently; every call returns the error of the first.
 //
 // If the process lacks descriptors for its files and still does some seconds after ctx has ended,
-// Shutdown returns that error. The stop then goes on when there are some. The process may exit
+// Shutdown returns that error. The stop then continues when there are some. The process may exit
 // before that, which the next start takes for a crash.
 func (b *Broker) Shutdown(ctx context.Context) error {
 	b.shutdown.Lock()

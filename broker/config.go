@@ -89,7 +89,7 @@ type Config struct {
 
 	// --- Timers ---
 
-	NoTimers         bool // timerWheelEnable=false: new timers are refused, pending ones are delivered
+	NoTimers         bool // timerWheelEnable=false: new timers are rejected, pending ones are delivered
 	NoRecall         bool // recallMessageEnable=false
 	RecallNeedsWrite bool // allowRecallWhenBrokerNotWriteable=false
 
@@ -167,7 +167,7 @@ type Config struct {
 
 	// --- Taking over from RocketMQ 5 ---
 
-	// AcceptUnservedState starts on a directory that is otherwise refused with
+	// AcceptUnservedState starts on a directory that is otherwise rejected with
 	// ErrUnservedState. The state is not served. It is kept for a Java broker.
 	AcceptUnservedState bool
 	// ExpireUnservedState has no effect: no unserved state needs the commit log.

@@ -27,7 +27,7 @@ func TestConfigSet(t *testing.T) {
 	for _, c := range []struct {
 		name, value string
 		get         func(*Config) any
-		want        any // nil: refused
+		want        any // nil: rejected
 	}{
 		{"brokerName", " b ", func(c *Config) any { return c.BrokerName }, "b"},
 		{"listenPort", "0", func(c *Config) any { return c.ListenPort }, 0},

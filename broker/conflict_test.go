@@ -42,7 +42,7 @@ func wantPushed(t *testing.T, p *Peer, offset int64, want string, next int64) {
 	}
 }
 
-// After a switch, clients go on pulling at the old master, and send their heartbeats to both.
+// After a switch, clients continue pulling at the old master, and send their heartbeats to both.
 func TestForwardedPullHasItsMembersSubscription(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		a, b := g.controlledPair()

@@ -442,7 +442,7 @@ func TestQueries(t *testing.T) {
 	})
 }
 
-// TestBrokerRestarts: a group goes on where it was.
+// TestBrokerRestarts: a group continues where it was.
 func TestBrokerRestarts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -118,7 +118,7 @@ func TestSendOnBadDisk(t *testing.T) {
 			if err := r.b.Healthy(); !errors.Is(err, store.ErrDiskFull) {
 				t.Errorf("health: %v", err)
 			}
-			r.Bodies("T", 0, 0) // reading goes on
+			r.Bodies("T", 0, 0) // reading continues
 			fullDisk(t, r, mem, false)
 			r.Send("T", 0, "after")
 		})

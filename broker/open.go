@@ -131,7 +131,7 @@ func (b *Broker) promotionHolds() []lifetime.Hold {
 func (b *Broker) openStore(ctx context.Context) (err error) {
 	so := b.opts.Store
 	so.StoreHost, so.FS, so.Logger = b.storeHost, b.opts.FS, b.log
-	so.Timers = true // Config.NoTimers only refuses new ones
+	so.Timers = true // Config.NoTimers only rejects new ones
 	so.AwaitDescriptors = true
 	so.AwaitRebuild = !b.opts.hasRebuiltQueues
 	if so.Now == nil {

@@ -73,7 +73,7 @@ func TestNewTopicCostsItsOwnBytes(t *testing.T) {
 	})
 }
 
-// The fake name server refuses 217.
+// The fake name server rejects 217.
 func TestNameServerWithoutSingleTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		names := startFakeNames(t, map[string]time.Duration{"a": 0})

@@ -87,7 +87,7 @@ func took(do func()) time.Duration {
 }
 
 // TestNameServersThatHang: only the requests that make a topic wait for name
-// servers, for less than the clients' timeout, and other requests go on.
+// servers, for less than the clients' timeout, and other requests continue.
 func TestNameServersThatHang(t *testing.T) {
 	for name, servers := range map[string]map[string]time.Duration{
 		"silent":                   {"a": hang},

@@ -72,7 +72,7 @@ func (m *groupMember) awaitEndsOf(other *groupMember) {
 	m.until("the same ends of queues", func() bool { return maps.Equal(m.queueEnds(), other.queueEnds()) })
 }
 
-// front returns an address at which m responds, but with the code in refusal, unless that is 0, to
+// front returns an address at which m responds, but with the code in rejection, unless that is 0, to
 // the request for the ends of queues. Like RocketMQ, it then tells nothing of a left-out part.
 func (m *groupMember) front(refusal *atomic.Int32) string {
 	mux := remoting.NewMux()

@@ -456,7 +456,7 @@ func TestSlaveReportsARecordThatReachesBeyondTheMastersLog(t *testing.T) {
 	})
 }
 
-// The master answers for a record with a damaged magic as for a position inside a record.
+// The master answers for a record with a corrupt magic as for a position inside a record.
 func TestSlaveKeepsARecordWhoseHeadIsDamagedAtItsMaster(t *testing.T) {
 	for name, c := range map[string]struct{ before, behind, files int }{
 		"only record":        {},

@@ -351,7 +351,7 @@ func TestSlaveShowsItsOldLogOnlyWhenTheMasterHasConfirmedIt(t *testing.T) {
 	}
 }
 
-// A clean stop does not vouch for files that are removed or damaged afterwards.
+// A clean stop does not vouch for files that are removed or corrupted afterwards.
 func TestLogThatShrinksAfterACleanStopMayLackMessages(t *testing.T) {
 	for name, removed := range map[string][]string{
 		"last file":                  {"commitlog/00000000000000065536"},

@@ -60,7 +60,7 @@ func (p *limited) connect(t *testing.T) *Peer {
 	return peer
 }
 
-// fill connects idle clients until one is refused. They come from another address than replicas.
+// fill connects idle clients until one is rejected. They come from another address than replicas.
 func (p *limited) fill(t *testing.T) (idle []*remoting.Client) {
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 	for {

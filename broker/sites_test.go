@@ -140,7 +140,7 @@ func (m *groupMember) sendLocally(text string) {
 	}
 }
 
-// Over the slower link the switchover outlasts the time for which a send is held, so one is refused.
+// Over the slower link the switchover outlasts the time for which a send is held, so one is rejected.
 func TestSwitchOfSitesLosesAndRepeatsNothing(t *testing.T) {
 	for _, further := range []time.Duration{0, siteRoundTrip} {
 		t.Run(fmt.Sprint(siteRoundTrip+further), func(t *testing.T) {

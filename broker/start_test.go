@@ -151,7 +151,7 @@ func TestStartOnRestoreError(t *testing.T) {
 	})
 }
 
-// TestSecondBroker: a directory has one broker at a time, and the refused one
+// TestSecondBroker: a directory has one broker at a time, and the rejected one
 // changes nothing. The lock is the kernel's, so the directory is real.
 func TestSecondBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -262,7 +262,7 @@ func TestShutdown(t *testing.T) {
 				req.Body = []byte(fmt.Sprint(i))
 				resp, err := r.Invoke(context.Background(), req)
 				if err != nil || resp.Code != 0 {
-					return // refused while it shuts down
+					return // rejected while it shuts down
 				}
 				if acked++; acked == 50 {
 					close(stop)
@@ -365,7 +365,7 @@ func testRestart(t *testing.T) {
 	}
 }
 
-// TestDamagedFiles: a damaged configuration file is replaced by its backup, and
+// TestDamagedFiles: a corrupt configuration file is replaced by its backup, and
 // without one the broker does not start as if there had been nothing.
 func TestDamagedFiles(t *testing.T) {
 	files := []string{"topics.json", "subscriptionGroup.json", "consumerOffset.json", "consumerFilter.json"}

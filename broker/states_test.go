@@ -38,7 +38,7 @@ type messageState struct {
 	archived   bool         // the old messages leave the log before they are popped
 	end        func(*scene) // ends messages that are in flight, or is nil
 	first      int          // the first message that has not ended
-	// sendBack is what a send-back of message 0 does. After a refusal, a client sends its own copy.
+	// sendBack is what a send-back of message 0 does. After a rejection, a client sends its own copy.
 	sendBack string
 	// lingers says that queries still find the ended messages. Compaction leaves them in the log.
 	lingers bool

@@ -22,7 +22,7 @@ import (
 )
 
 // TestTakeOver: the directory of a Java broker is served as it is: the same
-// topics, groups, offsets and messages; and it goes on from there.
+// topics, groups, offsets and messages; and it continues from there.
 func TestTakeOver(t *testing.T) {
 	for _, st := range []string{"4.9.4-broker-dir", "5.4.0-broker-dir"} {
 		t.Run(st, func(t *testing.T) {

@@ -45,7 +45,7 @@ func TestTimerFigures(t *testing.T) {
 	})
 }
 
-// Switching timers off refuses new ones, but the store still delivers those that are pending.
+// Switching timers off rejects new ones, but the store still delivers those that are pending.
 func TestTimersSwitchedOffAreStillDelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)

@@ -41,7 +41,7 @@ type Options struct {
 	// Pair.Root; [Pair.CreateUser] adds others.
 	AccessControl bool
 	// Store are the options of the store. By default its files are small, no send waits for
-	// a sync, and a disk that is nearly full neither refuses sends nor loses messages.
+	// a sync, and a disk that is nearly full neither rejects sends nor loses messages.
 	Store store.Options
 	// Logger receives the servers' logs; nil discards them.
 	Logger *slog.Logger

@@ -243,7 +243,7 @@ func compareQueues(t *testing.T, s *store.Store, a *javastore.Answer, version st
 
 // forgiveDeliveryTimes: 4.9 recovers before it knows the delay levels, and so
 // writes units of delayed messages again with the hash of the tag in place of
-// the time of delivery, which we mend when we open the store.
+// the time of delivery, which we fix when we open the store.
 func forgiveDeliveryTimes(a *javastore.Answer, q *golden.Queue) {
 	delays, err := message.ParseDelayLevels(message.DefaultDelayLevels)
 	if err != nil {

@@ -71,7 +71,7 @@ func damageLog(t *testing.T, dir string, c golden.Config, all []golden.Message) 
 }
 
 // TestJavaReadsRepaired: Java opens a repaired store, has every surviving message
-// in its place, delivers them in order, goes on with the right queue offsets, and
+// in its place, delivers them in order, continues with the right queue offsets, and
 // comes through a recovery of its own. With placeholders a consumer that pulls
 // from the start gets every surviving message.
 func TestJavaReadsRepaired(t *testing.T) {
@@ -120,7 +120,7 @@ func TestJavaReadsRepaired(t *testing.T) {
 				survivors(t, before, after, lost)
 				consume(t, before, after, lost, lostMode == repair.LostPlaceholder)
 
-				// Java goes on, is killed, and recovers.
+				// Java continues, is killed, and recovers.
 				more, err := java.Crash(t.Context(), out, c, nil, puts, 2)
 				if err != nil {
 					t.Fatal(err)
@@ -144,7 +144,7 @@ func TestJavaReadsRepaired(t *testing.T) {
 	}
 }
 
-// survivors checks that Java has every message that was not damaged, as it was,
+// survivors checks that Java has every message that was not corrupt, as it was,
 // at its queue offset.
 func survivors(t *testing.T, before, after *javastore.Answer, lost map[message.PhysicalOffset]bool) {
 	t.Helper()

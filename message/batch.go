@@ -119,9 +119,9 @@ func AppendBatchItem(dst []byte, item BatchItem) ([]byte, error) {
 // to back, and returns how many there are. All of m but body, flag and
 // properties goes into every record; PreparedTransactionOffset is 0. The
 // properties of m itself are not added to the items' (as from 5.4 on). A batch
-// is refused whole, with a *RejectError: with a transaction type, a delay
+// is rejected whole, with a *RejectError: with a transaction type, a delay
 // level, a body above MaxMessageSize, no item, or any item that Append would
-// refuse.
+// reject.
 func (e *Encoder) AppendBatch(dst []byte, m *Message) (out []byte, count int, err error) {
 	switch level, err := m.Properties.DelayLevel(); {
 	case err != nil:

@@ -219,10 +219,10 @@ type CheckOptions struct {
 	// that of the body needs no pass of its own. Records without it pass. A record
 	// does not lose it by a changed byte in the property that holds it.
 	PropertyCRC bool
-	// RequirePropertyCRC verifies it and refuses records without (RocketMQ:
+	// RequirePropertyCRC verifies it and rejects records without (RocketMQ:
 	// forceVerifyPropCRC).
 	RequirePropertyCRC bool
-	// Strict refuses records that upstream's parser fails on because of a property
+	// Strict rejects records that upstream's parser fails on because of a property
 	// that is no number: see View.ParserError. Upstream loses such a record, and
 	// what follows it. Set it for verifying, not for reading.
 	Strict bool

@@ -157,7 +157,7 @@ func TestCheckOptions(t *testing.T) {
 	badSeal[posFlag]++
 	noDigits := bytes.Clone(sealedRec)
 	noDigits[len(noDigits)-3] = 'x'
-	// Made by hand: the encoder refuses it.
+	// Made by hand: the encoder rejects it.
 	poison := sealed(t, &Encoder{}, &Message{Topic: "T", Properties: "INNER_NUM\x017\x02INNER_BASE\x011\x02"}, 9, 500, 1)
 	poison[bytes.IndexByte(poison, '7')] = 'x'
 	emptyBody := sealed(t, &Encoder{}, &Message{Topic: "T"}, 9, 500, 1)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// The statuses that refuse a message before anything is written (RocketMQ:
+// The statuses that reject a message before anything is written (RocketMQ:
 // PutMessageStatus). Every *RejectError wraps one of them.
 var (
 	// ErrMessageIllegal: the message can never be stored as it is
@@ -17,7 +17,7 @@ var (
 )
 
 // RejectError says why a message was not encoded. Nothing was written, and the
-// same message will be refused again.
+// same message will be rejected again.
 type RejectError struct {
 	Status error  // ErrMessageIllegal or ErrPropertiesSizeExceeded
 	Field  string // "topic", "body", "record", "properties", "batch", or the name of a property

@@ -61,7 +61,7 @@ func (p Properties) Get(name string) (string, bool) {
 	}
 	value := ""
 	for len(s) > len(name)+1 {
-		// A pair of that name starts with it and goes on with the first 0x01.
+		// A pair of that name starts with it and continues with the first 0x01.
 		hit := s[len(name)] == nameSep && s[:len(name)] == name
 		end := strings.IndexByte(s, pairSep)
 		if end < 0 {
@@ -421,7 +421,7 @@ func (p Properties) InnerBatch() (base QueueOffset, num int16, ok bool) {
 }
 
 // InnerNum returns the INNER_NUM property of a message to be stored as an inner
-// batch; it is refused unless it is a number from 1 to 32767.
+// batch; it is rejected unless it is a number from 1 to 32767.
 func (p Properties) InnerNum() (int16, error) {
 	s, ok := p.Get(PropInnerNum)
 	if !ok {

@@ -95,7 +95,7 @@ type Encoder struct {
 	// bytes longer. 0 means DefaultMaxMessageSize (RocketMQ: maxMessageSize).
 	MaxMessageSize int
 	// LongTopics gives every topic the limit of retry topics. It is for copying
-	// stores that hold such records: upstream's broker refuses them, but its store
+	// stores that hold such records: upstream's broker rejects them, but its store
 	// does not.
 	LongTopics bool
 	// PropertyCRC ends each record with a CRC over all of it as a property

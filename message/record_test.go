@@ -314,7 +314,7 @@ func TestPropertiesWithCRC(t *testing.T) {
 }
 
 // A sender can put a look-alike of the CRC at the end of a value. It must not
-// make the record look damaged.
+// make the record look corrupt.
 func TestForgedPropertyCRC(t *testing.T) {
 	m := Message{Topic: "T", Properties: "a\x01v__CRC32#\x010123456789\x02"}
 	rec := sealed(t, &Encoder{}, &m, 0, 0, 0)

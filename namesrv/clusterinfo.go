@@ -34,7 +34,7 @@ func (s *Server) getBrokerClusterInfo(_ context.Context, c *remoting.Conn, req *
 	return release.Tell(req, resp), nil
 }
 
-// describeMalformed returns the recent refusals for the doctor. Anybody may ask, so with access
+// describeMalformed returns the recent rejections for the doctor. Anybody may ask, so with access
 // control it leaves out the clients' addresses and what they have sent.
 func (s *Server) describeMalformed() string {
 	recent := s.malformed.Recent()

@@ -49,7 +49,7 @@ func (o *Options) target() settings.Target {
 }
 
 // updateConfig answers 318 UPDATE_NAMESRV_CONFIG. The whole request is saved and
-// takes effect, or the answer names the setting for which it is refused.
+// takes effect, or the answer names the setting for which it is rejected.
 func (s *Server) updateConfig(_ context.Context, _ *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 	request, err := remoting.ParseProperties(req.Body)
 	if err != nil {

@@ -140,8 +140,8 @@ func TestKVConfigFiles(t *testing.T) {
 	}
 }
 
-// TestKVConfigKeepsGoodBackup: the save after a damaged file was found must not
-// put the damaged one in the place of the backup, which is all there is until
+// TestKVConfigKeepsGoodBackup: the save after a corrupt file was found must not
+// put the corrupt one in the place of the backup, which is all there is until
 // the new file has its name.
 func TestKVConfigKeepsGoodBackup(t *testing.T) {
 	fsys := memfs.New()

@@ -102,7 +102,7 @@ func topicTable(b brokerSpec) remoting.TopicConfigTable {
 	return table
 }
 
-// twoTopics are the topics of most test brokers: a single one is refused.
+// twoTopics are the topics of most test brokers: a single one is rejected.
 func twoTopics(names ...string) []remoting.TopicConfig {
 	if len(names) == 0 {
 		names = []string{"T1", "T2"}

@@ -19,7 +19,7 @@ const (
 	maxAddrLen  = 300
 )
 
-// checkName refuses a name that is empty, too long, or has control characters, which
+// checkName rejects a name that is empty, too long, or has control characters, which
 // would reach logs and terminals. The broker checks other characters.
 func checkName(what, name string, limit int) error {
 	switch {
@@ -33,7 +33,7 @@ func checkName(what, name string, limit int) error {
 	return nil
 }
 
-// checkAddr refuses addresses that clients cannot dial, and those with
+// checkAddr rejects addresses that clients cannot dial, and those with
 // characters that some of them split lists of addresses by. An IPv6 address may
 // lack its brackets, as Java clients do not need them.
 func checkAddr(what, addr string) error {

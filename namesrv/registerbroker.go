@@ -71,7 +71,7 @@ func (s *Server) noteArrival(c *remoting.Conn, r *registration) {
 }
 
 // newRegistration checks a request. Invalid topics are left out and the rest is
-// registered; refused describes one of them.
+// registered; rejected describes one of them.
 func newRegistration(h *remoting.RegisterBrokerRequest, req *remoting.Command, b bounds) (r *registration, refused, err error) {
 	if err := cmp.Or(
 		checkName("brokerName", h.BrokerName, maxNameLen),
@@ -154,7 +154,7 @@ func (r *registration) setTopics(body *remoting.RegisterBroker, b bounds) (refus
 	return refused
 }
 
-// checkQueues refuses topics with a name or queue count that clients cannot use.
+// checkQueues rejects topics with a name or queue count that clients cannot use.
 func checkQueues(topic string, q remoting.QueueData, b bounds) error {
 	if err := checkName("topic", topic, maxTopicLen); err != nil {
 		return err

@@ -59,7 +59,7 @@ func (s *Server) noteNoRoute(c *remoting.Conn, topic, why string) {
 	s.missing.Note(s.log, slog.LevelInfo, topic+why, "no route for a client", "topic", topic, "remote", c.RemoteAddr(), "err", why)
 }
 
-// noteRefusal records what the server has refused, apart from the missing routes of noteAsker.
+// noteRefusal records what the server has rejected, apart from the missing routes of noteAsker.
 func (s *Server) noteRefusal(c *remoting.Conn, req *remoting.Command, err error) {
 	if call.Code(err) != remoting.CodeTopicNotExist {
 		s.refused.NoteRequest(c, req, err)

@@ -201,7 +201,7 @@ func (s *Server) expire() {
 // no more connections and is to be shut down.
 func (s *Server) Failed() <-chan error { return s.failed }
 
-// Malformed returns the record of the requests that were refused for their form. Only this module can use it.
+// Malformed returns the record of the requests that were rejected for their form. Only this module can use it.
 func (s *Server) Malformed() *malformed.Record { return &s.malformed }
 
 // Addr is where the server listens.

@@ -103,7 +103,7 @@ func TestRegisterRefused(t *testing.T) {
 	})
 }
 
-// TestFieldsMissing: every request with fields that it must have is refused
+// TestFieldsMissing: every request with fields that it must have is rejected
 // without them, and says which.
 func TestFieldsMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

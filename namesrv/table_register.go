@@ -31,7 +31,7 @@ type registration struct {
 	// knowsActing is set for brokers of 5.x, acting if a slave may act as
 	// the master.
 	knowsActing, acting bool
-	// listed is how many topics the body had, those that were refused
+	// listed is how many topics the body had, those that were rejected
 	// included.
 	listed int
 	// complete removes the broker's topics that this registration does not list.
@@ -109,7 +109,7 @@ func (t *routeTable) register(r *registration) (remoting.RegisterBrokerResponse,
 	return resp, nil
 }
 
-// admitLocked returns an error if a registration must be refused. It changes
+// admitLocked returns an error if a registration must be rejected. It changes
 // nothing.
 func (t *routeTable) admitLocked(b *broker, r *registration) error {
 	if b == nil && len(t.mu.brokers) >= t.bounds.brokers {

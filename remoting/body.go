@@ -48,7 +48,7 @@ func EncodeBodyWithBareIDs(b Body) (data []byte) {
 
 var errNoBody = errors.New("the body is empty")
 
-// DecodeBody fills b, which must be new, from JSON. It refuses more than
+// DecodeBody fills b, which must be new, from JSON. It rejects more than
 // MaxNesting levels, MaxMembers members of an object, and elements that would
 // take more than MaxExpansion times the memory of the JSON. The error says in
 // which member it was.
@@ -64,7 +64,7 @@ func DecodeBody(data []byte, b Body) error {
 }
 
 // DecodeStoredBody is DecodeBody for the content of a file, where a loose form is a sign of
-// damage. Names are exact, numbers are integers, and the syntax is that of RocketMQ's writer.
+// corruption. Names are exact, numbers are integers, and the syntax is that of RocketMQ's writer.
 func DecodeStoredBody(data []byte, b Body) error { return decodeBody(data, b, true) }
 
 func decodeBody(data []byte, b Body, exact bool) error {
@@ -354,7 +354,7 @@ func enum[E ~int8](o *object, name string, p *E, names []string) {
 }
 
 // enumText is a text that is one of names, read by name or ordinal. Any other text is kept, so
-// that the operation can refuse it by name.
+// that the operation can reject it by name.
 func (o *object) enumText(name string, p *string, names ...string) {
 	o.str(name, p)
 	if o.out != nil || o.reader.exact {

@@ -73,7 +73,7 @@ func TestBothWays(t *testing.T) {
 	})
 }
 
-// TestCallLimit: too many unanswered calls are refused.
+// TestCallLimit: too many unanswered calls are rejected.
 func TestCallLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startServer(t, ServerOptions{})

@@ -171,7 +171,7 @@ type inbound struct {
 	inline  bool        // its handler runs on the reading goroutine
 	lent    bool        // the body is part of the read buffer
 	polled  bool        // see Command.MarkLongPoll
-	denied  bool        // Options.Admit has refused it
+	denied  bool        // Options.Admit has rejected it
 	since   time.Duration
 	state   requestState // under conn.mu
 	fields  [inlineFields]Field

@@ -16,7 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/rawio"
 )
 
-// abandonTime is for how long the kernel may go on sending the requests of a connection that a client has closed.
+// abandonTime is for how long the kernel may continue sending the requests of a connection that a client has closed.
 //
 // A client closes the connection to a master that a partition hides, and repeats its requests at the new master.
 // Linux would retransmit the first attempts for minutes. If the old master had been elected again by then,
@@ -66,7 +66,7 @@ type Conn struct {
 	headers   headerDecoder
 	spare     *inbound // a finished inline request, reused for the next one
 	unwritten bool     // answers of inline handlers may wait for the next frame
-	logged    bool     // why the peer is refused is in the log already
+	logged    bool     // why the peer is rejected is in the log already
 	declined  int      // requests of a declined run that have not been dispatched yet
 
 	onePiece [1][]byte // saves writeAll an allocation when all frames are small
@@ -253,7 +253,7 @@ func (c *Conn) checkTime(now time.Duration) {
 	}
 }
 
-// drain makes the connection refuse new requests, and close when nothing is
+// drain makes the connection reject new requests, and close when nothing is
 // left to be answered.
 func (c *Conn) drain() {
 	c.mu.Lock()

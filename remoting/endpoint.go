@@ -148,7 +148,7 @@ func (e *endpoint) wait() {
 // now is the time since the endpoint was made.
 func (e *endpoint) now() time.Duration { return time.Since(e.start) }
 
-// add registers a connection, or returns why it is refused.
+// add registers a connection, or returns why it is rejected.
 func (e *endpoint) add(c *Conn) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -2,7 +2,7 @@ package remoting
 
 import "github.com/gantrymq/gantry/internal/base/jsonscan"
 
-// Java logs a field that is missing or malformed, and goes on with null, 0 or false. A request
+// Java logs a field that is missing or malformed, and continues with null, 0 or false. A request
 // fails only if its handler then needs the value. The fields for which it does not are lax:
 // clients leave them out, so we must not insist on them. They are written as their strict
 // counterparts are.

@@ -226,7 +226,7 @@ type ArchiveRequest struct {
 	Topic     string
 	ID        string // the generation of a deleted topic to restore; empty is the newest
 	DryRun    bool   // only say what would happen
-	Continues bool   // go on with the search for missing segments, and do not begin again
+	Continues bool   // continue with the search for missing segments, and do not begin again
 	Force     bool   // also restore a topic whose deletion may have erased it
 }
 

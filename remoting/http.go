@@ -122,7 +122,7 @@ func grpcRefusal() (block []byte) {
 	return block
 }
 
-// answerGRPC refuses every call until the connection closes. It keeps no state
+// answerGRPC rejects every call until the connection closes. It keeps no state
 // for streams and decodes no request.
 func (c *Conn) answerGRPC() error {
 	skip, reply := len(h2Preface), h2Frame(h2Settings, 0, 0, nil)
@@ -217,7 +217,7 @@ type wrongPortLog struct {
 	lines base.RefusalLog
 }
 
-// noteWrongPort warns of a client that is refused with errGRPC or errHTTP.
+// noteWrongPort warns of a client that is rejected with errGRPC or errHTTP.
 func (c *Conn) noteWrongPort(reason error) {
 	if a := &c.ep.accept; errors.Is(reason, errGRPC) && a.grpc != nil && a.tlsRequired && c.TLS() == nil {
 		c.noteHandshake(certs.ErrPlain) // the port is right

@@ -7,7 +7,7 @@ import (
 
 // javaRequest decodes a JSON header with exactly the members, order and spacing that
 // Java and Gantry give their requests. It reports false for any other header, which json
-// then decodes or refuses.
+// then decodes or rejects.
 func (d *headerDecoder) javaRequest(b []byte, c *Command) bool {
 	code, b := cutNumber(b, `{"code":`)
 	const ext = `,"extFields":{`

@@ -26,7 +26,7 @@ func (c *Conn) readLargeRequest(n int, in *inbound) (err error) {
 		return err
 	}
 	patience := base.Patience
-	if in.cmd.IsOneway() { // its sender would not learn of a refusal
+	if in.cmd.IsOneway() { // its sender would not learn of a rejection
 		patience = -1
 	}
 	if in.loan, err = c.ep.opts.Memory.Borrow(c.ctx.Done(), nil, base.Copies*int64(n), patience); err != nil {
@@ -86,7 +86,7 @@ func (f *frameReader) noteMoved(n int) {
 // fail a send at SYSTEM_BUSY and repeat it after SYSTEM_ERROR.
 const busyRetriedFrom int32 = 473
 
-// noMemory returns the refusal of a request whose body was skipped.
+// noMemory returns the rejection of a request whose body was skipped.
 func noMemory(req *Command) *Command {
 	code := CodeSystemBusy
 	if req.Version < busyRetriedFrom {

@@ -10,7 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/malformed"
 )
 
-// This file reports the requests that are refused for their form. The fault travels with the
+// This file reports the requests that are rejected for their form. The fault travels with the
 // response, so it is noted wherever that is given, and also if the request is oneway.
 
 // SetFault says that the response is to a request whose form has a fault, if err is one: an error
@@ -29,7 +29,7 @@ func (c *Command) SetFault(err error) {
 // maxClientID bounds what a connection keeps of a client id, in bytes.
 const maxClientID = 255
 
-// SetClientID gives the id by which the log names the peer when it refuses a request.
+// SetClientID gives the id by which the log names the peer when it rejects a request.
 func (c *Conn) SetClientID(id string) {
 	id = base.Clip(id, maxClientID)
 	if old := c.clientID.Load(); old == nil || *old != id {

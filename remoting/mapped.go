@@ -66,7 +66,7 @@ func (c *Conn) answerMapped(in *inbound, resp *Command) bool {
 }
 
 // beginMapped makes the caller the writer, if nothing has to be written before reply and no limit
-// refuses it. The whole frame then counts as queued, and the result has its head as the tail.
+// rejects it. The whole frame then counts as queued, and the result has its head as the tail.
 func (c *Conn) beginMapped(reply *Command) (out outQueue, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 var errPlain = frameErrorf("%v", certs.ErrPlain)
 
 // refusalLogs report the connections that a server closes before their first request, and the
-// refusals that it withholds.
+// rejections that it withholds.
 type refusalLogs struct {
 	handshakes certs.FailureLog
 	others     base.RefusalLog
@@ -51,7 +51,7 @@ func (c *Conn) noteRefusal(cause error) {
 	}
 	remote := c.RemoteAddr()
 	c.ep.refusals.others.Note(c.ep.log, slog.LevelInfo, remote.Addr().String()+cause.Error(), "connection rejected", "remote", remote, "local", c.local, "err", cause)
-	// A peer that says nothing is not refused. It may be a health check, or a Java client that keeps a
+	// A peer that says nothing is not rejected. It may be a health check, or a Java client that keeps a
 	// connection to each name server and asks only one.
 	if _, isNetworks := errors.AsType[*net.OpError](cause); !isNetworks && !errors.Is(cause, ErrHandshakeTimeout) && !errors.Is(cause, ErrIdle) {
 		c.tellRefusal(nil, cause)

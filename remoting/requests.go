@@ -73,7 +73,7 @@ func noEOF(err error) error {
 }
 
 // readHead reads the first words of a frame. A length that is out of bounds is
-// refused before anything else is waited for.
+// rejected before anything else is waited for.
 func (c *Conn) readHead() (frameHead, error) {
 	if err := c.in.fill(wordLen); err != nil {
 		return frameHead{}, err

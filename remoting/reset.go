@@ -12,7 +12,7 @@ import (
 //
 // A client before 5.1.3 ends its waiting requests only after an error, so Shutdown resets its
 // connection. A later one ends them at any close, unless another of its threads has noticed the
-// close first. So its connection stays open until the repeated pull has been refused.
+// close first. So its connection stays open until the repeated pull has been rejected.
 
 const (
 	// noticesCloseVersion is 5.1.3.

@@ -243,7 +243,7 @@ func TestRunBeyondTheBudgetGoesToTheHandler(t *testing.T) {
 	})
 }
 
-// The server stops reading a peer that does not read, and goes on when it does.
+// The server stops reading a peer that does not read, and continues when it does.
 func TestRunsOfAPeerThatDoesNotRead(t *testing.T) {
 	const n, limit = 1000, 4 << 10
 	withRuns(t, Limits{MaxQueued: limit}, func(r *runRig) {

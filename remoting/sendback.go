@@ -6,8 +6,8 @@ import (
 )
 
 // Some clients take any response to CONSUMER_SEND_MSG_BACK for success. They then commit past the
-// message, so after a refusal its retry is lost. When the request times out, they keep the message
-// and handle it again. So a refusal is withheld from them.
+// message, so after a rejection its retry is lost. When the request times out, they keep the message
+// and handle it again. So a rejection is withheld from them.
 //
 // Closing the connection would end in the same timeout, since these clients do not fail their
 // waiting requests at a close. It would also stall their pulls and take them out of their groups.
@@ -16,20 +16,20 @@ import (
 
 // ignoresSendBackCode reports whether the sender of req may be rocketmq-client-go up to 2.1.2 or
 // NewLife's client. Later commits of the Go client have the same version; after the timeout they
-// send a copy of their own, as they would after the refusal.
+// send a copy of their own, as they would after the rejection.
 func ignoresSendBackCode(req *Command) bool {
 	return req.Language == LanguageGo && req.Version < Version4_9_4 || req.Language == LanguageDotNet
 }
 
-// lacksMessage reports whether a refusal says that the position has no message. RocketMQ has no
+// lacksMessage reports whether a rejection says that the position has no message. RocketMQ has no
 // code for that, and Java's brokers have the same remarks.
 func lacksMessage(resp *Command) bool {
 	return resp.Code == CodeSystemError &&
 		(strings.HasPrefix(resp.Remark, "look message by offset failed") || strings.HasPrefix(resp.Remark, "can not find message by the offset"))
 }
 
-// withholds reports whether the peer must not get resp. It does get the refusal of a message that is
-// gone, which would hold up its queue for ever, and of a header that cannot be read. Any other refusal
+// withholds reports whether the peer must not get resp. It does get the rejection of a message that is
+// gone, which would hold up its queue for ever, and of a header that cannot be read. Any other rejection
 // may pass, also one that is marked as malformed: a relay needs no broker's name once a second broker
 // has left. A relay or a slave gets every response, and decides for its own client.
 func (c *Conn) withholds(req, resp *Command) bool {
@@ -37,7 +37,7 @@ func (c *Conn) withholds(req, resp *Command) bool {
 		!lacksMessage(resp) && !c.Forwarded() && !c.relayed.Load() && DecodeHeader(req.Ext, new(SendBackRequest)) == nil
 }
 
-// noteWithheld logs a refusal of which the client sees only a timeout.
+// noteWithheld logs a rejection of which the client sees only a timeout.
 func (c *Conn) noteWithheld(req, resp *Command) {
 	group := req.Ext.Value("group")
 	c.ep.refusals.sendBacks.Note(c.ep.log, slog.LevelWarn, group, "a retry is rejected; its consumer gets no response, so that it keeps the message",

@@ -35,7 +35,7 @@ type ServerOptions struct {
 	// preamble and the TLS handshake, and returns when it is done with one. They
 	// count against MaxConns; no other limit applies.
 	GRPC func(net.Conn)
-	// Malformed gets the requests that are refused for their form; only this module can set it.
+	// Malformed gets the requests that are rejected for their form; only this module can set it.
 	// nil: they are only logged.
 	Malformed *malformed.Record
 	// OnRefusal, if set, is told of each request that fails for another reason than its form, apart from

@@ -285,7 +285,7 @@ func TestConnCrowd(t *testing.T) {
 	waits := make(chan int, 100)
 	echo := request(codeEcho, 0, "")
 	// The reader stops at a slow request, so that what is sent meanwhile is there
-	// when it goes on.
+	// when it continues.
 	together := func(n int) {
 		t.Helper()
 		p.send(request(slow, 0, ""))

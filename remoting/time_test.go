@@ -219,7 +219,7 @@ func TestInvokeTimeout(t *testing.T) {
 	})
 }
 
-// TestDrain: new requests are refused, running and held ones are finished.
+// TestDrain: new requests are rejected, running and held ones are finished.
 func TestDrain(t *testing.T) {
 	bubble(t, ServerOptions{}, func(t *testing.T, s *testServer, p net.Conn) {
 		peer := &rawPeer{t: t, nc: p}
@@ -291,7 +291,7 @@ func TestDrainOfCalls(t *testing.T) {
 		peer := &rawPeer{t: t, nc: p}
 		peer.send(request(codeMute, 1, ""))
 		c := <-s.conns
-		synctest.Wait() // a shutdown would refuse the request, with an answer that is not read
+		synctest.Wait() // a shutdown would reject the request, with an answer that is not read
 		answer := make(chan error, 1)
 		go func() {
 			resp, err := c.Invoke(context.Background(), &Command{Code: ReqPushReplyMessageToClient})

@@ -99,7 +99,7 @@ func (s *Store) newestCorrection() message.PhysicalOffset {
 	return p.Physical
 }
 
-// watchTimes only reports its error, because retention has to go on when the disk is full.
+// watchTimes only reports its error, because retention has to continue when the disk is full.
 func (s *Store) watchTimes() {
 	if err := s.times.Watch(); err != nil {
 		s.reportWriteError("the ages of messages", err)

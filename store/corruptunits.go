@@ -117,7 +117,7 @@ func (s *Store) checkExpiring(before message.PhysicalOffset) {
 	})
 }
 
-// damagedUnit reports a damaged message that Get skips.
+// damagedUnit reports a corrupt message that Get skips.
 func (s *Store) damagedUnit(res *GetResult, q *consumequeue.Queue, off message.QueueOffset, err error) {
 	err = fmt.Errorf("%s/%d offset %d: %w", q.Topic(), q.ID(), off, err)
 	res.Damaged = append(res.Damaged, err)

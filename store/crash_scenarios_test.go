@@ -215,7 +215,7 @@ func (w *crashWork) putBatch(topic string, queue int32, count int) error {
 }
 
 // putRun stores a run of n items for three queues: messages, batches, and batches that
-// are refused halfway. It returns the errors of the others.
+// are rejected halfway. It returns the errors of the others.
 func (w *crashWork) putRun(n int) error {
 	w.clock.add(7 * time.Millisecond)
 	items, numbers := make([]PutItem, n), make([][]int, n)

@@ -84,7 +84,7 @@ func (c *site) putUntilItPasses(t *testing.T, s *Store, topic string, n int) {
 	}
 }
 
-// The nth call that needs a descriptor or a mapping fails, for each n. The store goes on without being
+// The nth call that needs a descriptor or a mapping fails, for each n. The store continues without being
 // opened again, and a power loss afterwards shows that no sync was left out.
 func TestStoreOutlastsEachFailedOpen(t *testing.T) {
 	t.Parallel()
@@ -163,7 +163,7 @@ func TestStoreOutlastsEachFailedOpen(t *testing.T) {
 	})
 }
 
-// An opening that meets a shortage fails or waits, and takes no file for damaged.
+// An opening that meets a shortage fails or waits, and takes no file for corrupt.
 func TestRecoveryOutlastsEachFailedOpen(t *testing.T) {
 	t.Parallel()
 	eachShortage(t, func(t *testing.T, rule faultfs.Rule) bool {

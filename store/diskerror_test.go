@@ -296,7 +296,7 @@ func testReadErrorAffectsOneMessage(t *testing.T, v variant) {
 }
 
 // TestUnlinkFails: retention that cannot remove a name says so, removes nothing
-// behind it, and goes on when it can; puts and reads go on meanwhile.
+// behind it, and continues when it can; puts and reads continue meanwhile.
 func TestUnlinkFails(t *testing.T) {
 	for _, v := range tierVariants(t, allVariants[:2]) {
 		c := newSite(t, v)
@@ -337,7 +337,7 @@ func TestUnlinkFails(t *testing.T) {
 	}
 }
 
-// TestSlowCalls: slow calls of any one kind cause no permanent refusal, loss or
+// TestSlowCalls: slow calls of any one kind cause no permanent rejection, loss or
 // duplicate. It runs in real time, because waiting for a mutex stops synctest's
 // clock.
 func TestSlowCalls(t *testing.T) {

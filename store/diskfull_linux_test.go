@@ -79,7 +79,7 @@ func realFull(t *testing.T, c *site, ballast string) {
 		t.Errorf("the store is read-only: %v", err)
 	}
 	for _, how := range []stop{stopKill, stopAbort, stopClean} {
-		s = c.reopen(s, how) // kill goes on with a copy elsewhere
+		s = c.reopen(s, how) // kill continues with a copy elsewhere
 		c.verify(s)
 	}
 	mustClose(t, s)

@@ -61,7 +61,7 @@ func noSpaceAtRoll(t *testing.T, v variant, op faultfs.Op, logSize int64) {
 			t.Fatalf("the failed put moved the end from %d to %d", before, end)
 		}
 	}
-	c.verify(s) // reading goes on
+	c.verify(s) // reading continues
 	last := c.acked[len(c.acked)-1]
 	rule.Remove()
 	var healed PutResult
@@ -312,7 +312,7 @@ func TestDiskFullInOneOfTwoLogDirs(t *testing.T) {
 
 // TestDiskFullAfterUnknownUsage: while disk usage is unknown the store keeps
 // working and retention removes nothing. Once the disk reports that it is full,
-// puts are refused and reads continue; puts resume when there is space.
+// puts are rejected and reads continue; puts resume when there is space.
 func TestDiskFullAfterUnknownUsage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSite(t, inMemory)

@@ -177,7 +177,7 @@ func TestDispatchContinuesWhenIndexCannotRoll(t *testing.T) {
 		waitDispatched(t, s)
 		rule := c.fault.Inject(faultfs.Rule{Ops: faultfs.OpCreate, Name: c.path("index/*"), Err: cause})
 		c.putMany(s, "TopicTest", 0, 20)
-		waitDispatched(t, s) // the queues go on
+		waitDispatched(t, s) // the queues continue
 		if got := bodies(t, s, "TopicTest", 0, 0); len(got) != 23 {
 			t.Errorf("%d messages", len(got))
 		}
@@ -198,7 +198,7 @@ func TestDispatchContinuesWhenIndexCannotRoll(t *testing.T) {
 }
 
 // TestDispatchContinuesWhenIndexInsertFails: an insert that fails in a file that is not
-// full. The index gives up, the queues go on, and the next opening fixes it.
+// full. The index gives up, the queues continue, and the next opening fixes it.
 //
 // Upstream fault D11.
 func TestDispatchContinuesWhenIndexInsertFails(t *testing.T) {

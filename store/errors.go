@@ -21,7 +21,7 @@ var (
 	ErrLocked   = base.ErrLocked   // another process, or another Store, holds the directory
 	ErrDiskFull = base.ErrDiskFull // no space; nothing was stored, try again when there is
 
-	// ErrMessageIllegal and ErrPropertiesSizeExceeded refuse a message because of
+	// ErrMessageIllegal and ErrPropertiesSizeExceeded reject a message because of
 	// its content (RocketMQ: MESSAGE_ILLEGAL, PROPERTIES_SIZE_EXCEEDED).
 	ErrMessageIllegal         = message.ErrMessageIllegal
 	ErrPropertiesSizeExceeded = message.ErrPropertiesSizeExceeded

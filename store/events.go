@@ -53,7 +53,7 @@ type Events struct {
 	// messages failed. The store tries again and loses nothing meanwhile, unless
 	// errors.Is(err, ErrReadOnly).
 	WriteError func(what string, err error)
-	// Failed: a sync failed. The store refuses puts with that error until it is
+	// Failed: a sync failed. The store rejects puts with that error until it is
 	// reopened; acknowledged messages stay readable. Called once.
 	Failed func(err error)
 }

@@ -16,7 +16,7 @@ type recordSink struct {
 	mapped *base.Mapped // takes the records in place of buf; nil once they are copied
 }
 
-// room returns an empty slice to read a record of size bytes into. A damaged unit can
+// room returns an empty slice to read a record of size bytes into. A corrupt unit can
 // claim any size, so the log allocates large records itself, once it has proved them.
 func (k *recordSink) room(size int) []byte {
 	if !k.joined {
@@ -44,7 +44,7 @@ func (k *recordSink) keep(rec []byte) {
 
 // copyInstead copies the records that were read in place, and has the following ones copied too.
 //
-// It must come before anything that may wait long or change the log. Restoring a damaged record
+// It must come before anything that may wait long or change the log. Restoring a corrupt record
 // does both, and would wait for this very pass.
 func (k *recordSink) copyInstead(pass *commitlog.Pass) {
 	if k.mapped == nil {

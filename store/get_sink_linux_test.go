@@ -34,7 +34,7 @@ func newInPlaceRig(t *testing.T, fsys vfs.FS) *inPlaceRig {
 		o.CommitLogFileSize, o.MaxMessageSize, o.Flush, o.DiskWarningPercent = 256<<10, 64<<10, FlushAsync, 100
 	}))
 	must(t, err)
-	t.Cleanup(func() { s.Close() }) // some tests damage its files
+	t.Cleanup(func() { s.Close() }) // some tests corruption its files
 	for i := range 80 {
 		mustPut(t, s, testMessage(strings.Repeat(string(rune('A'+i%26)), 5100), message.PropTags, []string{"Aa", "BB"}[i%2]))
 	}

@@ -274,7 +274,7 @@ func TestGetWithSelectiveFilter(t *testing.T) {
 }
 
 // TestGetReportsMissingUnits: units are lost from the middle of a queue, unnoticed
-// by opening. Get reports their messages as damaged.
+// by opening. Get reports their messages as corrupt.
 //
 // Upstream fault D2.
 func TestGetReportsMissingUnits(t *testing.T) {
@@ -426,7 +426,7 @@ func TestAppendRecords(t *testing.T) {
 }
 
 // TestGetPassesUnitThatPointsBehindTheLog: no checksum covers a unit. One whose
-// position the log has never reached is damage, and nothing to wait for.
+// position the log has never reached is corruption, and nothing to wait for.
 func TestGetPassesUnitThatPointsBehindTheLog(t *testing.T) {
 	c := newSite(t, inMemory)
 	c.unchecked = true

@@ -50,7 +50,7 @@ func goldenOptions(m *golden.Manifest, fs vfs.FS) *Options {
 	}
 }
 
-// damagedInTheMiddle lists the stores that Java cuts at damage although valid
+// damagedInTheMiddle lists the stores that Java cuts at corruption although valid
 // records follow (upstream fault L2). We refuse to write them.
 func damagedInTheMiddle(name string) bool {
 	return strings.HasSuffix(name, "crash-middle") || strings.HasSuffix(name, "badtopic")
@@ -240,8 +240,8 @@ func compareGolden(t *testing.T, s *Store, m *golden.Manifest, keys []goldenQuer
 	goldenLookups(t, s, m)
 }
 
-// goldenBehind checks a read-only opening of a store with damage in the middle:
-// what Java has is there, and so are messages behind the damage, by queue and by
+// goldenBehind checks a read-only opening of a store with corruption in the middle:
+// what Java has is there, and so are messages behind the corruption, by queue and by
 // key.
 func goldenBehind(t *testing.T, s *Store, m *golden.Manifest) {
 	t.Helper()
@@ -280,7 +280,7 @@ func goldenBehind(t *testing.T, s *Store, m *golden.Manifest) {
 	}
 	wantBehind, wantDamaged := 348, 1
 	if m.Store == "badtopic" {
-		wantBehind, wantDamaged = 3, 0 // Java never made a unit for the damaged one
+		wantBehind, wantDamaged = 3, 0 // Java never made a unit for the corrupt one
 	}
 	if behind != wantBehind || damaged != wantDamaged {
 		t.Errorf("%d messages behind the damage and %d damaged ones, want %d and %d", behind, damaged, wantBehind, wantDamaged)
@@ -558,7 +558,7 @@ func goldenGets(t *testing.T, s *Store, m *golden.Manifest) {
 			continue // Java's minimum, or maximum, is not that of the files
 		}
 		if fileSize := m.Config.ConsumeQueueFileSize; fileSize > 0 && len(got.Records) > g.Count && int64(g.NextBeginOffset)*consumequeue.UnitSize%fileSize == 0 {
-			// Java stops at the end of a queue file; we go on (upstream fault R8).
+			// Java stops at the end of a queue file; we continue (upstream fault R8).
 			got.Records, got.NextOffset = got.Records[:g.Count], g.NextBeginOffset
 		}
 		// An inner batch counts as its messages in Java.

@@ -88,7 +88,7 @@ type entry struct {
 	props    message.Properties
 }
 
-// site is a test's store directory, which can be copied and damaged, and the list
+// site is a test's store directory, which can be copied and corrupt, and the list
 // of its acknowledged messages.
 type site struct {
 	t     testing.TB
@@ -101,7 +101,7 @@ type site struct {
 	fault *faultfs.FS
 	// keyStep above 1 makes verify look for one of so many keys.
 	keyStep int32
-	// unchecked: the test leaves damage that the checker would report.
+	// unchecked: the test leaves corruption that the checker would report.
 	unchecked bool
 
 	notes *notes

@@ -146,7 +146,7 @@ func kill(s *Store, fs *memfs.FS) *memfs.FS {
 }
 
 // abandon stops a store's goroutines without writing anything more, for tests
-// that go on with a copy of its files.
+// that continue with a copy of its files.
 func (s *Store) abandon() {
 	s.closed.Store(true)
 	s.stop()

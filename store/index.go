@@ -92,7 +92,7 @@ func (s *Store) cutIndex(end message.PhysicalOffset) (err error) {
 }
 
 // lowerIndexTime returns the checkpoint's time of the index for a log that is cut at end. It must
-// vouch for no file that the cut changes, and later checkpoints go on from it.
+// vouch for no file that the cut changes, and later checkpoints continue from it.
 func (s *Store) lowerIndexTime(ms int64, end message.PhysicalOffset) int64 {
 	if s.index == nil {
 		return ms

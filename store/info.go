@@ -27,7 +27,7 @@ type Info struct {
 	AllocatedBytes       int64    // what they occupy: files are sparse
 	MinOffset            message.PhysicalOffset
 	EndOffset            message.PhysicalOffset
-	EarliestTimestamp    int64 // store time of the first record in ms; 0: the log is empty, or the record damaged
+	EarliestTimestamp    int64 // store time of the first record in ms; 0: the log is empty, or the record corrupt
 	LatestTimestamp      int64 // of the last one
 	Checkpoint           CheckpointInfo
 	// Release is the oldest RocketMQ release that can have written the directory,
@@ -84,7 +84,7 @@ func (s *Store) Info() (Info, error) {
 	switch t, err := s.EarliestTime(); {
 	case err == nil:
 		info.EarliestTimestamp, info.LatestTimestamp = t, s.log.LastStoreTime()
-	case errors.Is(err, ErrCorrupt): // Info must work on a damaged store
+	case errors.Is(err, ErrCorrupt): // Info must work on a corrupt store
 		info.LatestTimestamp = s.log.LastStoreTime()
 		info.Recovery.Warnings = append(slices.Clip(info.Recovery.Warnings), fmt.Sprintf("earliest store time: %v", err))
 	case !errors.Is(err, ErrNotFound):

@@ -125,7 +125,7 @@ func (m *model) rememberBatch(res PutResult, err error, msgs []*message.Message)
 	m.remember(res, msgs...)
 }
 
-// putRun stores messages and batches among items that are refused, by a check or by the log.
+// putRun stores messages and batches among items that are rejected, by a check or by the log.
 func (m *model) putRun() {
 	items := make([]PutItem, rapid.IntRange(0, 8).Draw(m.t, "items"))
 	refused := make([]bool, len(items))

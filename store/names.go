@@ -11,7 +11,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// checkNames refuses a topic and queue id that cannot name a queue's directory.
+// checkNames rejects a topic and queue id that cannot name a queue's directory.
 // It is the rule for names that are already in the log.
 func checkNames(topic string, queueID int32) error {
 	switch {
@@ -39,7 +39,7 @@ func checkLightName(name string) error {
 	return checkNames(name, 0)
 }
 
-// checkNewNames is checkNames for a new message: it also refuses control
+// checkNewNames is checkNames for a new message: it also rejects control
 // characters. Stored topics that have them are still read, delivered to and
 // removed.
 func checkNewNames(topic string, queueID int32) error {
@@ -56,7 +56,7 @@ func checkNoControl(field, name string) error {
 	return nil
 }
 
-// checkRemovable refuses the topics whose removal would lose delayed messages. A store that does not
+// checkRemovable rejects the topics whose removal would lose delayed messages. A store that does not
 // run timers respects those that an earlier opening has left.
 func (s *Store) checkRemovable(topic string) error {
 	holdsTimers := topic == message.TimerTopic && (s.opts.Timers || s.timers.HasCheckpoint())
@@ -94,7 +94,7 @@ func (s *Store) ClaimTopic(topic string) error {
 }
 
 // checkDestinations checks the name of every queue that a message will reach, now or
-// after its delay, when it could no longer be refused. A new message claims the names.
+// after its delay, when it could no longer be rejected. A new message claims the names.
 func (s *Store) checkDestinations(m *message.Message, isNew bool) error {
 	if err := checkNewNames(m.Topic, m.QueueID); err != nil {
 		return err

@@ -44,7 +44,7 @@ func TestPutRefusesBadNames(t *testing.T) {
 	}
 	_, err := s.Put(t.Context(), toTopic(message.ScheduleTopic, "m", "DELAY", "1", "REAL_TOPIC", "a\nb", "REAL_QID", "0"))
 	refused("waiting for", "a\nb", err)
-	c.unchecked = true // the checker warns about a topic that brokers refuse
+	c.unchecked = true // the checker warns about a topic that brokers reject
 	c.put(s, toTopic("订单 a.b", "m"))
 	c.verify(s)
 }

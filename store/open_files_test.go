@@ -291,7 +291,7 @@ func TestOpenReadsSizesFromFiles(t *testing.T) {
 }
 
 // TestOpenKeepsIndexGeometry: a store that is opened without saying how its index
-// files are made goes on as it was.
+// files are made continues as it was.
 func TestOpenKeepsIndexGeometry(t *testing.T) {
 	for _, tc := range []struct {
 		name           string

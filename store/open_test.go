@@ -209,7 +209,7 @@ func TestOpenRefusedAtBatchQueues(t *testing.T) {
 	unchanged(t, fs, before, "a refused opening")
 }
 
-// TestOpenRefusesWhatIsNoStore: a directory that holds no store is refused and
+// TestOpenRefusesWhatIsNoStore: a directory that holds no store is rejected and
 // left unchanged.
 func TestOpenRefusesWhatIsNoStore(t *testing.T) {
 	for _, tc := range []struct {

@@ -33,15 +33,15 @@ const (
 )
 
 // DamagePolicy says what opening does about records that are valid but lie
-// behind damage in the commit log.
+// behind corruption in the commit log.
 type DamagePolicy int
 
-// The damage policies.
+// The corruption policies.
 const (
 	// RefuseDamage: Open fails with a CorruptError and changes nothing.
 	RefuseDamage DamagePolicy = iota
-	// QuarantineDamage: everything behind the damage is copied into
-	// quarantine/ below the store, the log ends at the damage, and Recovery
+	// QuarantineDamage: everything behind the corruption is copied into
+	// quarantine/ below the store, the log ends at the corruption, and Recovery
 	// says so. Nothing is deleted without a copy.
 	QuarantineDamage
 )
@@ -127,7 +127,7 @@ type Options struct {
 	// MaxMessageSize is the largest body of a new message in bytes; 0 means
 	// 4 MiB.
 	MaxMessageSize int
-	// BusyTimeout refuses puts with ErrBusy while one append has held the lock
+	// BusyTimeout rejects puts with ErrBusy while one append has held the lock
 	// for longer; 0 means 1 s. RocketMQ: osPageCacheBusyTimeOutMills.
 	BusyTimeout time.Duration
 	// NoPropertyCRC stores records without the CRC of the whole record, so that only
@@ -139,7 +139,7 @@ type Options struct {
 	// have it are verified in any case. RocketMQ: forceVerifyPropCRC.
 	VerifyPropertyCRC bool
 	// LongTopics gives every topic the 255 bytes of retry topics instead of
-	// 127. Brokers refuse such messages, but there are stores that hold some:
+	// 127. Brokers reject such messages, but there are stores that hold some:
 	// it is for copying those.
 	LongTopics bool
 	// SkipCRC makes recovery and reading trust records. RocketMQ:
@@ -185,7 +185,7 @@ type Options struct {
 	DeliveryQueue func(ctx context.Context, topic string, queueID int32) (int32, error)
 	// Follower opens the store as after Replication.Follow.
 	Follower bool
-	// RestoreFrom is Replication.RestoreFrom, but applies to damage that Open finds too.
+	// RestoreFrom is Replication.RestoreFrom, but applies to corruption that Open finds too.
 	RestoreFrom func(context.Context) []RecordSource
 
 	// Timers makes the store accept and deliver messages for any time (see Put), also
@@ -193,7 +193,7 @@ type Options struct {
 	// NoDelay and NoDelivery apply to timers too.
 	Timers bool
 	// TimerMaxDelay is how far ahead a timer may be; 0 means 72 h. TimerSlotLimit
-	// refuses timers for a slot that has about so many; 0 means no limit. RocketMQ:
+	// rejects timers for a slot that has about so many; 0 means no limit. RocketMQ:
 	// timerMaxDelaySec, timerCongestNumEachSlot.
 	TimerMaxDelay  time.Duration
 	TimerSlotLimit int
@@ -224,7 +224,7 @@ type Options struct {
 	DeleteBatch int
 	// DiskMaxUsedPercent, DiskCleanForciblyPercent and DiskWarningPercent are
 	// the disk use above which expired files go at any hour, Limits or CleanForcibly
-	// may let younger files go, and puts are refused; 0 means 75, 85 and 90.
+	// may let younger files go, and puts are rejected; 0 means 75, 85 and 90.
 	DiskMaxUsedPercent, DiskCleanForciblyPercent, DiskWarningPercent float64
 	// CleanForcibly removes the oldest files above DiskCleanForciblyPercent, whatever
 	// their age and whoever needs them. KeepUnexpired never removes a file before its
@@ -247,13 +247,13 @@ type Options struct {
 	IsReplicated func(end message.PhysicalOffset) bool
 	// KeepQueueEnds, when not nil, is asked after log files have expired. If it reports true, the
 	// store saves the ends of the queues that have no message left, as a follower does. Their
-	// offsets then go on even after the consume queues are lost and rebuilt.
+	// offsets then continue even after the consume queues are lost and rebuilt.
 	KeepQueueEnds func() bool
 
 	// --- Scrubbing ---
 
 	// ScrubRate lets the store verify what it holds in the background, before
-	// a consumer meets damage: so many bytes a second, see Store.Scrub. 0 means
+	// a consumer meets corruption: so many bytes a second, see Store.Scrub. 0 means
 	// not at all, because reading a store through costs page cache and disk
 	// time that only its operator can judge. At 4 MiB/s a terabyte takes three
 	// days. ScrubInterval is the pause from the end of one pass to the next; 0
@@ -263,15 +263,15 @@ type Options struct {
 
 	// --- Opening ---
 
-	// Damage says what to do about valid records behind damage.
+	// Damage says what to do about valid records behind corruption.
 	Damage DamagePolicy
 	// AllowEmptyLog opens a store whose queues exist while its log is empty
 	// (see ErrQueuesWithoutLog) and removes the queues.
 	AllowEmptyLog bool
 	// ReadOnly opens without changing anything in the directory: what recovery
 	// would write stays in memory, or in a temporary file when it is large. Puts
-	// are refused. Open fails with ErrLocked when another process holds the
-	// store. Damage in the middle of the log is a warning, and the intact
+	// are rejected. Open fails with ErrLocked when another process holds the
+	// store. Corruption in the middle of the log is a warning, and the intact
 	// records behind it are shown.
 	ReadOnly bool
 	// Live, with ReadOnly, reads beside the process that holds the store: what

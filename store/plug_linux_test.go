@@ -254,7 +254,7 @@ func verifyCut(t *testing.T, dir string, opts *Options, l *ledger, what string) 
 }
 
 // TestFileSystemTurnsReadOnly: the file system goes read-only under a writing
-// store, as ext4 does after an error. The store says so for good, reads go on,
+// store, as ext4 does after an error. The store says so for good, reads continue,
 // the process lives, and what was acknowledged is there afterwards.
 func TestFileSystemTurnsReadOnly(t *testing.T) {
 	tier.Full(t, "it mounts file systems")
@@ -271,7 +271,7 @@ func TestFileSystemTurnsReadOnly(t *testing.T) {
 	t.Run("ext4", func(t *testing.T) {
 		t.Parallel()
 		e := newExt4(t)
-		// remount,ro is refused while files are open for writing; abort is what
+		// remount,ro is rejected while files are open for writing; abort is what
 		// an error of the file system itself does.
 		turnReadOnly(t, e, func() error { return unix.Mount("", e.mount, "", unix.MS_REMOUNT, "abort") }, e.restore)
 	})
@@ -304,7 +304,7 @@ func turnReadOnly(t *testing.T, power powerSupply, turn, back func() error) {
 		must(t, s.Sync(ctx))
 		safe := l.claim()
 		must(t, turn())
-		// Asynchronous puts go on until a flush meets it.
+		// Asynchronous puts continue until a flush meets it.
 		deadline := time.Now().Add(20 * time.Second)
 		for err = put(); err == nil && time.Now().Before(deadline); err = put() {
 		}

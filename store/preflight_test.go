@@ -42,7 +42,7 @@ func (c *site) paths(dir string) []string {
 }
 
 // Each directory in turn is replaced by a file, and each file by a directory.
-// The store opens, or is refused and unchanged.
+// The store opens, or is rejected and unchanged.
 func TestOpenRefusedByObstacleChangesNothing(t *testing.T) {
 	for _, how := range []stop{stopClean, stopKill} {
 		base := fullSite(t, how)

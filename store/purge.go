@@ -28,7 +28,7 @@ type Purge struct {
 
 // Purge ends the oldest messages of topics for every reader, and returns their number. It
 // takes only messages that are readable at the time. The queues then begin later, and their
-// offsets go on. Light queues lose these messages too. The bytes stay in the log until Clean
+// offsets continue. Light queues lose these messages too. The bytes stay in the log until Clean
 // removes their file, and so long MessageAt and RecordAt return them.
 //
 // When Purge returns nil, only Replication.PlanRestore brings the messages back, and no crash or

@@ -57,7 +57,7 @@ func (r PutResult) MsgID() string {
 // topic and delivered to its own when its time has come; see
 // Options.DropDelayLevel. A message that asks for a time in the future by TIMER_DELAY_SEC,
 // TIMER_DELAY_MS or TIMER_DELIVER_MS waits in the timer topic likewise if
-// Options.Timers is set, and is refused otherwise. Options.NoDelay stores both as
+// Options.Timers is set, and is rejected otherwise. Options.NoDelay stores both as
 // they are. A topic must be a valid directory name without control characters;
 // see also ClaimTopic.
 func (s *Store) Put(ctx context.Context, m *message.Message) (PutResult, error) {
@@ -89,7 +89,7 @@ func (s *Store) PutAside(m *message.Message) (PutResult, error) {
 
 // PutBatch stores messages of one topic and queue with consecutive offsets in
 // one piece: all of them or none. They share the store time. Delays, light queues and
-// transactions are refused. See Put for errors and waiting.
+// transactions are rejected. See Put for errors and waiting.
 func (s *Store) PutBatch(ctx context.Context, msgs []*message.Message) (PutResult, error) {
 	run := [1]PutItem{{Batch: msgs}}
 	s.putOne(ctx, &run, sent)
@@ -103,7 +103,7 @@ func (s *Store) putOne(ctx context.Context, run *[1]PutItem, from origin) {
 	}
 }
 
-// mayPut returns the reason for refusing puts at the moment, or nil. Only what is no new message
+// mayPut returns the reason for rejecting puts at the moment, or nil. Only what is no new message
 // may use the reserve of a full disk.
 func (s *Store) mayPut(usesReserve bool) error {
 	if err := s.mayChange(); err != nil {

@@ -20,7 +20,7 @@ func (s *Store) putWithOffsets(p *pendingRun, item []PutItem) (done int) {
 	p.holdsOffsets = true
 	_ = s.encode(p, item, 0) // the item has the error
 	if q := p.lightQueueInRemoval(); q != nil {
-		s.offsetsMu.Unlock() // puts to other light queues go on meanwhile
+		s.offsetsMu.Unlock() // puts to other light queues continue meanwhile
 		q.AwaitUsable()
 		return 0
 	}

@@ -63,13 +63,13 @@ const (
 )
 
 // isOwn reports whether the store itself has made the messages. They are not checked, and a full disk
-// does not refuse them while they fit.
+// does not reject them while they fit.
 func (o origin) isOwn() bool { return o == afterDelay || o == correction }
 
 // A put that is made quietly does not wake the dispatcher.
 const loudly, quietly = false, true
 
-// maxAppend is the size from which a run goes on in another append. It bounds the time
+// maxAppend is the size from which a run continues in another append. It bounds the time
 // for which other puts wait, and keeps a body in the cache from its CRC to its copy.
 const maxAppend = 256 << 10
 

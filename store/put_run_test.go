@@ -190,7 +190,7 @@ func TestRunAllocatesAndKeepsNothing(t *testing.T) {
 	}
 }
 
-// When the write of a run fails, only the item that cannot be written is refused, and
+// When the write of a run fails, only the item that cannot be written is rejected, and
 // nothing of the failed write comes back after a kill.
 func TestRunWithFailingWrite(t *testing.T) {
 	for name, tt := range map[string]struct {

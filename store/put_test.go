@@ -14,7 +14,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// TestPutIsBusyOnlyDuringSlowAppend: an append that takes long refuses other puts,
+// TestPutIsBusyOnlyDuringSlowAppend: an append that takes long rejects other puts,
 // and only as long as it lasts. Package commitlog tests an append that panics.
 //
 // Upstream fault A1.
@@ -277,7 +277,7 @@ func TestPutSurvivesShortWrites(t *testing.T) {
 						m := keyed(len(c.acked))
 						res, err := s.Put(context.Background(), m)
 						if err != nil {
-							continue // refused: nothing was stored
+							continue // rejected: nothing was stored
 						}
 						c.note(res, m)
 						time.Sleep(50 * time.Millisecond) // virtual time: the committer works meanwhile
@@ -296,7 +296,7 @@ func TestPutSurvivesShortWrites(t *testing.T) {
 	}
 }
 
-// TestPutLongTopics: topics that brokers refuse can be copied when asked for.
+// TestPutLongTopics: topics that brokers reject can be copied when asked for.
 func TestPutLongTopics(t *testing.T) {
 	fsys, clock := memfs.New(), newClock()
 	opts := smallOptions(fsys, clock)

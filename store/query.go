@@ -32,7 +32,7 @@ type QueryOptions struct {
 }
 
 // Query returns the messages of a topic that have a key, newest first. Each
-// message is read and compared: a hash collision is never returned. Damage on
+// message is read and compared: a hash collision is never returned. Corruption on
 // the way is joined into the error, beside the messages that could be read.
 func (s *Store) Query(ctx context.Context, topic, key string, opts QueryOptions) ([]message.Ext, error) {
 	var found []message.Ext

@@ -54,7 +54,7 @@ var indexDamages = []indexDamage{
 	{name: "entries zero", bitRot: true, apply: func(c *site, name string, r *indexfile.Reader) { c.zero(name, r.EntryPos(2), r.EntryPos(6)) }},
 }
 
-// Each damage meets each geometry after one kind of stop. Package indexfile
+// Each corruption meets each geometry after one kind of stop. Package indexfile
 // tries all combinations.
 func TestQueryWithDamagedIndex(t *testing.T) {
 	for n, g := range []struct {
@@ -87,7 +87,7 @@ func TestQueryWithDamagedIndex(t *testing.T) {
 	}
 }
 
-// damagedIndex damages the newest index file of c, opens, and looks for all
+// damagedIndex corrupts the newest index file of c, opens, and looks for all
 // keys.
 func damagedIndex(t *testing.T, c *site, d indexDamage, how stop) {
 	names := c.names("index")

@@ -26,7 +26,7 @@ const (
 // false no message lies on that side, and the offset is upstream's answer: the
 // maximum for Lower, the minimum for Upper. ErrNotFound: no such queue.
 //
-// Messages that are damaged, or whose log file is missing, are skipped and
+// Messages that are corrupt, or whose log file is missing, are skipped and
 // reported to Events.Damage. It goes by SearchTimes, which never fall in logs
 // written by this store; in other logs the answer is one of the possible ones.
 func (s *Store) OffsetByTime(topic string, queueID int32, ms int64, bound Bound) (off message.QueueOffset, found bool, err error) {
@@ -52,7 +52,7 @@ func (s *Store) OffsetByTime(topic string, queueID int32, ms int64, bound Bound)
 
 // splitByTime returns the end of a queue's last message from before a time, or 0, and the position
 // of its first message from that time on, or the highest position. Only readable messages from the
-// offset first on count, because the age of a damaged one is not known.
+// offset first on count, because the age of a corrupt one is not known.
 func (s *Store) splitByTime(q *consumequeue.Queue, first message.QueueOffset, ms int64, timeOf topics.TimeOf) (oldTo, keptFrom message.PhysicalOffset, err error) {
 	if ms == math.MaxInt64 {
 		return q.MaxPhysical(), math.MaxInt64, nil
@@ -80,7 +80,7 @@ func (s *Store) splitByTime(q *consumequeue.Queue, first message.QueueOffset, ms
 }
 
 // timeSearch is one binary search by store time over the readable messages of a
-// queue. It checks whole records: a damaged time would misdirect the search.
+// queue. It checks whole records: a corrupt time would misdirect the search.
 type timeSearch struct {
 	log    *commitlog.Log
 	check  message.CheckOptions
@@ -88,7 +88,7 @@ type timeSearch struct {
 	from   message.QueueOffset // earlier messages are left out
 	timeOf TimeOf
 
-	damage error // the first damage that the search skipped
+	damage error // the first corruption that the search skipped
 }
 
 // find returns the results of OffsetByTime. It reads about log2(n) intact
@@ -128,7 +128,7 @@ func (t *timeSearch) find(ms int64, bound Bound) (off message.QueueOffset, found
 // time, or the zero place.
 func (t *timeSearch) firstReadable(from, to message.QueueOffset) (consumequeue.Place, int64, error) {
 	r := consumequeue.Cursor{Queue: t.queue, Next: from}
-	var files []commitlog.FileInfo // listed at the first damage
+	var files []commitlog.FileInfo // listed at the first corruption
 	for r.Next < to {
 		p, ok, err := r.Read()
 		if err != nil || !ok {

@@ -14,7 +14,7 @@ import (
 // recover brings log, queues and index into agreement, and makes the parts that work on them. Package
 // recovery has the three phases, and says how normal and abnormal recovery differ.
 func (s *Store) recover(ctx context.Context) error {
-	// Inspect only reads. If it refuses the store, the directory is as it was.
+	// Inspect only reads. If it rejects the store, the directory is as it was.
 	plan, err := recovery.Inspect(ctx, s.recoveryEnv())
 	if inLog, ok := errors.AsType[*recovery.LogError](err); ok {
 		return s.restoreAtOpen(ctx, inLog.From, inLog.To, inLog.Err)
@@ -93,7 +93,7 @@ func (s *Store) dryRun(ctx context.Context) error {
 
 // replayFailedToWrite reports whether replay has gone on after a failed write or sync, as it does
 // for the index. Only the checkpoint turns such a failure into an error of Open. Without it, a large
-// store would start read-only or with failing key queries where a small one is refused.
+// store would start read-only or with failing key queries where a small one is rejected.
 func (s *Store) replayFailedToWrite() bool {
 	indexHasFailed := s.index != nil && s.index.Degraded() != nil
 	return s.failure() != nil || indexHasFailed

@@ -309,7 +309,7 @@ func savedCheckpoint(s *Store) checkpoint.Ext {
 	return *ext
 }
 
-// A store whose checkpoint is slow is refused like any other if replay cannot write the index.
+// A store whose checkpoint is slow is rejected like any other if replay cannot write the index.
 func TestSlowCheckpointIsNotLeftAfterAFailedWrite(t *testing.T) {
 	for name, tc := range map[string]struct {
 		ops       faultfs.Op

@@ -117,7 +117,7 @@ func (d lengthDamage) apply(c *site, e entry) {
 	c.patch(name, off+int64(d.pos), b[8-d.n:])
 }
 
-// hostile opens a damaged store. That may cost only a fixed amount more than
+// hostile opens a corrupt store. That may cost only a fixed amount more than
 // opening the intact one.
 func hostile(t testing.TB, c *site, open func()) {
 	t.Helper()
@@ -131,9 +131,9 @@ func hostile(t testing.TB, c *site, open func()) {
 	}
 }
 
-// eachLengthDamage runs check once for each damage, on a stopped copy of a store
+// eachLengthDamage runs check once for each corruption, on a stopped copy of a store
 // that fill has written. Variants and stops take turns: package commitlog shows
-// that each damage is found, and these tests what the store does then.
+// that each corruption is found, and these tests what the store does then.
 func eachLengthDamage(t *testing.T, fill func(*site, *Store), check func(*testing.T, *site, lengthDamage, stop)) {
 	variants := []variant{inMemory, allVariants[1], allVariants[3]}
 	for first, v := range variants {
@@ -169,7 +169,7 @@ func TestRecoverBadLengthsInTheMiddle(t *testing.T) {
 	}, damagedMiddle)
 }
 
-// damagedMiddle damages the fifth of ten messages and opens.
+// damagedMiddle corrupts the fifth of ten messages and opens.
 func damagedMiddle(t *testing.T, c *site, d lengthDamage, how stop) {
 	fifth := c.acked[4]
 	d.apply(c, fifth)
@@ -217,7 +217,7 @@ func damagedMiddle(t *testing.T, c *site, d lengthDamage, how stop) {
 }
 
 // TestRecoverLostSector: sectors in the middle are zero. If they had been flushed,
-// that is damage and opening is refused. Otherwise it is a power loss, and the
+// that is corruption and opening is rejected. Otherwise it is a power loss, and the
 // later records are quarantined.
 func TestRecoverLostSector(t *testing.T) {
 	for _, v := range tierVariants(t, allVariants[:3]) {
@@ -257,7 +257,7 @@ func TestRecoverLostSector(t *testing.T) {
 	}
 }
 
-// TestRecoverReadOnlyAroundDamage: a damaged log can be looked at without changing it, and
+// TestRecoverReadOnlyAroundDamage: a corrupt log can be looked at without changing it, and
 // all intact messages are shown.
 func TestRecoverReadOnlyAroundDamage(t *testing.T) {
 	for i, d := range lengthDamages {
@@ -308,7 +308,7 @@ func TestRecoverBadFields(t *testing.T) {
 		name string
 		pos  int64
 		b    []byte
-	}{ // a topic that is no text is damage like a wrong length
+	}{ // a topic that is no text is corruption like a wrong length
 		{"queue id -1", 12, u32(-1)},
 		{"queue id min", 12, u32(-1 << 31)},
 		{"queue id max", 12, u32(1<<31 - 1)},
@@ -365,7 +365,7 @@ func rebuilt(t *testing.T, c *site, bad entry) {
 	must(t, err)
 	s, err := Open(context.Background(), c.dir, c.options())
 	if err != nil {
-		// A refusal must say where, as damage does.
+		// A rejection must say where, as corruption does.
 		if _, ok := errors.AsType[*CorruptError](err); !ok {
 			t.Fatalf("open: %v", err)
 		}
@@ -438,7 +438,7 @@ func rebuilt(t *testing.T, c *site, bad entry) {
 	}
 }
 
-// TestRecoverDamagedTimeOfLastRecord: store times never fall, so a damaged time at
+// TestRecoverDamagedTimeOfLastRecord: store times never fall, so a corrupt time at
 // the end of the log would become that of every later message.
 func TestRecoverDamagedTimeOfLastRecord(t *testing.T) {
 	for _, replayed := range []bool{false, true} {

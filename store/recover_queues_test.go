@@ -573,7 +573,7 @@ func rebuiltWithOffsets(t *testing.T, offsets []int64) (*site, *Store) {
 	return c, c.open()
 }
 
-// One damaged queue offset costs a queue that is rebuilt no other record.
+// One corrupt queue offset costs a queue that is rebuilt no other record.
 func TestRecoverJudgesOffsetByNextRecord(t *testing.T) {
 	const far = 1 << 40
 	for name, tc := range map[string]struct {

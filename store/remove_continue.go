@@ -16,7 +16,7 @@ func (r *Replication) FormerEnds() (_ removals.Formers, changes uint64) {
 	return r.s.topics.Removals.FormerEnds()
 }
 
-// RemoveKeepingEnds is Store.RemoveTopics after which the offsets of the queues go on. consumed has
+// RemoveKeepingEnds is Store.RemoveTopics after which the offsets of the queues continue. consumed has
 // the topics with a connected consumer.
 func (r *Replication) RemoveKeepingEnds(ctx context.Context, names []string, consumed map[string]bool) error {
 	return r.s.topics.Removals.Remove(ctx, names, topics.RemoveOptions{KeepEnds: true, Consumed: consumed})

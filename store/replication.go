@@ -165,7 +165,7 @@ func (r *Replication) Cut(ctx context.Context, to message.PhysicalOffset) (dir s
 func (r *Replication) Discard(ctx context.Context) error { return r.s.follower.Discard(ctx) }
 
 // Resume finishes a Cut, Discard, AddRemovals or UndoRemovals that a full disk or a lack of descriptors
-// has interrupted. Until it succeeds, the store refuses changes with that error. After nil, no change
+// has interrupted. Until it succeeds, the store rejects changes with that error. After nil, no change
 // is half done.
 func (r *Replication) Resume(ctx context.Context) error {
 	if err := r.s.follower.Resume(ctx); err != nil {

@@ -40,7 +40,7 @@ func (r *Replication) QueueEnds(ctx context.Context, first, end message.Physical
 
 // SetQueueEnds gives a follower's queues without units their ends, durably. With complete, such
 // queues that are not named end at 0: the leader has removed their topic. A queue that has a unit
-// is left alone, and an end that no queue can have is reported as damage and skipped.
+// is left alone, and an end that no queue can have is reported as corruption and skipped.
 func (r *Replication) SetQueueEnds(ends []QueueEnd, complete bool) error {
 	return r.s.follower.SetQueueEnds(endEntries(ends), complete)
 }

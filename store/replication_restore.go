@@ -12,7 +12,7 @@ import (
 // It must not wait long, because a consumer may be waiting for it.
 type RecordSource = func(ctx context.Context, at message.PhysicalOffset) []byte
 
-// RestoreFrom lets the store replace a damaged record of its log when a reader, a delivery or the
+// RestoreFrom lets the store replace a corrupt record of its log when a reader, a delivery or the
 // scrub meets it. sources returns the replicas to ask, which may have another history.
 func (r *Replication) RestoreFrom(sources func(context.Context) []RecordSource) {
 	r.s.restorer.SetSources(sources)
@@ -47,7 +47,7 @@ func (s *Store) readRestored(at message.PhysicalOffset, buf []byte) (v message.V
 	return v, buf, err
 }
 
-// Restore replaces the damaged records that begin at a position, as far as a source has them.
+// Restore replaces the corrupt records that begin at a position, as far as a source has them.
 // It does nothing unless a valid record or a file ends there.
 func (r *Replication) Restore(ctx context.Context, at message.PhysicalOffset) {
 	r.s.restorer.RestoreAt(ctx, at)
@@ -56,7 +56,7 @@ func (r *Replication) Restore(ctx context.Context, at message.PhysicalOffset) {
 // errRestored ends an attempt to open a store, which is then repeated.
 var errRestored = errors.New("corrupt records were restored")
 
-// restoreAtOpen is called instead of refusing the store for an error in the log between a record
+// restoreAtOpen is called instead of rejecting the store for an error in the log between a record
 // boundary and to. It returns errRestored if it has replaced anything, and otherwise cause.
 func (s *Store) restoreAtOpen(ctx context.Context, from, to message.PhysicalOffset, cause error) error {
 	s.restorer.RestoreAtOpen(ctx, from, to, cause)

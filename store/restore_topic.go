@@ -20,7 +20,7 @@ type TopicRestore struct {
 	// From is the position before which messages stay ended. So do those that one of Stays would end.
 	From  message.PhysicalOffset
 	Stays []Purge
-	// Ends, unless it is empty, is where the queues of the removed topic ended. They go on from there,
+	// Ends, unless it is empty, is where the queues of the removed topic ended. They continue from there,
 	// as batch queues if Batch is set, also if the log has none of their records.
 	Ends  map[int32]message.QueueOffset
 	Batch bool
@@ -54,7 +54,7 @@ func (r *Replication) PlanRestore(ctx context.Context, t TopicRestore) (*Restore
 	return &RestorePlan{Back: p.Back, Position: p.Position, Refusal: p.Refusal, IsDamaged: p.IsDamaged, plan: p}, nil
 }
 
-// Prepare makes the queues go on from their former ends, and gives them the removed units. Readers
+// Prepare makes the queues continue from their former ends, and gives them the removed units. Readers
 // get none of those yet. It fails with ErrOffsetsTaken, and changes nothing, if a put has come between.
 func (p *RestorePlan) Prepare(ctx context.Context) error { return p.plan.Prepare(ctx) }
 
@@ -62,7 +62,7 @@ func (p *RestorePlan) Prepare(ctx context.Context) error { return p.plan.Prepare
 func (p *RestorePlan) Finish(ctx context.Context) error { return p.plan.Finish(ctx) }
 
 // RepeatRestore makes a follower move a topic's removal and purge back to those of its leader.
-// Appends and readers go on meanwhile. A RestorePlan.Refusal is an error.
+// Appends and readers continue meanwhile. A RestorePlan.Refusal is an error.
 func (r *Replication) RepeatRestore(ctx context.Context, topic string, removed, purged message.PhysicalOffset) error {
 	return r.s.follower.RepeatRestore(ctx, topic, removed, purged)
 }

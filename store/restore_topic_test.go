@@ -28,7 +28,7 @@ func tryRestore(t testing.TB, s *Store, r TopicRestore) (*RestorePlan, error) {
 	return p, err
 }
 
-// mustRestore checks the plan's offsets, and its refusal.
+// mustRestore checks the plan's offsets, and its rejection.
 func mustRestore(t testing.TB, s *Store, r TopicRestore, back string, refusal error) {
 	t.Helper()
 	waitDispatched(t, s)

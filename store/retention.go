@@ -43,7 +43,7 @@ func (s *Store) runCleaner(ctx context.Context) {
 // that have not been dispatched, never one with a pending timer: such timers are
 // copied to the end of the log, and a later pass removes the file. Queue and index
 // files that only refer to removed records follow.
-// It also decides whether puts are refused for want of
+// It also decides whether puts are rejected for want of
 // space. Age is that of the records, not of the file.
 func (s *Store) Clean(ctx context.Context, opts CleanOptions) ([]Removal, error) {
 	if s.closed.Load() {

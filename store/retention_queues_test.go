@@ -211,7 +211,7 @@ func TestRetentionOfFullQueueFile(t *testing.T) {
 	}
 }
 
-// TestRetentionKeepsMessagesBeforeDamagedUnit: a unit whose position was damaged
+// TestRetentionKeepsMessagesBeforeDamagedUnit: a unit whose position was corrupted
 // looks expired. The search for the queue's minimum must not give up the messages
 // in front of it.
 func TestRetentionKeepsMessagesBeforeDamagedUnit(t *testing.T) {

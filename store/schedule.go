@@ -26,7 +26,7 @@ func (s *Store) delay(m *message.Message, isNew bool) (timerDue int64, err error
 		return 0, nil
 	}
 	// Check the message as it will be delivered: a topic that is too long must
-	// be refused now, not after the sender was told that it is stored.
+	// be rejected now, not after the sender was told that it is stored.
 	if err := s.checkDeliverable(*m, m.Topic, isNew); err != nil {
 		return 0, err
 	}

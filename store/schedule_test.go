@@ -87,7 +87,7 @@ func TestDelayedDelivery(t *testing.T) {
 }
 
 // TestDelayOffsetsFile: the offsets are kept in upstream's file and dialect,
-// and a damaged file falls back to the one before.
+// and a corrupt file falls back to the one before.
 func TestDelayOffsetsFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := memfs.NewCrashable(1)
@@ -246,7 +246,7 @@ func TestDelayRefusals(t *testing.T) {
 }
 
 // TestDelayedMessageLostIsReported: the file with a message that waits for its
-// time is gone, or the message damaged. That is reported; the others come.
+// time is gone, or the message corrupt. That is reported; the others come.
 //
 // Upstream fault T4.
 func TestDelayedMessageLostIsReported(t *testing.T) {

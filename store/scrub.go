@@ -75,7 +75,7 @@ func (s *Store) runScrub(ctx context.Context) {
 // changes nothing, except that a broker has a corrupt consume queue rebuilt. It reads at most
 // Options.ScrubRate bytes a second (0: as fast as it goes) and holds no lock
 // that others wait for. One pass runs at a time. The error says why the pass
-// ended early; findings are not errors. A replica also restores the damaged
+// ended early; findings are not errors. A replica also restores the corrupt
 // records that it finds; see Replication.RestoreFrom.
 //
 // With ScrubRate set the store makes such passes by itself.
@@ -157,7 +157,7 @@ type scrubPass struct {
 const (
 	// scrubStep is how much is read between two looks at the clock.
 	scrubStep = 64 << 10
-	// maxScrubReports bounds what one pass reports one by one; it goes on
+	// maxScrubReports bounds what one pass reports one by one; it continues
 	// counting.
 	maxScrubReports = 1000
 	// maxScrubQueues bounds the queues whose units are kept at hand.
@@ -195,7 +195,7 @@ func (p *scrubPass) run() error {
 	return p.err()
 }
 
-// err says why the pass may not go on, or nil.
+// err says why the pass may not continue, or nil.
 func (p *scrubPass) err() error {
 	if p.s.closed.Load() {
 		p.stop()
@@ -238,7 +238,7 @@ func (f pacedFile) ReadAt(b []byte, off int64) (int, error) {
 	return f.File.ReadAt(b, off)
 }
 
-// report passes damage on. err may be nil.
+// report passes corruption on. err may be nil.
 func (p *scrubPass) report(err error) {
 	if err == nil || p.err() != nil { // a pass that ends early sees files in part
 		return
@@ -307,7 +307,7 @@ func (p *scrubPass) fits(u consumequeue.Place, v *message.View) bool {
 	}
 	h, err := p.s.log.ReadHeader(u.Physical)
 	if err != nil {
-		return base.IsShortage(err) // a file that cannot be opened for now is not damaged
+		return base.IsShortage(err) // a file that cannot be opened for now is not corrupted
 	}
 	hasSamePlace := h.QueueOffset == v.QueueOffset && h.QueueID == v.QueueID
 	return u.Valid() && hasSamePlace && h.Size == u.Size

@@ -37,7 +37,7 @@ func scrub(t *testing.T, s *Store) Scrub {
 	return state
 }
 
-// TestScrubFindsDamage damages one closed file of each kind in each way under
+// TestScrubFindsDamage corrupts one closed file of each kind in each way under
 // an open store. A pass says so, before any read, and names the place.
 func TestScrubFindsDamage(t *testing.T) {
 	for _, tt := range []struct {
@@ -263,7 +263,7 @@ func mustOpenAt(t testing.TB, c *site, change func(*Options)) *Store {
 }
 
 // TestScrubBesideOthers: puts, retention and closing do not wait for a pass,
-// and what they remove under it is no damage.
+// and what they remove under it is no corruption.
 func TestScrubBesideOthers(t *testing.T) {
 	for _, v := range tierVariants(t, allVariants[:2]) {
 		c, s := scrubSite(t, v)

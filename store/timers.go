@@ -128,7 +128,7 @@ func (s *Store) checkTimerLimits(r timer.Request, now int64, isNew bool) error {
 }
 
 // checkDeliverable checks that m can be stored in a topic when its delay is over. It
-// must be refused now, not after the sender was told that it is stored.
+// must be rejected now, not after the sender was told that it is stored.
 func (s *Store) checkDeliverable(m message.Message, topic string, isNew bool) error {
 	if _, ok := m.Properties.Get(message.PropInnerNum); ok && s.opts.IsBatchTopic(topic) {
 		return illegal(message.PropInnerNum, "stands in a delayed message")

@@ -45,7 +45,7 @@ func (s *Store) TopicUsage(topic string) (TopicUsage, error) {
 		}
 	}
 	if newest >= 0 {
-		u.LastStoreTime, _ = s.storeTime(newest) // the counts hold for an expired or damaged record too
+		u.LastStoreTime, _ = s.storeTime(newest) // the counts hold for an expired or corrupt record too
 	}
 	return u, nil
 }

@@ -52,7 +52,7 @@ func TestWhereAccountsAreFound(t *testing.T) {
 	write(t, file, worker)
 	for _, tc := range []struct {
 		env, aclFile, configFile string
-		accounts                 int // -1: refused
+		accounts                 int // -1: rejected
 	}{
 		{home, "", "", 1}, {"", file, "", 1}, {"", "", filepath.Join(home, "conf", "broker.conf"), 1}, {t.TempDir(), "", "", 0},
 		{"", "", "", -1}, {home, file + "x", "", -1}, {home + "x", "", "", -1}, {"", home, "", -1},

@@ -146,7 +146,7 @@ func OnBehalfOf(name, password string) Credentials {
 	return Credentials{AccessKey: name, SecretKey: password, SecurityToken: loginToken, BindCode: true}
 }
 
-// Check returns a refusal for the first need that the caller has no permission for.
+// Check returns a rejection for the first need that the caller has no permission for.
 func (c Caller) Check(needs ...Need) error {
 	if c.mayDoAll() {
 		return nil
@@ -163,7 +163,7 @@ func (c Caller) Check(needs ...Need) error {
 	return nil
 }
 
-// May reports whether the caller has a permission. Unlike Check it counts and logs no refusal.
+// May reports whether the caller has a permission. Unlike Check it counts and logs no rejection.
 func (c Caller) May(n Need) bool { return c.mayDoAll() || c.refusal(n) == "" }
 
 func (c Caller) refusal(n Need) string {
@@ -176,7 +176,7 @@ func (c Caller) refusal(n Need) string {
 	return c.who.rights.refusal(c.who, n, c.from)
 }
 
-// Quiet returns a caller whose refusals are counted and logged only by their method Report. It is
+// Quiet returns a caller whose rejections are counted and logged only by their method Report. It is
 // for a page that asks what it may show.
 func (c Caller) Quiet() Caller {
 	c.quiet = true
@@ -188,7 +188,7 @@ type quietRefusal struct {
 	of Caller
 }
 
-// Report counts and logs the refusal.
+// Report counts and logs the rejection.
 func (q quietRefusal) Report() { _ = q.of.control.refuse(q.reason, q.text, q.of.from) }
 
 func (c Caller) deny(text string) error {

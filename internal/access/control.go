@@ -72,7 +72,7 @@ type principal struct {
 type rights interface {
 	// denies reports whether an entry denies the need. An account's defaults are no entries.
 	denies(n Need, from netip.Addr) bool
-	// refusal returns the sentence that refuses n, or "".
+	// refusal returns the sentence that rejects n, or "".
 	refusal(who *principal, n Need, from netip.Addr) string
 }
 

@@ -20,7 +20,7 @@ func FuzzACLFile(f *testing.F) {
 		if r.files[0].encode() != nil {
 			return
 		}
-		again, err := parseACL(r.files[0].source.text) // a request is refused if this fails
+		again, err := parseACL(r.files[0].source.text) // a request is rejected if this fails
 		if err == nil && (!reflect.DeepEqual(again.principals, r.principals) || !reflect.DeepEqual(again.white, r.white)) {
 			t.Errorf("rewritten as %q", r.files[0].source.text)
 		}

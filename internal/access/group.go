@@ -39,7 +39,7 @@ type ReplicaGroup interface {
 	AwaitsUsers() bool
 }
 
-// ErrNoUsersYet is no refusal, because clients do not repeat a request whose user is unknown.
+// ErrNoUsersYet is no rejection, because clients do not repeat a request whose user is unknown.
 var ErrNoUsersYet = remoting.Errorf(remoting.CodeServiceNotAvailable, "%s", remark.NoUsersYet)
 
 // lacksUsers reports whether this server has only the users of its settings: it is a new or wiped
@@ -195,7 +195,7 @@ func (c *Control) replaceUsersLocked(old, next users) error {
 // do if their file is gone: the slaves would otherwise take that for the deletion of every user.
 func (c *Control) loadLineageLocked() error {
 	fields := make(map[string]string)
-	_ = readTable(c.env, statefile.UsersOrigin, func(name, value string) error { fields[name] = value; return nil }) // it logs the damage
+	_ = readTable(c.env, statefile.UsersOrigin, func(name, value string) error { fields[name] = value; return nil }) // it logs the corruption
 	changed, _ := strconv.ParseInt(fields["changed"], 10, 64)                                                        // missing before the first change
 	c.lineage = lineage{fields["origin"], changed}
 	if len(c.rules.Load().users) == 0 {

@@ -40,7 +40,7 @@ func (info EntryInfo) entry() entry {
 	return e
 }
 
-// Check returns the error with which a server would refuse the entry.
+// Check returns the error with which a server would reject the entry.
 func (info EntryInfo) Check() error {
 	e := info.entry()
 	if err := e.compile(); err != nil {

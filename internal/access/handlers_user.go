@@ -81,7 +81,7 @@ func (c *Control) applyChange(r request, atMaster bool) error {
 	return asAnswer(err)
 }
 
-// repeated refuses a change that has been made already. In a replica group it counts as
+// repeated rejects a change that has been made already. In a replica group it counts as
 // success, because tools send each change to every member.
 type repeated struct{ sentence }
 

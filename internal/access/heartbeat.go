@@ -13,7 +13,7 @@ import (
 const maxReported = 16
 
 // heartbeat takes the consumers that lack a right out of a heartbeat. One heartbeat has all
-// producers and consumers of a process, so its refusal would stop the others too. It is refused
+// producers and consumers of a process, so its rejection would stop the others too. It is rejected
 // only if nothing is left.
 //
 // A consumer is taken out whole. As a member it would be given queues of the topic that it may not read.
@@ -43,7 +43,7 @@ func namesAGroup(hb *remoting.Heartbeat) bool {
 		slices.ContainsFunc(hb.Producers, func(p remoting.ProducerData) bool { return p.GroupName != "" })
 }
 
-// checkConsumer also returns the topic that is refused, if it is not the group. It skips what has
+// checkConsumer also returns the topic that is rejected, if it is not the group. It skips what has
 // no name, which the handler leaves out.
 func (r request) checkConsumer(c *remoting.ConsumerData) (topic string, err error) {
 	if c.GroupName == "" {

@@ -41,9 +41,9 @@ type Need struct {
 	actions Action
 	// explicit keeps defaults and wildcards from granting the need.
 	explicit bool
-	// alias replaces name in a refusal when the request did not contain the name.
+	// alias replaces name in a rejection when the request did not contain the name.
 	alias string
-	code  int32 // of the remoting request, for a refusal; 0: none
+	code  int32 // of the remoting request, for a rejection; 0: none
 }
 
 // Topic returns the need for actions on a topic. A retry topic counts as its group, and the LMQ

@@ -12,7 +12,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// neededGrants returns the grants without which a normal user is refused cmd, or "administrator" if
+// neededGrants returns the grants without which a normal user is rejected cmd, or "administrator" if
 // no grants are enough. Each position of the commit log has a message of the topic M.
 func neededGrants(t *testing.T, cmd *remoting.Command) string {
 	var all []string

@@ -8,7 +8,7 @@ import (
 
 const noAuthorization = "authenticationEnabled without authorizationEnabled: policies have no effect, and every user may do everything"
 
-// checkUsersExist refuses settings under which no request could ever pass, and warns
+// checkUsersExist rejects settings under which no request could ever pass, and warns
 // of doubtful ones.
 func (c *Control) checkUsersExist() error {
 	if c.cfg.ACL {
@@ -91,7 +91,7 @@ func (c *Control) passwordOf(stored user, configured string) string {
 	switch {
 	case stored.Password == configured:
 	case stored.Name == c.own.AccessKey && configured == c.own.SecretKey:
-		// The servers sign with this one, and would otherwise refuse each other.
+		// The servers sign with this one, and would otherwise reject each other.
 		c.env.Log.Warn("the stored password of the servers' user is replaced by that in innerClientAuthenticationCredentials", "user", stored.Name)
 	case isVariable(stored.Password):
 		// The name of a variable is a password that anybody can guess.

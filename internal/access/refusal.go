@@ -12,7 +12,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// Every refusal wraps one of these errors, and a *remoting.Error with NO_PERMISSION.
+// Every rejection wraps one of these errors, and a *remoting.Error with NO_PERMISSION.
 var (
 	ErrUnauthenticated = errors.New("not authenticated")
 	ErrDenied          = errors.New("no permission")
@@ -86,7 +86,7 @@ func (r *refusal) Unwrap() []error {
 // Explain implements refused.Denial.
 func (r *refusal) Explain() (reason string, login bool) { return Reason(r), r.reason != noPermission }
 
-// Reason returns the text of a refusal for others than the client. It leaves out the name of a user
+// Reason returns the text of a rejection for others than the client. It leaves out the name of a user
 // that does not exist, which may be a secret in the wrong field.
 func Reason(err error) string {
 	if r, ok := errors.AsType[*refusal](err); ok && r.reason == unknownUser {
@@ -95,7 +95,7 @@ func Reason(err error) string {
 	return err.Error()
 }
 
-// A Why is the cause of a refusal, for an edge that has words of its own.
+// A Why is the cause of a rejection, for an edge that has words of its own.
 type Why int
 
 // The values of Why.
@@ -106,7 +106,7 @@ const (
 	NotAllowed
 )
 
-// WhyRefused returns the cause of err. It reports false unless err is a refusal of this package.
+// WhyRefused returns the cause of err. It reports false unless err is a rejection of this package.
 func WhyRefused(err error) (Why, bool) {
 	r, ok := errors.AsType[*refusal](err)
 	if !ok {
@@ -123,13 +123,13 @@ func WhyRefused(err error) (Why, bool) {
 	return BadLogin, true
 }
 
-// refusals counts what was refused.
+// refusals counts what was rejected.
 type refusals struct {
 	counts [len(reasonNames)]atomic.Uint64
 	logged [len(reasonNames)]base.RefusalLog
 }
 
-// refuse counts a refusal and logs it at a bounded rate. For oneway requests and traces the log
+// refuse counts a rejection and logs it at a bounded rate. For oneway requests and traces the log
 // is the only sign.
 func (c *Control) refuse(why reason, text string, from netip.Addr) error {
 	key, attrs := from.String(), []any{"reason", reasonNames[why], "remote", from, "total", c.refusals.counts[why].Add(1)}
@@ -140,7 +140,7 @@ func (c *Control) refuse(why reason, text string, from netip.Addr) error {
 	return &refusal{reason: why, text: text}
 }
 
-// Refusals returns the number of refusals by reason.
+// Refusals returns the number of rejections by reason.
 func (c *Control) Refusals() map[string]uint64 {
 	if c == nil {
 		return nil

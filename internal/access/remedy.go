@@ -9,7 +9,7 @@ import (
 )
 
 // CommandToAllow returns the command that gives a user the permission whose lack has caused err. There is
-// none for the refusal of another server, nor for an account in a file.
+// none for the rejection of another server, nor for an account in a file.
 func CommandToAllow(err error) (command string, ok bool) {
 	r, ok := refusalIn(err)
 	if !ok {

@@ -23,7 +23,7 @@ type Credentials struct {
 	SecretKey     string
 	SecurityToken string // of temporary credentials, else ""
 	// BindCode signs the request code too, as one more field. RocketMQ accepts that, and
-	// Gantry then refuses the signature on another kind of request. It limits what a
+	// Gantry then rejects the signature on another kind of request. It limits what a
 	// false broker can do with the requests that it receives.
 	BindCode bool
 }

@@ -16,7 +16,7 @@ func (c *Control) MayReadCluster(conn *remoting.Conn, cmd *remoting.Command) boo
 }
 
 // VisibleTopics removes the topics whose statistics the sender of cmd may not read. That
-// is no refusal, so it is neither counted nor logged.
+// is no rejection, so it is neither counted nor logged.
 func (c *Control) VisibleTopics(conn *remoting.Conn, cmd *remoting.Command, topics []string) []string {
 	caller, _ := c.Authenticate(cmd, conn.Source().Addr()) // after an error the caller has no rights
 	if caller.mayDoAll() || c.unchecked[cmd.Code] || caller.refusal(Cluster(Get)) == "" {

@@ -26,7 +26,7 @@ func decodeYAML[T any](data []byte) (T, error) {
 }
 
 func decodeText(text []byte, v any) error {
-	// Comments may be in any encoding; Account.compile refuses replaced bytes in keys.
+	// Comments may be in any encoding; Account.compile rejects replaced bytes in keys.
 	text = bytes.ToValidUTF8(text, []byte("\uFFFD"))
 	d := yaml.NewDecoder(bytes.NewReader(trailingBlanks.ReplaceAll(text, []byte("$1"))))
 	err := d.Decode(v)

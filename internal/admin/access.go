@@ -36,7 +36,7 @@ func (a *Admin) CallAccess(ctx context.Context, addr string, code int32, fields 
 	return resp.Ext, err
 }
 
-// A remarkError leaves out the response code. Servers refuse most of these requests with SYSTEM_ERROR, although nothing is broken.
+// A remarkError leaves out the response code. Servers reject most of these requests with SYSTEM_ERROR, although nothing is broken.
 type remarkError struct {
 	addr string
 	err  *remoting.Error

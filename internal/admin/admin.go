@@ -172,5 +172,5 @@ func BadAnswer(addr string, code int32, err error) error {
 // ErrNotNow is the error for a server that is needed.
 var ErrNotNow = errors.New("it cannot be stopped now")
 
-// ErrRefused matches the error of a command that does not go on, because of the harm that it would do.
+// ErrRefused matches the error of a command that does not continue, because of the harm that it would do.
 var ErrRefused = errors.New("rejected")

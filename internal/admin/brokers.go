@@ -237,7 +237,7 @@ func (a *Admin) MasterNamed(ctx context.Context, name string) (Broker, Listing, 
 func (a *Admin) LeadersFor(ctx context.Context, topics ...string) ([]Broker, error) {
 	brokers, err := a.Brokers(ctx)
 	if HasCode(err, remoting.CodeNoPermission) {
-		// A topic without a route adds nothing. If none has one, the refusal is the result.
+		// A topic without a route adds nothing. If none has one, the rejection is the result.
 		brokers, _ = Gather(topics, func(topic string) ([]Broker, error) { return a.TopicBrokers(ctx, topic) })
 		brokers = Distinct(brokers, func(a, b Broker) int { return cmp.Compare(a.Name, b.Name) })
 	}

@@ -44,7 +44,7 @@ func (a *Admin) SyncState(ctx context.Context, controllers, names []string) (sta
 	return state, err
 }
 
-// Elect makes a broker the master. The controllers refuse that for the present master, as
+// Elect makes a broker the master. The controllers reject that for the present master, as
 // mqadmin expects them to; here it is a success, so that a script can repeat the command.
 func (a *Admin) Elect(ctx context.Context, controllers []string, g remoting.ReplicaGroup, id int64) (m remoting.MasterInfo, err error) {
 	resp, err := a.CallLeader(ctx, controllers, remoting.ReqElectMaster, &remoting.ElectMasterRequest{ReplicaGroup: g, BrokerID: id, DesignateElect: true}, nil)

@@ -83,7 +83,7 @@ func (a *Admin) Certificates(ctx context.Context, addr string) (chain []*x509.Ce
 		chain = s.PeerCertificates
 		return nil
 	}}
-	if opts.TLS != nil { // without the client's certificate, the server would record a refused client
+	if opts.TLS != nil { // without the client's certificate, the server would record a rejected client
 		config.Certificates, config.GetClientCertificate = opts.TLS.Certificates, opts.TLS.GetClientCertificate
 	}
 	err = tls.Client(conn, config).HandshakeContext(ctx)

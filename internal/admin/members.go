@@ -31,7 +31,7 @@ func (a *Admin) AskMembers(ctx context.Context, c Consumers, stacks bool) ([]Mem
 }
 
 // AskMember is RunningInfo that repeats the question while the broker is busy. A broker asks only so
-// many clients at a time, and its refusal must not make this member look silent.
+// many clients at a time, and its rejection must not make this member look silent.
 func (a *Admin) AskMember(ctx context.Context, addr, group, clientID string, stacks bool) (remoting.ConsumerRunningInfo, error) {
 	for {
 		info, err := a.RunningInfo(ctx, addr, group, clientID, stacks)

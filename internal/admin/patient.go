@@ -22,7 +22,7 @@ func (a *Admin) InvokePatiently(ctx context.Context, addr string, req *remoting.
 	go func() {
 		defer close(silence)
 		for base.Sleep(watch, a.c.Options().Timeout/2) {
-			// A refusal is a response too.
+			// A rejection is a response too.
 			question := remoting.NewRequest(remoting.ReqGetTopicConfig, &remoting.GetTopicConfigRequest{Topic: topic})
 			if _, err := a.c.Invoke(watch, addr, question); err != nil && watch.Err() == nil {
 				silence <- err

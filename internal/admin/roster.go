@@ -271,7 +271,7 @@ func (a *Admin) forgetReplica(ctx context.Context, registered []Broker, name, ad
 }
 
 // forgetAtMembers sends a retirement to the members of a group without controllers, and reports
-// whether one has known the address. The master is asked first, because it may refuse.
+// whether one has known the address. The master is asked first, because it may reject.
 func (a *Admin) forgetAtMembers(ctx context.Context, registered []Broker, r rosterwire.Retirement) (known bool, err error) {
 	members := slices.DeleteFunc(slices.Clone(registered), func(b Broker) bool { return b.Name != r.Broker })
 	for _, b := range Distinct(members, func(a, b Broker) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Addr, b.Addr)) }) {

@@ -1,4 +1,4 @@
 package base
 
-// ConvertAdvice ends every refusal of a DLedger or RocksDB directory.
+// ConvertAdvice ends every rejection of a DLedger or RocksDB directory.
 const ConvertAdvice = `"gantry store convert DIR --out NEW" makes an ordinary directory of it, and "gantry can-move DIR" lists the steps`

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// ErrNoMemory refuses a request for which the Budget had no room in time.
+// ErrNoMemory rejects a request for which the Budget had no room in time.
 var ErrNoMemory = errors.New("the server is short of memory for large messages; try again")
 
 const (
@@ -124,7 +124,7 @@ func (b *Budget) BorrowAhead(done <-chan struct{}, n int64) (*Loan, error) {
 	return b.await(&b.ahead, done, &Loan{budget: b}, n, -1)
 }
 
-// BorrowMore is Borrow for a caller that has a loan already, or that must not be refused.
+// BorrowMore is Borrow for a caller that has a loan already, or that must not be rejected.
 // It goes before those in line. If n bytes are not free, one such loan at a time exceeds
 // the budget, so its holder must not wait for another loan.
 func (b *Budget) BorrowMore(done <-chan struct{}, n int64) (*Loan, error) {

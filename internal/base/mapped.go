@@ -79,7 +79,7 @@ func (m *Mapped) Release() {
 
 // GuardFaults calls f, which reads a mapped file. If the kernel cannot provide a page, because the
 // disk fails or the file has become shorter, f ends there, where SIGBUS would end the process.
-// Any other panic goes on.
+// Any other panic continues.
 func GuardFaults(f func()) (faulted bool) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {

@@ -91,7 +91,7 @@ func (q *Quota) room(use Use) int64 {
 	return max(q.own-q.used[use].Load(), 0) + max(common, 0)
 }
 
-// refuse counts and logs a refusal, and returns its error.
+// refuse counts and logs a rejection, and returns its error.
 func (q *Quota) refuse(use Use) error {
 	q.refusals[use].Add(1)
 	q.warnings.Note(q.log.Load(), slog.LevelWarn, uses[use].label, "memory quota reached", "err", uses[use].err)
@@ -184,7 +184,7 @@ func (m *Meter) Own() int64 {
 	return m.quota.own
 }
 
-// NoteRefusal is for a part that has decided by Room. It counts and logs a refusal, as Check does.
+// NoteRefusal is for a part that has decided by Room. It counts and logs a rejection, as Check does.
 func (m *Meter) NoteRefusal() {
 	if m != nil {
 		_ = m.quota.refuse(m.use) // the part slows down, and fails no request

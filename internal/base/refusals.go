@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// RefusalRepeat is the least time between two lines about the same refusal.
+	// RefusalRepeat is the least time between two lines about the same rejection.
 	RefusalRepeat = time.Minute
 	// A RefusalLog writes at most refusalBurst lines at once, and then one per refusalInterval.
 	refusalBurst    = 10
@@ -18,9 +18,9 @@ const (
 	maxLogged = 2000
 )
 
-// A RefusalLog is the program's limiter of log lines. It reports what a server refuses, and
-// failures that repeat. Anybody can cause a refusal, so the rate and the length of lines are
-// bounded. Repetitions are dropped first: a client that tries in a loop must not hide the refusal
+// A RefusalLog is the program's limiter of log lines. It reports what a server rejects, and
+// failures that repeat. Anybody can cause a rejection, so the rate and the length of lines are
+// bounded. Repetitions are dropped first: a client that tries in a loop must not hide the rejection
 // of another. For the same reason each source of lines has a RefusalLog of its own.
 //
 // The zero value is ready, and may be used concurrently.
@@ -31,7 +31,7 @@ type RefusalLog struct {
 	dropped int
 }
 
-// Note logs a refusal unless one with the same key was logged lately, or the rate is exceeded.
+// Note logs a rejection unless one with the same key was logged lately, or the rate is exceeded.
 // The next line counts what was dropped. log may be nil.
 func (r *RefusalLog) Note(log *slog.Logger, level slog.Level, key, msg string, attrs ...any) {
 	dropped, ok := r.admit(Clip(key, maxLogged), time.Now())

@@ -25,7 +25,7 @@ const ShortagePause = 100 * time.Millisecond
 
 // AwaitRetry reports whether the call that has returned err is to be repeated. That is so if err is a
 // shortage and stop, which may be nil, stays open for a ShortagePause. It is for a caller that cannot
-// report an error, and would take the file for missing or damaged.
+// report an error, and would take the file for missing or corrupt.
 func AwaitRetry(stop <-chan struct{}, err error) bool {
 	if !IsShortage(err) {
 		return false

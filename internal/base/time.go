@@ -19,7 +19,7 @@ func Time(ms int64) time.Time {
 // cutoffSlack is how far the clock of an operator's machine may be ahead of a server's.
 const cutoffSlack = time.Hour
 
-// CheckCutoff refuses a time before which data is to be deleted, if it lies far ahead of now. Such a
+// CheckCutoff rejects a time before which data is to be deleted, if it lies far ahead of now. Such a
 // time would delete everything, and is more likely a slip than a wish.
 func CheckCutoff(ms int64, now time.Time) error {
 	if ms <= now.Add(cutoffSlack).UnixMilli() {

@@ -178,7 +178,7 @@ func (a *app) noteArchive(dir, topic string) {
 // archiveIDs returns the attribute archive.id of the store's topics that have it.
 func (a *app) archiveIDs(dir string) map[string]string {
 	ids := make(map[string]string)
-	_, _, _ = javajson.Load(a.fs, statefile.Topics.PathIn(dir), func(t derive.TopicAttributes) { // store verify reports a damaged file
+	_, _, _ = javajson.Load(a.fs, statefile.Topics.PathIn(dir), func(t derive.TopicAttributes) { // store verify reports a corrupt file
 		for name, c := range t.Topics {
 			if id := c.Attributes[metadata.AttrArchiveID]; id != "" {
 				ids[name] = id

@@ -157,7 +157,7 @@ func TestArchiveRefusals(t *testing.T) {
 				t.Errorf("%s %s: %+v, want exit code %d", verb, args, got, code)
 			}
 		}
-		// A disk that fails is neither damage nor an archive that is shorter.
+		// A disk that fails is neither corruption nor an archive that is shorter.
 		broken := faultfs.New(b.fs)
 		broken.Fail(faultfs.OpRead, filepath.Base(b.segment(0)), faultfs.ErrIO)
 		(&bench{t: t, fs: broken, now: b.now}).must(exitFailed, "archive", verb, "/s")

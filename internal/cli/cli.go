@@ -259,7 +259,7 @@ func completeDirectory(_ *cobra.Command, args []string, _ string) ([]string, cob
 }
 
 // runs gives a command its function, and returns it. Errors that are not about usage then say
-// whether the command could not run, or ran and found damage or nothing.
+// whether the command could not run, or ran and found corruption or nothing.
 //
 // Unless the command says otherwise, its Use names the arguments, and the first is a directory.
 func runs(cmd *cobra.Command, f func(ctx context.Context, args []string) error) *cobra.Command {

@@ -20,7 +20,7 @@ const (
 	contextsFileEnv = "GANTRY_CONTEXTS_FILE"
 )
 
-// contextName is the value of --context. An empty one is refused: it is mostly an unset shell
+// contextName is the value of --context. An empty one is rejected: it is mostly an unset shell
 // variable, and would choose the current context.
 type contextName string
 
@@ -38,7 +38,7 @@ func (f *clientFlags) addContext(cmd *cobra.Command, usage string) {
 
 // contextNames completes the name of a context.
 func (a *app) contextNames(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-	set, _ := a.loadContexts() // the command itself reports a damaged file
+	set, _ := a.loadContexts() // the command itself reports a corrupt file
 	return set.Names(), cobra.ShellCompDirectiveNoFileComp
 }
 
@@ -117,7 +117,7 @@ func (a *app) reach(nameServers []string) []string {
 	if a.context != "" {
 		return []string{"--context", a.context}
 	}
-	set, _ := a.loadContexts() // a command that needs a damaged file reports it
+	set, _ := a.loadContexts() // a command that needs a corrupt file reports it
 	if cmp.Or(os.Getenv(namesrvEnv), os.Getenv(contextEnv), set.Current) == "" {
 		return nil
 	}

@@ -93,7 +93,7 @@ func (a *app) askPassword(ctx context.Context, prompt string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer term.Restore(fd, state) // after Ctrl-C the read goes on, and would leave the echo off
+	defer term.Restore(fd, state) // after Ctrl-C the read continues, and would leave the echo off
 	fmt.Fprintf(a.errors(), "%s: ", prompt)
 	defer fmt.Fprintln(a.errors())
 	var password []byte

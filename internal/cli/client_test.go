@@ -79,7 +79,7 @@ func TestSendLines(t *testing.T) {
 			t.Errorf("exit code %d, %d sent, %s", got.code, n, got.stderr)
 		}
 
-		// So does a line that the broker refuses.
+		// So does a line that the broker rejects.
 		got = s.askIn("one\ntwo\n", "send", "No/Topic", "--lines")
 		if got.code != exitFailed || got.stdout != "" || !strings.Contains(got.stderr, "line 1: ") {
 			t.Errorf("exit code %d, %q, %s", got.code, got.stdout, got.stderr)
@@ -135,7 +135,7 @@ func TestSendDelayed(t *testing.T) {
 	})
 }
 
-// TestReceive: what a group gets, and that it goes on where it was.
+// TestReceive: what a group gets, and that it continues where it was.
 func TestReceive(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newBench(t).serve()

@@ -87,7 +87,7 @@ func (b *bench) unpack(dir, name string) {
 	}
 }
 
-// jsonLines decodes one object per line and refuses anything else.
+// jsonLines decodes one object per line and rejects anything else.
 func jsonLines[T any](t testing.TB, out string) (all []T) {
 	t.Helper()
 	for line := range strings.Lines(out) {

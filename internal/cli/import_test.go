@@ -131,7 +131,7 @@ func (b *bench) topics(dir string, m *golden.Manifest) {
 	}
 }
 
-// TestImportLongLines: a line above the limit is refused and passed over, a
+// TestImportLongLines: a line above the limit is rejected and passed over, a
 // body as large as a message can be is not.
 func TestImportLongLines(t *testing.T) {
 	b := newBench(t)

@@ -184,7 +184,7 @@ func costsWith(t *testing.T, pods int) map[string]cost {
 // expiryTime is how long a server may take to delete the log files that have expired.
 const expiryTime = 90 * time.Second
 
-// closeLogFile makes the log go on in another file.
+// closeLogFile makes the log continue in another file.
 func (r *running) closeLogFile() {
 	for range 3 {
 		r.must(exitOK, "send", "Filler", "--body", "filler", "--property", "padding="+strings.Repeat("x", 30_000))

@@ -40,7 +40,7 @@ func newOut(name string, f *os.File) *outFile {
 	return &outFile{name: name, f: f, w: bufio.NewWriterSize(f, 1<<20)}
 }
 
-// resumeOut goes on with a file, whole or part, behind its last whole record.
+// resumeOut continues with a file, whole or part, behind its last whole record.
 // Without one it begins it.
 func resumeOut(name string, isCSV bool) (*outFile, msgtext.Exported, error) {
 	part := name + partSuffix

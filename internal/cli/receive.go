@@ -197,8 +197,8 @@ still fails when --idle has passed, the exit code is 3.`,
 	})
 }
 
-// checkMayReceive returns an error if the topic has no route, or if a broker refuses the
-// user, or all refuse the group: a consumer would try again for ever.
+// checkMayReceive returns an error if the topic has no route, or if a broker rejects the
+// user, or all reject the group: a consumer would try again for ever.
 func checkMayReceive(ctx context.Context, c *client.Client, group, topic string) error {
 	route, err := c.Route(ctx, topic)
 	if err != nil || len(route.ReadQueues()) == 0 {
@@ -240,7 +240,7 @@ func (a *app) noteWaits(ctx context.Context, c *client.Client, topic string) {
 
 // position commits where a new group begins, for all queues of the topic. The
 // consumer may be at its end before it has come to all of them, and the next one
-// must not take what is there then for the beginning; so it goes on after Ctrl-C.
+// must not take what is there then for the beginning; so it continues after Ctrl-C.
 // What fails here is left to the consumer, which asks for the same.
 func position(ctx context.Context, c *client.Client, opts client.ConsumerOptions, topic string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), positionTimeout)
@@ -315,7 +315,7 @@ type receiver struct {
 	text  []byte // memory for a write
 	ended bool
 	err   error // why a message could not be read or printed
-	// refused has the offset of the last pull of each queue that a broker has refused.
+	// refused has the offset of the last pull of each queue that a broker has rejected.
 	refused map[remoting.MessageQueue]int64
 	notedAt time.Time // of the last note about one
 }
@@ -336,7 +336,7 @@ func (r *receiver) pullRefused(q remoting.MessageQueue, offset int64, err error)
 	}
 }
 
-// stillRefused repeats the refused pulls. The consumer cannot tell whether they have recovered,
+// stillRefused repeats the rejected pulls. The consumer cannot tell whether they have recovered,
 // because a broker holds a pull that finds nothing.
 func (r *receiver) stillRefused(ctx context.Context, c *client.Client, req client.PullRequest) error {
 	r.mu.Lock()

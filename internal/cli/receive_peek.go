@@ -40,7 +40,7 @@ var receiveID = regexp.MustCompile(`#[0-9a-f]{8}#receive-[0-9a-f]{8}$`)
 // A member takes queues and messages from the others. Its subscription stops their queues, with
 // subscription.conflict=wait long after it has left, or makes the brokers skip what the others want. So
 // receive joins only a group in which it finds no sign of another consumer. A broker that does not
-// respond or refuses a question gives no sign.
+// respond or rejects a question gives no sign.
 type groupProbe struct {
 	c            *client.Client
 	group, topic string
@@ -141,7 +141,7 @@ func (r *receiver) peek(ctx context.Context, a *admin.Admin, topic, group string
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		err := r.printPeeked(ctx, a, topic, group, f)
-		// A Java broker refuses the tools' group to an application's user. A pull in the group's own name moves
+		// A Java broker rejects the tools' group to an application's user. A pull in the group's own name moves
 		// no offset either, but counts against its rate.
 		if f.Group = group; admin.HasCode(err, remoting.CodeNoPermission) && !r.printed() {
 			err = r.printPeeked(ctx, a, topic, group, f)

@@ -83,7 +83,7 @@ func (p *popper) run(ctx context.Context, idle time.Duration) {
 	wg.Wait()
 }
 
-// follow pops at one broker until ctx ends. A refusal ends the command; a broker that
+// follow pops at one broker until ctx ends. A rejection ends the command; a broker that
 // is away is tried again.
 func (p *popper) follow(ctx context.Context, broker string) {
 	for failing := false; ctx.Err() == nil; {
@@ -104,7 +104,7 @@ func (p *popper) follow(ctx context.Context, broker string) {
 	}
 }
 
-// passingCodes refuse a popper only for a while. A deleted topic may be created again, and then lacks the
+// passingCodes reject a popper only for a while. A deleted topic may be created again, and then lacks the
 // queue or the offset of a message that is acknowledged late.
 var passingCodes = []int32{
 	remoting.CodeSystemBusy, remoting.CodeServiceNotAvailable, remoting.CodeTopicNotExist, remoting.CodeMessageIllegal, remoting.CodeNoMessage,

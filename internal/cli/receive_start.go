@@ -123,7 +123,7 @@ func (a *app) noteBegun(group, topic string) {
 		"\"gantry tail\" shows earlier messages, and \"gantry group seek\" moves the group back", group, topic)
 }
 
-// withTopicHint replaces a name server's refusal of a topic by words for somebody who has mistyped it.
+// withTopicHint replaces a name server's rejection of a topic by words for somebody who has mistyped it.
 func withTopicHint(ctx context.Context, c *client.Client, topic string, err error) error {
 	if !admin.HasCode(err, remoting.CodeTopicNotExist) {
 		return err

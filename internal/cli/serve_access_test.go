@@ -341,7 +341,7 @@ func (b *bench) invokeAs(user string, config *tls.Config, addr string, code int3
 	return c.Invoke(b.t.Context(), addr, remoting.NewRequest(code, nil))
 }
 
-// shakeHands uses TLS 1.2, whose handshake fails if the server refuses the client.
+// shakeHands uses TLS 1.2, whose handshake fails if the server rejects the client.
 func (b *bench) shakeHands(addr string, config *tls.Config) error {
 	conn := b.dial(addr)
 	defer conn.Close()

@@ -72,7 +72,7 @@ func (f *serverFlags) clusterDefaults(n vnet.Network, src *settings.Source, isMa
 	src.Default("enableControllerMode", "true")
 	src.Default("minInSyncReplicas", "2")
 	// These two can change at run time. A reload must not put the default of a standalone broker in their
-	// place, and a change must not add a line to the file that the next start refuses.
+	// place, and a change must not add a line to the file that the next start rejects.
 	src.Overrides = append(src.Overrides, settings.NameServers, "minInSyncReplicas")
 	switch {
 	case isMachine:
@@ -85,7 +85,7 @@ func (f *serverFlags) clusterDefaults(n vnet.Network, src *settings.Source, isMa
 	return nil
 }
 
-// checkBesideCluster refuses the flags and settings that --cluster decides.
+// checkBesideCluster rejects the flags and settings that --cluster decides.
 func (f *serverFlags) checkBesideCluster(src *settings.Source) (err error) {
 	for _, name := range []string{"namesrv-listen", "controller", "controller-listen"} {
 		if f.cmd.Flags().Changed(name) {

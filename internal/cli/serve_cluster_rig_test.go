@@ -113,7 +113,7 @@ func (m *rackMachine) awaitReady() readyJSON {
 	return jsonLines[readyJSON](m.rack.t, m.stdout.String())[0]
 }
 
-// wantWaiting checks that the machine says why it waits, and goes on waiting.
+// wantWaiting checks that the machine says why it waits, and continues waiting.
 func (m *rackMachine) wantWaiting(text string) {
 	m.rack.t.Helper()
 	m.awaitLog(text)

@@ -9,7 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/settings"
 )
 
-// checkSwitches refuses a setting that asks for protection or for a group of servers,
+// checkSwitches rejects a setting that asks for protection or for a group of servers,
 // but has no effect because the setting that switches it on is missing. A switch that is
 // given as false is the operator's decision.
 func checkSwitches(o *serverOptions, cfg access.Config, src *settings.Source) (err error) {
@@ -32,7 +32,7 @@ func checkSwitches(o *serverOptions, cfg access.Config, src *settings.Source) (e
 	needs(src.Has("controllerAddr"), "controllerAddr", mode+"=true", mode)
 	needs(src.Has(peers) && o.NameServer == nil, peers, mode+"=true and controllerAddr", mode)
 	needs(o.Broker.Config.HAMasterAddress != "", "haMasterAddress", "brokerRole=SLAVE", "brokerRole")
-	// These change at run time and are saved in the file, so a refusal could stop a restart.
+	// These change at run time and are saved in the file, so a rejection could stop a restart.
 	if c := &o.Broker.Config; max(c.InSyncReplicas, c.MinInSyncReplicas) > 1 && c.BrokerRole != broker.SyncMaster && c.BrokerRole != broker.Slave {
 		o.Logger.Warn("inSyncReplicas and minInSyncReplicas have no effect without brokerRole=SYNC_MASTER or enableControllerMode=true: sends wait for no slave")
 	}

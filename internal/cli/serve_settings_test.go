@@ -117,7 +117,7 @@ serverWorkerThreads=8
 	})
 }
 
-// TestRefusedSettings: what cannot be honoured is refused by name, unless the
+// TestRefusedSettings: what cannot be honoured is rejected by name, unless the
 // value asks for nothing.
 func TestRefusedSettings(t *testing.T) {
 	for _, tc := range []struct{ name, harmless, harmful string }{

@@ -223,7 +223,7 @@ func TestServeFails(t *testing.T) {
 	})
 }
 
-// TestServeDamage: a store that is damaged in its middle is not opened, and the
+// TestServeDamage: a store that is corrupt in its middle is not opened, and the
 // text says where, and what helps.
 func TestServeDamage(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
@@ -254,7 +254,7 @@ func TestServeDamage(t *testing.T) {
 	})
 }
 
-// TestServeDamagedConfig: the refusal does not advise repair, which cannot mend the
+// TestServeDamagedConfig: the rejection does not advise repair, which cannot fix the
 // file, and the name server leaves no folder behind.
 func TestServeDamagedConfig(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -37,7 +37,7 @@ func (f *serverFlags) tlsSettings(src *settings.Source) error {
 	return f.checkTLSSettings(o, src)
 }
 
-// checkTLSSettings refuses settings that ask for more than the result of tlsSettings gives.
+// checkTLSSettings rejects settings that ask for more than the result of tlsSettings gives.
 func (f *serverFlags) checkTLSSettings(o settings.TLSOptions, src *settings.Source) error {
 	const needsCertificate = " needs a certificate: give tls.server.certPath and tls.server.keyPath (for a proxy tlsCertPath and tlsKeyPath), and leave the test mode off"
 	switch {

@@ -53,7 +53,7 @@ func TestToolsOnAStoreWithCorrectedTimes(t *testing.T) {
 	b.mustIn(exitOK, lines, append([]string{"store", "import", "/imported"}, smallSizes...)...)
 	says(exitOK, "6 messages", "verify", "/imported")
 
-	// After a damaged correction, the earlier times of the messages that follow do not make them leftovers.
+	// After a corrupt correction, the earlier times of the messages that follow do not make them leftovers.
 	f, err := b.fs.Open("/data/commitlog/00000000000000000000", vfs.ReadWrite)
 	if err != nil {
 		t.Fatal(err)

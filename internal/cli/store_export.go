@@ -38,7 +38,7 @@ func newExportFlags(cmd *cobra.Command) *exportFlags {
 	return f
 }
 
-// check refuses an unknown format, and makes out empty for the standard output.
+// check rejects an unknown format, and makes out empty for the standard output.
 func (f *exportFlags) check() error {
 	if f.out == "-" {
 		f.out = ""
@@ -117,7 +117,7 @@ type exporter struct {
 	out      string   // the name of file
 	file     *outFile // nil: the standard output
 	whole    bool     // it begins with the first line
-	next     int64    // where it goes on
+	next     int64    // where it continues
 	bytes    int64
 	removed  removals.Table
 	archived map[string]string // the archive ids of topics

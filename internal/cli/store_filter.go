@@ -90,10 +90,10 @@ func inspectOptions(o store.Options, dir string) inspect.Options {
 	}
 }
 
-// maxNotes is how many damaged ranges are told one by one.
+// maxNotes is how many corrupt ranges are told one by one.
 const maxNotes = 20
 
-// damageNotes tells of damage that a search passes over.
+// damageNotes tells of corruption that a search passes over.
 func (a *app) damageNotes() func(inspect.Damage) {
 	n := 0
 	return func(d inspect.Damage) {

@@ -139,7 +139,7 @@ the command ends. One that was interrupted says how to continue.`,
 		}
 		src := open()
 		defer src.Close()
-		// The header is read first: a file that is refused creates no store.
+		// The header is read first: a file that is rejected creates no store.
 		recs, err := msgtext.NewRecords(src, *format, lineLimit(o.MaxMessageSize))
 		if err != nil {
 			return fmt.Errorf("%s: %w", cmp.Or(*in, "standard input"), err)
@@ -167,7 +167,7 @@ the command ends. One that was interrupted says how to continue.`,
 			}
 		}
 		err = records{recs}.each(ctx, src, *first, func(list []*record) error { return i.records(ctx, list) })
-		if errors.Is(err, msgtext.ErrEndless) { // to go on means to skip it
+		if errors.Is(err, msgtext.ErrEndless) { // to continue means to skip it
 			i.sum.Refused, i.next = i.sum.Refused+1, recs.Number()+1
 		}
 		i.storeTime.Store(0) // closing writes the present
@@ -205,7 +205,7 @@ type importer struct {
 	meter     *meter
 	sum       importJSON
 	unit      string // what the numbers of records count
-	next      int    // line to go on with
+	next      int    // line to continue with
 	// put tries to store the first of some records, which waits, and perhaps others that do. It marks those that
 	// have their outcome, and returns the index after the last of them.
 	put func(context.Context, []*record) (reach int)
@@ -343,7 +343,7 @@ func validStoredTopic(name string) error {
 	return catalog.TopicKind.Valid(name)
 }
 
-// checkServable refuses a message that no consumer could get from a broker, now or when
+// checkServable rejects a message that no consumer could get from a broker, now or when
 // its delay or its transaction is over.
 func checkServable(m *message.Ext) error {
 	err := validStoredTopic(m.Topic)

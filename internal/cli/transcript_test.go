@@ -30,7 +30,7 @@ var update = flag.Bool("update", false, "write the transcripts anew")
 // not 0. A command ending in <<END takes the lines up to END as its input.
 //
 // Each transcript has a file system in memory for the stores, a folder of its
-// own for other files, and a clock that goes on by a second with each command.
+// own for other files, and a clock that continues by a second with each command.
 // Besides gantry there are the commands of script.builtin.
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join("testdata", "transcripts", "*.txt"))

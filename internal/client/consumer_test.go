@@ -72,7 +72,7 @@ func texts(bodies ...string) []message.Message {
 }
 
 // TestConsume: messages of all queues arrive, also new ones, the offset is
-// committed every five seconds and at the end, and the next consumer goes on
+// committed every five seconds and at the end, and the next consumer continues
 // there.
 func TestConsume(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
@@ -256,7 +256,7 @@ func TestMembersShare(t *testing.T) {
 }
 
 // TestBrokerForgetsMember: a broker that does not list us any more, or does not
-// know the group, hears of us again, and consuming goes on.
+// know the group, hears of us again, and consuming continues.
 func TestBrokerForgetsMember(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		a := cl.brokers["a"]
@@ -323,7 +323,7 @@ func TestBrokerRestarts(t *testing.T) {
 }
 
 // TestOffsetMoved: when the queue does not have the offset any more, the new one
-// is committed and consuming goes on there.
+// is committed and consuming continues there.
 func TestOffsetMoved(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		a := cl.brokers["a"]

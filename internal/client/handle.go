@@ -18,7 +18,7 @@ const innerProducer = "CLIENT_INNER_PRODUCER"
 const propMaxReconsume = "MAX_RECONSUME_TIMES"
 
 // handOut gives the messages of a queue to handlers, several at a time, until
-// work ends. Handlers that run then go on.
+// work ends. Handlers that run then continue.
 func (cs *Consumer) handOut(work, handle context.Context, q *queue) {
 	for {
 		run := q.take(work, 1)

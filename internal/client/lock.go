@@ -11,7 +11,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// lockBatch is the number of queues in one request. A broker refuses a request with all queues of a large topic.
+// lockBatch is the number of queues in one request. A broker rejects a request with all queues of a large topic.
 const lockBatch = 1024
 
 // keepLocks refreshes the locks of the queues every 20 s. A queue that the
@@ -46,7 +46,7 @@ func (cs *Consumer) lock(ctx context.Context, queues []remoting.MessageQueue) (g
 		}
 		if err := cs.lockAt(ctx, mqs, granted); err != nil {
 			level := slog.LevelInfo
-			if hasCode(err, remoting.CodeSystemError) { // a refusal, which a later attempt gets too
+			if hasCode(err, remoting.CodeSystemError) { // a rejection, which a later attempt gets too
 				level = slog.LevelWarn
 			}
 			cs.log.Log(ctx, level, "queues not locked", "broker", broker, "err", err)

@@ -64,7 +64,7 @@ type Options struct {
 	// maxInFlight and maxInFlightBytes bound what all producers of the client
 	// have sent and not yet got an answer for: messages or batches, and
 	// their bytes. Further sends wait. 0 means 4096 and 32 MiB, which is below
-	// the limits at which a connection of package remoting refuses or closes.
+	// the limits at which a connection of package remoting rejects or closes.
 	maxInFlight      int
 	maxInFlightBytes int64
 	ip               netip.Addr // of this machine, for ids

@@ -75,7 +75,7 @@ func TestOrderly(t *testing.T) {
 }
 
 // TestOrderlyDeadLetter: after MaxReconsumeTimes, or when the handler says so, a
-// message is a dead letter and those behind it go on.
+// message is a dead letter and those behind it continue.
 func TestOrderlyDeadLetter(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		a := cl.brokers["a"]
@@ -181,7 +181,7 @@ func TestLockLost(t *testing.T) {
 }
 
 // TestLockNotRefreshed: while the broker does not answer, locks run out and
-// nothing is handled; with the next answer it goes on.
+// nothing is handled; with the next answer it continues.
 func TestLockNotRefreshed(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		a := cl.brokers["a"]
@@ -275,7 +275,7 @@ func TestCloseUnlocksAQueueThatWasNotStarted(t *testing.T) {
 	})
 }
 
-// A consumer that is refused its locks gets no messages, so its user must be told why.
+// A consumer that is rejected its locks gets no messages, so its user must be told why.
 func TestRefusedLocksAreAWarning(t *testing.T) {
 	bubble(t, func(t *testing.T, cl *cluster) {
 		cl.brokers["a"].topic("T", 1)

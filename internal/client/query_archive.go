@@ -16,7 +16,7 @@ import (
 // stepTimeout is the least timeout of a request that searches an archive. A broker gives up sooner, and says why.
 const stepTimeout = 25 * time.Second
 
-// ArchivePatience is how long commands and the console go on searching archives for a key without a
+// ArchivePatience is how long commands and the console continue searching archives for a key without a
 // start time, once they have found a message.
 const ArchivePatience = time.Second
 

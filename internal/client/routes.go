@@ -122,7 +122,7 @@ func (e *topicRoute) resultLocked() (*Route, error) {
 }
 
 // startLookUpLocked starts to ask for a topic, unless that is under way. The
-// look-up goes on when the first caller gives up. nil: the client is closed.
+// look-up continues when the first caller gives up. nil: the client is closed.
 func (c *Client) startLookUpLocked(topic string, e *topicRoute) chan struct{} {
 	if e.busy != nil {
 		return e.busy

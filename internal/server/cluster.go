@@ -49,7 +49,7 @@ func (p *Process) InCluster() bool {
 }
 
 // gatewayOnceReady returns nil while a machine waits for its cluster. A wiped one lacks the users
-// until then. It would refuse them, and senders do not repeat a request that was refused.
+// until then. It would reject them, and senders do not repeat a request that was rejected.
 func (p *Process) gatewayOnceReady() *gateway.Gateway {
 	if p.awaited.Load() != nil {
 		return nil

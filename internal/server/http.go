@@ -59,7 +59,7 @@ func startHTTP(p *Process) (*httpServer, error) {
 	if err != nil {
 		return nil, err
 	}
-	fdlimit.Favour(l, nil) // a probe that is refused would have the process restarted
+	fdlimit.Favour(l, nil) // a probe that is rejected would have the process restarted
 	fdlimit.Charge(l, o.Memory.Quota(), httpConnCost, o.Connections.TLS != nil)
 	h := &httpServer{
 		addr: l.Addr().String(), loopback: l.Addr().(*net.TCPAddr).IP.IsLoopback(),
@@ -70,7 +70,7 @@ func startHTTP(p *Process) (*httpServer, error) {
 		h.server.IdleTimeout, l = httpIdleTimeout, limitedListener{l, o.Memory}
 	}
 	// Health probes have no certificate and often no TLS, so the port accepts their
-	// connections, and secured refuses every other request on them.
+	// connections, and secured rejects every other request on them.
 	l = certs.Listener(l, certs.WithOptionalClients(o.Connections.TLS), false, o.Logger)
 	if h.url = "http://" + h.addr; o.Connections.TLSRequired {
 		h.url = "https://" + h.addr
@@ -139,7 +139,7 @@ func (h *httpServer) underOwnName(o *Options, next http.Handler) http.HandlerFun
 	}
 }
 
-// secured refuses a request whose connection lacks the TLS or the client certificate
+// secured rejects a request whose connection lacks the TLS or the client certificate
 // that c requires. The handshake has verified a certificate that is there.
 func (h *httpServer) secured(c Connections, next http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {

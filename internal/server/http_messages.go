@@ -97,5 +97,5 @@ type rawConn struct {
 	tcp *net.TCPConn
 }
 
-// CloseWrite lets a client read the refusal of a body that it is still sending.
+// CloseWrite lets a client read the rejection of a body that it is still sending.
 func (c rawConn) CloseWrite() error { return c.tcp.CloseWrite() }

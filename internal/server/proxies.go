@@ -9,7 +9,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// checkProxies refuses options with which any client could claim an address that access control
+// checkProxies rejects options with which any client could claim an address that access control
 // allows. Ignoring the preambles would be no safer: all clients would have the load balancer's address.
 func (o *Options) checkProxies() error {
 	if c := o.Connections; o.Access != nil && c.Proxy != remoting.ProxyOff && len(c.TrustedProxies) == 0 {

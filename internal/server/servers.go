@@ -94,7 +94,7 @@ func (p *Process) startBroker(ctx context.Context, s *Servers) (err error) {
 	}
 	p.machineNameServers = o.Config.NameServers
 	if p.InCluster() {
-		// A machine that the controllers refuse, or have elsewhere, must not add a replica either.
+		// A machine that the controllers reject, or have elsewhere, must not add a replica either.
 		o.MayJoin = func() bool { return s.Controller.IsAdmitted() && !p.mustStartAgain(s.Controller) }
 		o.IsControllerIdle = func() bool { return s.Controller.Seat() == "" }
 		if r := s.Controller.Record(); r.IsStored() {

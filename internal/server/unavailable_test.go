@@ -161,7 +161,7 @@ func TestRunningProxyFollowsItsBroker(t *testing.T) {
 		receipt := s.one("invisible=1h").Receipt
 		s.same(s.probe("/readyz"), 200)
 
-		s.stopNames() // the proxy goes on serving the topics that it knows
+		s.stopNames() // the proxy continues serving the topics that it knows
 		time.Sleep(5 * time.Second)
 		s.same(s.probe("/readyz"), 200)
 		s.post(200, "T/messages", "2")

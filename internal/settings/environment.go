@@ -33,7 +33,7 @@ func (src *Source) ReadEnvironment(environ []string) error {
 		switch {
 		case strings.HasPrefix(value, "tcp://"): // Kubernetes sets GANTRY_…_PORT for a service named gantry-…
 		case name == "" && isMeantAsSetting(variable, value):
-			src.values[variable], src.origins[variable] = value, fromEnvironment // unused, so it is noted or refused
+			src.values[variable], src.origins[variable] = value, fromEnvironment // unused, so it is noted or rejected
 		case name == "":
 		case givenBy[name] != "":
 			return fmt.Errorf("%s and %s both give %s; remove one", givenBy[name], variable, name)

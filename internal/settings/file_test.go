@@ -61,7 +61,7 @@ var rewrites = []struct{ before, change, after string }{
 	{"\ufeffa:1\r\nb=1", "a=2\nc=3", "\ufeffa:2\r\nb=1\r\nc=3\r\n"},
 	{"a=0\na 1\\\n  1\nb=x\\\na=1\n", "a=2", "a=2\na=2\nb=x\\\na=1\n"},
 	{"a=1\n", `a=ü\\`, "a=\\u00fc\\u005c\n"},
-	{"b=1\\", "a=2", ""}, // refused: the new line would continue the last
+	{"b=1\\", "a=2", ""}, // rejected: the new line would continue the last
 	{"\xff\xfea\x00", "a=2", ""},
 }
 

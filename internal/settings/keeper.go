@@ -99,7 +99,7 @@ func (k *Keeper) origins() map[string]origin {
 }
 
 // Restore puts the entries of changedSettings.json that still hold into t, the
-// options of a starting server. It writes nothing. A damaged file is an error.
+// options of a starting server. It writes nothing. A corrupt file is an error.
 func (k *Keeper) Restore(t Target) error {
 	k.started, k.inFile = t.Show(), k.readConfigFile()
 	if k.Dir == "" {

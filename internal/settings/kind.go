@@ -180,7 +180,7 @@ func either(off, on string) kind[bool] {
 	})
 }
 
-// boolean refuses the words that Java silently takes for false, such as "yes".
+// boolean rejects the words that Java silently takes for false, such as "yes".
 var boolean = kind[bool]{
 	traits: traits{bounds: "true or false", untrimmed: true},
 	show:   strconv.FormatBool,

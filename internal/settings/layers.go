@@ -35,7 +35,7 @@ func (src *Source) Remove(name string) { delete(src.values, name) }
 // SkipMalformed reads the malformed lines of the file as RocketMQ does, with a warning: a
 // number that is none, or a value with a comment after it. Many published files have such
 // lines, and their brokers run without them. A line that asks for protection, a group of
-// servers or syncing stays, and is refused.
+// servers or syncing stays, and is rejected.
 func (src *Source) SkipMalformed() {
 	for _, name := range slices.Sorted(maps.Keys(src.values)) {
 		r, value := rowOf(name), strings.TrimSpace(src.values[name])
@@ -60,7 +60,7 @@ func (src *Source) SkipMalformed() {
 	}
 }
 
-// IgnoreTuning turns the refusal of a proxy's fixed settings into a warning where no
+// IgnoreTuning turns the rejection of a proxy's fixed settings into a warning where no
 // message, limit or protection depends on them. Published charts set these.
 func (src *Source) IgnoreTuning() {
 	for _, r := range table[Proxy] {

@@ -33,7 +33,7 @@ func TestSkipMalformed(t *testing.T) {
 	}
 }
 
-// Tuning is ignored with a warning, while a limit that would not be kept is still refused.
+// Tuning is ignored with a warning, while a limit that would not be kept is still rejected.
 func TestIgnoreTuning(t *testing.T) {
 	src := newSource("file", map[string]string{"grpcClientProducerMaxAttempts": "5", "renewMaxTimeMillis": "5"})
 	src.IgnoreTuning()

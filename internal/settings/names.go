@@ -35,7 +35,7 @@ const ExporterOTLP = "OTLP_GRPC"
 var alwaysBlackListed = []string{BlackList, RootDir, KVConfigPath, "brokerConfigPath", "configStorePath", "rocketmqHome"}
 
 // renamed maps names from old tutorials to today's. RocketMQ 4.9 and 5.x ignore
-// the old ones, and would refuse a directory that was made by them.
+// the old ones, and would reject a directory that was made by them.
 var renamed = map[string]string{
 	"mapedFileSizeCommitLog":    "mappedFileSizeCommitLog",
 	"mapedFileSizeConsumeQueue": "mappedFileSizeConsumeQueue",

@@ -51,7 +51,7 @@ func (src *Source) KVConfigDir() (string, error) {
 
 // logDir resolves a directory of the commit log for the store in dir. One below
 // storePathRootDir is taken below dir, so that a copy of a store opens with the
-// original's configuration. Any other is refused for a copy: it holds the
+// original's configuration. Any other is rejected for a copy: it holds the
 // original's log.
 func (src *Source) logDir(name, logDir, dir string) (string, error) {
 	root, _ := src.Take(RootDir)
@@ -84,7 +84,7 @@ func below(root, dir string) (rel string, ok bool) {
 const rootVariable = "${" + RootDir + "}"
 
 // expand replaces the variable that begins dir, the value of the setting name,
-// and refuses variables whose meaning is not certain, and unintended escapes.
+// and rejects variables whose meaning is not certain, and unintended escapes.
 //
 // RocketMQ replaces nothing. A directory that a server
 // has made under the literal name holds data, and stays in use.
@@ -104,7 +104,7 @@ func (src *Source) expand(name, dir, root string) (string, error) {
 	var value string
 	switch variable {
 	case "~", "${user.home}":
-		value, _ = os.UserHomeDir() // refused below when there is none
+		value, _ = os.UserHomeDir() // rejected below when there is none
 	case rootVariable:
 		value = root
 	}

@@ -67,7 +67,7 @@ func TestSettingsPaths(t *testing.T) {
 		name          string
 		p             given
 		dir           string
-		log, readOnly []string // nil: refused
+		log, readOnly []string // nil: rejected
 	}{
 		{"below the root", given{RootDir: "/var/store", "storePathCommitLog": "/var/store/commitlog"}, "/copy", []string{"/copy/commitlog"}, nil},
 		{"several", given{RootDir: "/var/store/", "storePathCommitLog": "/var/store/a,/var/store/b", "readOnlyCommitLogStorePaths": "/var/store/c"}, "copy",

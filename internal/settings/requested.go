@@ -38,7 +38,7 @@ var meanings = map[string]func(text string) error{
 }
 
 // CheckValue returns an error for a text that is no value of a setting that changes at run time.
-// A server may refuse more, since some settings depend on others.
+// A server may reject more, since some settings depend on others.
 func CheckValue(name, text string) error {
 	r := findRow(func(r *row) bool { return r.name == name && r.mode == live && r.stored() })
 	if r == nil {

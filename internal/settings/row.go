@@ -30,7 +30,7 @@ const (
 	live    mode = "at run time"
 	atStart mode = "at the start"
 	// A fixed setting has one supported value. Any other asks for a feature
-	// that is not built, and is refused rather than ignored.
+	// that is not built, and is rejected rather than ignored.
 	fixed mode = "never"
 	// A shownOnly setting is reported to tools and ignored in a file.
 	shownOnly mode = "only shown"

@@ -6,7 +6,7 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// Reasons for which the store alone refuses replication.
+// Reasons for which the store alone rejects replication.
 const (
 	noReplication = "this kind of replication is not supported"
 	needsBroker   = "only a broker writes to a replica's store" // the broker has rows of its own with these names

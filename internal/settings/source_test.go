@@ -135,7 +135,7 @@ func TestSettingsZero(t *testing.T) {
 func TestSettingsRefused(t *testing.T) {
 	for _, tc := range []struct {
 		name, value string
-		reading     bool // refused although the store is only read
+		reading     bool // rejected although the store is only read
 	}{
 		{"storeType", "defaultRocksDB", true},
 		{"enableDLegerCommitLog", "true", true},

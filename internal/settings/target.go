@@ -12,7 +12,7 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// The reasons, besides a bad value, for which a setting is refused.
+// The reasons, besides a bad value, for which a setting is rejected.
 var (
 	ErrUnknown     = errors.New("unknown setting")
 	ErrNotLive     = errors.New("does not change while the server runs: it takes effect at the start, set it there")
@@ -150,7 +150,7 @@ const maxLiveValue = 1024
 // Change applies an administrator's request to t, a copy of a running server's
 // options, and returns the settings whose value changed, as Show has them. A
 // setting that is not live may only repeat its value. An error names the first
-// setting refused; the caller then discards t.
+// setting rejected; the caller then discards t.
 func (t Target) Change(request remoting.Fields) (changed remoting.Fields, err error) {
 	before, fields := t.Show(), t.fields()
 	for name, value := range request.All() {
@@ -185,7 +185,7 @@ func (t Target) Change(request remoting.Fields) (changed remoting.Fields, err er
 	return changed, nil
 }
 
-// Answer turns a refusal into the answer to a request: upstream's answer for
+// Answer turns a rejection into the answer to a request: upstream's answer for
 // the black list, otherwise the code that the server has chosen.
 func Answer(code int32, err error) error {
 	if errors.Is(err, ErrBlackListed) {

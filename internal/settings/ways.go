@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// The reasons for refusing a feature of a Java broker. Each names the way to do without it.
+// The reasons for rejecting a feature of a Java broker. Each names the way to do without it.
 const (
 	convertDLedger = `DLedger is not supported: run "gantry store convert" on the directory, then remove this line; "gantry can-move" lists the steps`
 	convertRocksDB = `RocksDB is not supported: run "gantry store convert" on the directory, then remove this line; "gantry can-move" lists the steps`

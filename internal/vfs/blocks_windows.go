@@ -15,7 +15,7 @@ const minSparseSize = 1 << 20
 
 // allowHoles marks a file as sparse before it gets a length. Otherwise NTFS gives it
 // blocks for all of that length, and an empty store takes gigabytes. A file system
-// without sparse files refuses, and the file is an ordinary one.
+// without sparse files rejects, and the file is an ordinary one.
 func (f *osFile) allowHoles(size int64) {
 	if size < minSparseSize {
 		return

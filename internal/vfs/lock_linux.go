@@ -31,7 +31,7 @@ func isLockHeld(err error) bool {
 	return errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES)
 }
 
-// lockHeld asks whether lockFile would be refused.
+// lockHeld asks whether lockFile would be rejected.
 func lockHeld(f *os.File) (bool, error) {
 	lk := unix.Flock_t{Type: unix.F_WRLCK, Whence: 0, Start: 0, Len: 1}
 	err := control(f, func(fd int) error {

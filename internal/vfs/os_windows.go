@@ -90,7 +90,7 @@ func renameOS(oldName, newName string) error {
 }
 
 // replaceOpenFile renames a file over another of the same directory, and reports whether it has.
-// MoveFileEx refuses that while a reader has the other open; os.Root renames as POSIX does.
+// MoveFileEx rejects that while a reader has the other open; os.Root renames as POSIX does.
 func replaceOpenFile(oldName, newName string) bool {
 	dir := filepath.Dir(oldName)
 	if dir != filepath.Dir(newName) || isDir(oldName) || isDir(newName) {

@@ -1,6 +1,6 @@
 package vfs
 
-// AppendParts is m.WriteAt for n bytes that lie in several parts, by a writer that goes on
+// AppendParts is m.WriteAt for n bytes that lie in several parts, by a writer that continues
 // after them. A mapping of the operating system copies each part from where it is, in order.
 func AppendParts(m Mapping, parts [][]byte, off, n int64) error {
 	own, ok := m.(*mapping)

@@ -3,7 +3,7 @@ package vfs
 import "sync/atomic"
 
 // maxWaitingReads bounds the reads of a process that wait for a disk. Each holds a thread, and the runtime
-// ends the process when the system refuses it another one. No disk gains from more requests at a time.
+// ends the process when the system rejects it another one. No disk gains from more requests at a time.
 const maxWaitingReads = 256
 
 var waitingReads = newTurnstile(maxWaitingReads)

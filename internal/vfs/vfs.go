@@ -19,7 +19,7 @@ import (
 
 // ErrFault says that a page of a mapping is not available: the device cannot read
 // it, there is no block left for it, or the file became shorter than the mapping.
-// The process goes on, the page stays as it is.
+// The process continues, the page stays as it is.
 var ErrFault = errors.New("memory fault in a mapped file")
 
 // Mode says what an opened file is for.

@@ -282,7 +282,7 @@ func TestUpgradeKeepsTheMajority(t *testing.T) {
 	installed, _ := render(t, "", replicated)
 	for _, c := range []struct {
 		down, values string
-		spares       string // the pod that a refusal names
+		spares       string // the pod that a rejection names
 	}{
 		{"", newImage, ""},
 		{"broker-a-0", newImage, "broker-a-2"},

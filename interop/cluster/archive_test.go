@@ -43,7 +43,7 @@ const (
 )
 
 // TestArchive reads a topic whole from a warm log, and again from its archive after the log files
-// have gone. Both times the clients also go on from a time, and Java's finds messages by key.
+// have gone. Both times the clients also continue from a time, and Java's finds messages by key.
 // It prints a table. Gantry's own client is in it because it is the least of a bottleneck.
 func TestArchive(t *testing.T) {
 	if !*withArchive {

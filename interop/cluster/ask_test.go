@@ -37,7 +37,7 @@ func must(t testing.TB, addr string, code int32, h remoting.Header, body []byte)
 	return c
 }
 
-// answerCode asks what may be refused and returns the code of the answer.
+// answerCode asks what may be rejected and returns the code of the answer.
 func answerCode(t testing.TB, addr string, code int32, h remoting.Header, body []byte) int32 {
 	t.Helper()
 	c, err := ask(t, addr, code, h, body)

@@ -111,7 +111,7 @@ func retryPolicy(k kind) scenario {
 }
 
 // pop: a consumer that wants the broker to choose queues and hand out messages.
-// Java 4.9 refuses that.
+// Java 4.9 rejects that.
 func pop(k kind) scenario {
 	if k != java494 {
 		return scenario{name: "consumer-pop", before: setPop}

@@ -50,7 +50,7 @@ var otherAnswers = map[string]string{
 	// Lite topics came with 5.5; this group is bound to none.
 	"the rest: sync lite subscription": "40002",
 
-	// A refused change returns the old handle.
+	// A rejected change returns the old handle.
 	"acknowledge: change to 13 h":           "40011",
 	"acknowledge: change an expired handle": "40013",
 }

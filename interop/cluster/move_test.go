@@ -145,7 +145,7 @@ func (m *move) useNameServer(addr string) {
 // newReplica makes a broker that does not wait to be the master when it starts.
 func (m *move) newReplica(k kind, name string, own map[string]string) *server {
 	set := map[string]string{"messageDelayLevel": strings.Repeat("1s ", 17) + fmt.Sprint(longDelay.Seconds(), "s"), "registerNameServerPeriod": "10000",
-		"osPageCacheBusyTimeOutMills": "60000", // a busy machine is no reason to refuse sends
+		"osPageCacheBusyTimeOutMills": "60000", // a busy machine is no reason to reject sends
 		// Small files shorten Java's recovery.
 		"mappedFileSizeCommitLog": "8388608", "mappedFileSizeConsumeQueue": "60000", "mappedFileSizeTimerLog": "1048576", "maxHashSlotNum": "5000", "maxIndexNum": "50000"}
 	maps.Copy(set, own)
@@ -192,7 +192,7 @@ func (m *move) create(topicFlags string, names ...string) {
 	}
 }
 
-// startClients starts Java's remoting client, and rocketmq-client-go 2.1.2, which loses a retry that a broker refuses.
+// startClients starts Java's remoting client, and rocketmq-client-go 2.1.2, which loses a retry that a broker rejects.
 func (m *move) startClients(version string, more ...string) {
 	names := append([]string{"plain", "async", "retried", "transaction", "delayed"}, more...)
 	m.version = version

@@ -113,7 +113,7 @@ func runOtherClient(t *testing.T, p *pair, name string, argv []string, home stri
 	if client.err != nil || !slices.Equal(passed, want) {
 		t.Errorf("ended with %v; of %v these passed: %v", client.err, want, passed)
 	}
-	// Many clients drop the response to a request that was refused.
+	// Many clients drop the response to a request that was rejected.
 	if served, err := os.ReadFile(p.last().log); err != nil || strings.Contains(string(served), "malformed request") {
 		t.Errorf("the server has logged a malformed request, or its log is unreadable: %v", err)
 	}

@@ -314,7 +314,7 @@ func (c *typedCommand) soFar() string {
 	return c.stdout
 }
 
-// awaitOutput returns when a command that goes on running has printed something, and that is as on the page.
+// awaitOutput returns when a command that continues running has printed something, and that is as on the page.
 func (c *typedCommand) awaitOutput() {
 	c.t.Helper()
 	await(c.t, commandLimit, "the output of "+c.Line, func() (bool, error) {
@@ -344,7 +344,7 @@ func (c *typedCommand) finish() {
 	}
 }
 
-// follow runs commands one after the other. The server goes on beside them.
+// follow runs commands one after the other. The server continues beside them.
 func (r *reader) follow(t *testing.T, commands []manual.Command) {
 	tm := r.newTerminal(t)
 	var server *typedCommand

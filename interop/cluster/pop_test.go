@@ -18,7 +18,7 @@ import (
 // TestPopTakeover passes one directory with popped messages from Gantry to Java and
 // back. Each broker is stopped, or killed under load. No message is lost. After a stop
 // none comes early or after its ack, either. After a kill that holds for the plain group
-// at Gantry: Java goes on from its saved offsets, and does not log ordered acks.
+// at Gantry: Java continues from its saved offsets, and does not log ordered acks.
 func TestPopTakeover(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()

@@ -44,7 +44,7 @@ func (r *result) fact(name string) string { return fmt.Sprint(r.Facts[name]) }
 // program runs scenarios of one client against one name server.
 type program interface {
 	// run runs a scenario to its end. A scenario that pauses calls pause and
-	// goes on when that returns.
+	// continues when that returns.
 	run(t testing.TB, scenario, suffix string, pause func(event string), args ...string) *result
 }
 

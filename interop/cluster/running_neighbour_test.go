@@ -15,7 +15,7 @@ import (
 
 // TestRunningNeighbour compares the p99 of a producer with and without a flood of a limited topic,
 // on the flood's connection and on one of its own. The phases take turns, so that a busy machine
-// disturbs both alike. The clients are Go's: a JVM needs more time for a refusal than the broker.
+// disturbs both alike. The clients are Go's: a JVM needs more time for a rejection than the broker.
 func TestRunningNeighbour(t *testing.T) {
 	if !*runRunning {
 		t.Skip("needs -running")

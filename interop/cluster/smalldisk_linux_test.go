@@ -113,7 +113,7 @@ func TestForgottenGroupsOfAJavaBrokerDoNotFillTheDisk(t *testing.T) {
 	orders.stop()
 	gantryPrints(t, "can-move --namesrv "+java.namesrv, 0, "forgotten-")
 
-	// The Java broker goes on without its first files, as after their deletion for a full disk.
+	// The Java broker continues without its first files, as after their deletion for a full disk.
 	java.last().stop(t)
 	for start := 0; start < 2*fileSize; start += fileSize {
 		noError(t, os.Remove(filepath.Join(config.dir, "commitlog", fmt.Sprintf("%020d", start))))

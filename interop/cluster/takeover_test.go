@@ -118,7 +118,7 @@ func diff(t *testing.T, what string, want, got *snapshot) {
 }
 
 // TestTakeover: a store that a genuine broker has left is served by ours as
-// that broker serves it, clients go on where they were, and then the genuine
+// that broker serves it, clients continue where they were, and then the genuine
 // broker takes it back.
 func TestTakeover(t *testing.T) {
 	skipIfShort(t)
@@ -177,7 +177,7 @@ func TestTakeover(t *testing.T) {
 			got := taken.snapshot(t, version)
 			diff(t, "taken over", want.settled(until), got.settled(until))
 
-			// Clients go on: the group has consumed everything and gets what is new.
+			// Clients continue: the group has consumed everything and gets what is new.
 			sent := proceed(t, version, taken, 12)
 			got = taken.snapshot(t, version)
 			taken.stop(t)

@@ -50,7 +50,7 @@ func (r *release) logState() {
 	}
 }
 
-// check reports an error, and the test goes on.
+// check reports an error, and the test continues.
 func (r *release) check(err error) {
 	r.t.Helper()
 	if err != nil {

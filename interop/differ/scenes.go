@@ -24,7 +24,7 @@ type scene struct {
 	// state describes what the request can change at the broker.
 	state func(s *stage) string
 
-	accepting  []int32 // the response codes, besides 0, that are no refusal
+	accepting  []int32 // the response codes, besides 0, that are no rejection
 	namesrv    bool    // the name server gets the request
 	since5     bool
 	withHeader bool // the members of the header are varied too

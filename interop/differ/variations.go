@@ -124,7 +124,7 @@ func other(p place) *value {
 const (
 	// repeated is never combined: another variation would change one of the two values.
 	repeated = "in two spellings"
-	// contradicted is the variation that Gantry must refuse.
+	// contradicted is the variation that Gantry must reject.
 	contradicted = "in two spellings with different values"
 	// These two are never combined: the other value would come last, and count.
 	overridden = "twice, first with another value"

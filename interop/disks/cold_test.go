@@ -165,7 +165,7 @@ func repeat(t *testing.T, read func(ctx context.Context, reader, turn int) ([]me
 }
 
 // consumers share n queues that lie evenly among the others. A consumer that has come to
-// the end of a queue goes on with the next one.
+// the end of a queue continues with the next one.
 func consumers(n int) reader {
 	return func(t *testing.T, s *server) func() float64 {
 		c, _ := s.connect()

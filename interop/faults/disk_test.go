@@ -30,7 +30,7 @@ func (m *machine) EmptyDisk() { must(m.t, os.RemoveAll(m.data())) }
 func (m *machine) FillDisk(percent int64) (undo func()) {
 	resize := func(size string) error { return syscall.Mount("tmpfs", m.disk, "tmpfs", syscall.MS_REMOUNT, size) }
 	var size int64
-	// The kernel refuses a size that the server has outgrown meanwhile.
+	// The kernel rejects a size that the server has outgrown meanwhile.
 	err := error(syscall.EINVAL)
 	for try := 0; errors.Is(err, syscall.EINVAL) && try < 100; try++ {
 		usage, usageErr := vfs.OS().DiskUsage(m.disk)

@@ -111,7 +111,7 @@ func holdForManyGroups(t *testing.T, s *server, c *client) {
 	commitAll(0)
 	c.fillLogFile(t)
 	s.await(t, "a hold in the metrics", func() bool {
-		page, _ := s.get("/metrics") // a scrape may be refused
+		page, _ := s.get("/metrics") // a scrape may be rejected
 		return strings.Contains(page, `hold="unread"`)
 	})
 	time.Sleep(5 * time.Second) // several passes of retention

@@ -37,10 +37,10 @@ const (
 )
 
 // A growth adds to something that a server keeps, until the server takes no more. Without a bound, each
-// would go on until the server is killed.
+// would continue until the server is killed.
 type growth struct {
 	name string
-	// use is the part of the quota that must have refused something. It is "" for what is bounded otherwise.
+	// use is the part of the quota that must have rejected something. It is "" for what is bounded otherwise.
 	use          string
 	needsBacklog bool
 	grow         func(*grower) (n int)
@@ -200,7 +200,7 @@ func (g *grower) add(one growth) {
 	g.checkAlive(fmt.Sprintf("after %d %s", n, one.name))
 	var page string
 	g.s.await(g.t, "the metrics", func() bool {
-		page, _ = g.s.get("/metrics") // a scrape may be refused
+		page, _ = g.s.get("/metrics") // a scrape may be rejected
 		return page != ""
 	})
 	g.t.Logf("RESULT %d %s in %.0f s: peak %d MiB, live heap and stacks %.0f MiB, counted %.0f MiB",
@@ -465,7 +465,7 @@ func (g *grower) liteSubscriptions() int {
 	})
 }
 
-// locks shares its use with subscriptions, and has a lower bound of its own. So it goes on with those.
+// locks shares its use with subscriptions, and has a lower bound of its own. So it continues with those.
 func (g *grower) locks() int {
 	const atOnce = 1000
 	n := atOnce * g.repeat(150, func(step int) error {

@@ -216,7 +216,7 @@ func load(t *testing.T, s *server, limit int64, n int, tasks []task) {
 }
 
 // probe sends and pulls small messages until ctx ends, and returns how long each round took.
-// None may be refused.
+// None may be rejected.
 func probe(ctx context.Context, t *testing.T, c *client) (took []time.Duration) {
 	m := message.Message{Topic: "small", Body: make([]byte, 1024)}
 	for again := true; again; again = base.Sleep(ctx, 20*time.Millisecond) {

@@ -79,7 +79,7 @@ func (r source) operand(depth int) string {
 	return r.pick(names)
 }
 
-// numeric is an operand that an ordering does not refuse.
+// numeric is an operand that an ordering does not reject.
 func (r source) numeric() string {
 	switch r.IntN(8) {
 	case 0, 1, 2:
@@ -146,7 +146,7 @@ func (r source) expression(depth int) string {
 	return s
 }
 
-// broken damages an expression.
+// broken corrupts an expression.
 func (r source) broken(s string) string {
 	b := []rune(s)
 	for range 1 + r.IntN(3) {

@@ -31,7 +31,7 @@ type question struct {
 	props []message.Properties
 }
 
-// TestExpressions: an expression is refused by both sides or by none, and has
+// TestExpressions: an expression is rejected by both sides or by none, and has
 // the same result, but for the differences that the package comment lists.
 func TestExpressions(t *testing.T) {
 	r := source{rand.New(rand.NewPCG(*seed, 0))}
@@ -105,7 +105,7 @@ func compare(t *testing.T, version string, questions []question) {
 	}
 }
 
-// refusal checks what Java refused.
+// refusal checks what Java rejected.
 func refusal(t *testing.T, version, text, java string, err error) string {
 	var syntax *sqlfilter.SyntaxError
 	if !errors.As(err, &syntax) {

@@ -17,7 +17,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// What waited in RocksDB's engines goes on: the open transaction is checked and committed,
+// What waited in RocksDB's engines continues: the open transaction is checked and committed,
 // and the popped messages without an ack are redelivered.
 func TestRocksDBEngines(t *testing.T) {
 	for name, unacknowledged := range map[string][]int64{"5.5.1-rocksdb-engines": {0, 2}, "5.4.0-rocksdb-killed": {0, 2, 3, 4}} {

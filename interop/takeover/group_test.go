@@ -124,7 +124,7 @@ func TestKilledGroup(t *testing.T) {
 			dir := t.TempDir()
 			members := newGroup(t, version, dir, 3, smallFiles...)
 			// Without a name server, followers do not copy the leader's topics. Nor can a request create
-			// the topic: a member refuses it as soon as it has become a follower.
+			// the topic: a member rejects it as soon as it has become a follower.
 			topics := fmt.Appendf(nil, `{"topicConfigTable":{%[1]q:{"topicName":%[1]q,"readQueueNums":%[2]d,"writeQueueNums":%[2]d,"perm":6}}}`, loadTopic, queues)
 			for _, m := range members {
 				must(t, os.MkdirAll(filepath.Join(m.store, "config"), 0o700))

@@ -44,7 +44,7 @@ func GroupConflicts(ctx context.Context, a *admin.Admin, copies []GroupCopy) (*C
 	switch {
 	case isStrict:
 		return sum, err
-	case *sum == Conflicts{}: // a user who may see only the group is refused, and that must not fail its description
+	case *sum == Conflicts{}: // a user who may see only the group is rejected, and that must not fail its description
 		return nil, nil
 	}
 	return sum, nil

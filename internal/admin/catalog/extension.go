@@ -276,7 +276,7 @@ func (e *Extension) PlanOpen(ctx context.Context, a *admin.Admin, model *Holding
 
 // PlanGroupTopics plans the retry topics of groups, and those of their dead-letter topics that a group
 // reads. The target would create them at their first use, when a consumer that starts from a time
-// begins a retry topic at its end. They are never closed, since that would refuse a retry.
+// begins a retry topic at its end. They are never closed, since that would reject a retry.
 func (e *Extension) PlanGroupTopics(ctx context.Context, a *admin.Admin, groups []string) error {
 	for _, group := range groups {
 		for _, name := range []string{metadata.RetryTopic(group), metadata.DLQTopic(group)} {

@@ -56,7 +56,7 @@ func ClusterLimits[T Config](copies []Copy[T]) []ClusterLimit {
 	return all
 }
 
-// planLimits refuses a plan that gives a limit to a Java broker. If the plan sets a rate, it notes
+// planLimits rejects a plan that gives a limit to a Java broker. If the plan sets a rate, it notes
 // what that makes together with the cluster's other copies.
 func (k *Kind[T]) planLimits(ctx context.Context, a *admin.Admin, p *Plan[T]) error {
 	var copies []Copy[T]
@@ -68,7 +68,7 @@ func (k *Kind[T]) planLimits(ctx context.Context, a *admin.Admin, p *Plan[T]) er
 		if !rated && changes["+"+metadata.AttrConsumePaused] == "" {
 			continue
 		}
-		// If the settings cannot be read, the broker itself refuses the attribute or is found to drop it.
+		// If the settings cannot be read, the broker itself rejects the attribute or is found to drop it.
 		if config, err := a.Config(ctx, s.Broker.Addr, remoting.ReqGetBrokerConfig); err == nil && !admin.IsGantry(config) {
 			return fmt.Errorf("broker %s is RocketMQ, which has neither rates nor a pause, so nothing was changed; name the other brokers with --broker", s.Broker.Name)
 		}

@@ -65,7 +65,7 @@ type Revision[T Config] struct {
 type Plan[T Config] struct {
 	Steps  []Revision[T]
 	Stakes harms.Stakes
-	Notes  []phrase.Phrase // effects that are no reason to refuse
+	Notes  []phrase.Phrase // effects that are no reason to reject
 	Limits []ClusterLimit  // after a change that sets a rate
 }
 

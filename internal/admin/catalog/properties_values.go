@@ -225,7 +225,7 @@ func HoursText(hours int64) string {
 }
 
 // subscriptionWait is stored as it is typed and shown as it is stored, so that an export gives the same
-// attribute again. The default removes the attribute, which a Java broker refuses.
+// attribute again. The default removes the attribute, which a Java broker rejects.
 var subscriptionWait = Value{
 	Placeholder: "DURATION", Empty: "default",
 	Parse: func(text string) (string, error) {

@@ -38,7 +38,7 @@ func (w *Wanted[T]) SetAttribute(name string, value *string) error {
 	return err
 }
 
-// claim refuses a second value for one place, since either could be the one that is meant.
+// claim rejects a second value for one place, since either could be the one that is meant.
 func (w *Wanted[T]) claim(place string) error {
 	if w.places == nil {
 		w.stored, w.attributes, w.places = make(map[string]string), make(metadata.WantedAttributes), make(map[string]bool)

@@ -240,7 +240,7 @@ func changesAttribute(changes map[string]string, name string) bool {
 	return sets || removes
 }
 
-// reviewQueues weighs the queues of all brokers together, and refuses more than a route may have.
+// reviewQueues weighs the queues of all brokers together, and rejects more than a route may have.
 func reviewQueues(ctx context.Context, a *admin.Admin, p *Plan[topicConfig]) error {
 	var before, after int
 	for _, s := range p.Steps {

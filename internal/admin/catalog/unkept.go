@@ -14,7 +14,7 @@ import (
 // This file finds the replicas that cannot keep what an administrator has asked for. They copy and store
 // it all the same, so it ends without a sign when one of them becomes the master.
 
-// A Wish is something that was asked of a broker, and that RocketMQ does not heed.
+// A Wish is something that was asked of a broker, and that RocketMQ does not enforce.
 type Wish struct {
 	text  string // such as "paused of billing"
 	loses bool   // see Unkept.Loses
@@ -26,7 +26,7 @@ var (
 	wishToRestore = Wish{text: "gantry topic restore"}
 )
 
-// heededByJava has the properties whose attributes RocketMQ heeds too. It stores the others without effect.
+// heededByJava has the properties whose attributes RocketMQ enforces too. It stores the others without effect.
 var heededByJava = []string{"type", "compaction"}
 
 // WishesIn returns those in the configuration of a topic or group.
@@ -46,7 +46,7 @@ func WishesIn[T Config](name string, config T) (all []Wish) {
 	return all
 }
 
-// An Unkept is what one replica stores without heeding it.
+// An Unkept is what one replica stores without enforcing it.
 type Unkept struct {
 	Names  []string // of the wishes
 	Loses  bool     // messages may be lost or reordered without one of them
@@ -57,7 +57,7 @@ type Unkept struct {
 // Text returns What and Remedy.
 func (u Unkept) Text() phrase.Phrase { return phrase.Of("%s %s", u.What, u.Remedy) }
 
-// UnkeptBy returns an Unkept for each replica that does not heed the wishes.
+// UnkeptBy returns an Unkept for each replica that does not enforce the wishes.
 func UnkeptBy(replicas []Replica, wishes []Wish) (all []Unkept) {
 	var names []string
 	loses := false
@@ -78,7 +78,7 @@ func UnkeptBy(replicas []Replica, wishes []Wish) (all []Unkept) {
 	return all
 }
 
-// Unkept returns what the broker has been asked for, and one of its replicas does not heed.
+// Unkept returns what the broker has been asked for, and one of its replicas does not enforce.
 func (h *Holdings) Unkept() []Unkept {
 	if !slices.ContainsFunc(h.Replicas(), func(r Replica) bool { return !admin.IsGantry(r.Config) }) {
 		return nil
@@ -96,7 +96,7 @@ func (h *Holdings) Unkept() []Unkept {
 	return UnkeptBy(h.Replicas(), wishes)
 }
 
-// Unkept returns what the copies of a topic or group ask for, and a replica of their brokers does not heed.
+// Unkept returns what the copies of a topic or group ask for, and a replica of their brokers does not enforce.
 func (k *Kind[T]) Unkept(ctx context.Context, a *admin.Admin, copies []Copy[T]) (all []Unkept) {
 	for _, c := range Existing(copies) {
 		all = append(all, unkeptAt(ctx, a, c.Broker, WishesIn(k.name(&c.Config), c.Config)...)...)

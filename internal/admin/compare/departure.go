@@ -97,7 +97,7 @@ func (c *Comparison) handOver(topic string, open []string) []string {
 	if order.Why == "" || len(order.Readers) > 0 {
 		return []string{admin.CommandLine("cluster spread", heir.Name, "--topic", topic)}
 	}
-	commands := []string{admin.CommandLine("topic create", topic, "-c", heir.Cluster)} // a spread refuses an ordered topic
+	commands := []string{admin.CommandLine("topic create", topic, "-c", heir.Cluster)} // a spread rejects an ordered topic
 	for _, group := range catalog.GroupsReading([]*catalog.Holdings{c.subject}, topic) {
 		for _, h := range catalog.HoldingsWith(heirs, func(h *catalog.Holdings) bool { return h.Topics[topic].TopicName == "" }) {
 			commands = append(commands, admin.CommandLine("group seek", group, "--topic", topic, "--to", "earliest", "--broker", h.Name))

@@ -99,7 +99,7 @@ func settingLack(f settings.Shortfall, has, lacks string, at []*catalog.Holdings
 	case f.OwnValue: // a location may have credentials, so it is not shown
 		l.What, l.Remedy = phrase.Of("%s is set on %s, but not on %s.", f.Name, has, lacks), phrase.Of("Set it in the configuration of %s, and restart that.", lacks)
 	case !settings.ChangesAtRunTime(f.Name) || slices.ContainsFunc(at, func(h *catalog.Holdings) bool { return !admin.IsGantry(h.Config) }):
-		// RocketMQ accepts any change at run time, and heeds only some.
+		// RocketMQ accepts any change at run time, and enforces only some.
 		l.Remedy = phrase.Of("Set it in the configuration of %s, and restart that.", lacks)
 	default:
 		for _, h := range at {

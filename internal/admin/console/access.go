@@ -48,7 +48,7 @@ func (r realm) link(name string) string {
 	return "user?" + url.Values{"cluster": {r.Cluster}, "name": {name}}.Encode()
 }
 
-// inRealm wraps a page about the cluster of the parameter "cluster", or the first one. It refuses the
+// inRealm wraps a page about the cluster of the parameter "cluster", or the first one. It rejects the
 // visit unless the user may send a request with the code.
 func inRealm(code int32, page func(*visit, realm)) func(*visit) {
 	return func(v *visit) {

@@ -69,7 +69,7 @@ type bodyView struct {
 }
 
 // beginningOf returns the decompressed body up to one byte beyond limit, so that a caller can tell
-// whether there is more. A damaged body is returned as stored.
+// whether there is more. A corrupt body is returned as stored.
 func beginningOf(m *message.Message, limit int) (body []byte, damaged bool) {
 	body, err := msgtext.Inflate(m.Body, m.SysFlag.CompressionType(), int64(limit))
 	if err != nil && len(body) <= limit {

@@ -21,7 +21,7 @@ type wireField struct {
 	value  []byte
 }
 
-// nextField splits the first field from b. It refuses the obsolete groups, since bytes that look
+// nextField splits the first field from b. It rejects the obsolete groups, since bytes that look
 // like one are nearly always another format.
 func nextField(b []byte) (f wireField, rest []byte, err error) {
 	number, kind, n := protowire.ConsumeTag(b)

@@ -116,7 +116,7 @@ func (v *visit) confirm() {
 		v.fail(refusef(http.StatusConflict, "This confirmation was used already or is too old. It has changed nothing now."))
 		return
 	}
-	// A change on several brokers goes on when the browser leaves; each request has its own timeout.
+	// A change on several brokers continues when the browser leaves; each request has its own timeout.
 	if !c.long {
 		v.r = v.r.WithContext(context.WithoutCancel(v.ctx()))
 	}

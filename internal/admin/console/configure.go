@@ -146,7 +146,7 @@ func (k *kind[T]) form(v *visit) {
 			Lacks: !has && !isNew, Differs: has && k.values(&shown.Config, &present[i].Config) != nil,
 		})
 	}
-	// A broker that has vanished is chosen too. So the change is refused unless the user leaves it out.
+	// A broker that has vanished is chosen too. So the change is rejected unless the user leaves it out.
 	reach := k.reach(home, name)
 	reach.Named = isNew && k.Noun == "topic"        // as for the command, a new topic need not be on every broker
 	vanished, _ := v.admin.Vanished(v.ctx(), reach) // Brokers has reported a name server that fails
@@ -209,7 +209,7 @@ func (k *kind[T]) entered(c catalog.Copy[T], form url.Values) (w catalog.Wanted[
 func (k *kind[T]) withShownAttributes(c catalog.Copy[T], form url.Values) T {
 	var w catalog.Wanted[T]
 	if !c.Exists && wantAttributes(&w, "", form.Get(shownPrefix+attributesField)) == nil {
-		if steps, err := k.Steps([]catalog.Copy[T]{c}, w.Apply); err == nil { // edits reports a list that is refused
+		if steps, err := k.Steps([]catalog.Copy[T]{c}, w.Apply); err == nil { // edits reports a list that is rejected
 			return steps[0].After
 		}
 	}
@@ -351,7 +351,7 @@ func (k *kind[T]) ask(v *visit) {
 	v.ask("ask settings", k.section, c, data{"Settings": cards, "Warnings": append(warningsOf(plan.Stakes), plan.Notes...)})
 }
 
-// warningsOf returns the words with which a command refuses the same change.
+// warningsOf returns the words with which a command rejects the same change.
 func warningsOf(stakes harms.Stakes) []phrase.Phrase { return admin.Map(stakes, harms.Stake.Phrase) }
 
 // apply makes the edits on the brokers as they are now: since the preview a master may have

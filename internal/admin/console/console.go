@@ -16,7 +16,7 @@
 // navigation. clients.go and pages/clients.html are a short example.
 //
 //   - The method reads parameters with Field, required, number and time, calls v.admin,
-//     and gives errors to need, note or fail. It ends with render; to refuse the visit, it just returns.
+//     and gives errors to need, note or fail. It ends with render; to reject the visit, it just returns.
 //   - What it passes to render is also the page's JSON (see data), whose field names
 //     scripts rely on. Pass structs that have just the fields shown, each with a JSON
 //     name. Times and durations are milliseconds.
@@ -59,7 +59,7 @@ type Options struct {
 	Client client.Options
 	Users  Users
 	// Host is a name of this machine besides localhost. Without users, requests for
-	// other names are refused.
+	// other names are rejected.
 	Host       string
 	ReadOnly   bool
 	TraceTopic string

@@ -78,7 +78,7 @@ func (v *visit) askDeleteTopic() {
 	if !v.needAll(err) {
 		return
 	}
-	if isSystem, err := v.admin.SystemTopics(v.ctx(), brokers[0].Addr); err == nil && isSystem(name) { // else the broker refuses
+	if isSystem, err := v.admin.SystemTopics(v.ctx(), brokers[0].Addr); err == nil && isSystem(name) { // else the broker rejects
 		v.fail(invalidf("%s is a system topic and cannot be deleted.", name))
 	}
 	sizes, err := lags.TopicSummaries(v.ctx(), v.admin, []admin.Topic{{Name: name, Brokers: brokers}})

@@ -16,7 +16,7 @@ import (
 // linkedTopics bounds the topics to which one finding links.
 const linkedTopics = 6
 
-// A shownFinding is a finding with the ways to what it concerns and to its remedy.
+// A shownFinding is a finding with the ways to what it concerns and to its fix.
 type shownFinding struct {
 	doctor.Finding
 	Messages []doctor.Message `json:"messages"`

@@ -13,7 +13,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// A button posts a filled form to the page that previews a change. A remedy therefore has no way
+// A button posts a filled form to the page that previews a change. A fix therefore has no way
 // of its own: its token, rights, preview and confirmation are those of the same change made by hand.
 type button struct {
 	V        *visit

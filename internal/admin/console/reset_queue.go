@@ -20,7 +20,7 @@ type queueReset struct {
 	seeking.Reset
 	queues []string
 	target func(admin.Queue) int64
-	// check refuses a move that no longer fits, since a finding may be minutes old. It may be nil.
+	// check rejects a move that no longer fits, since a finding may be minutes old. It may be nil.
 	check func(seeking.Move) error
 }
 

@@ -88,7 +88,7 @@ func (v *visit) May(page string, names ...string) bool {
 	return allows(names...)
 }
 
-// checkRight refuses the form and the preview of a change like the change. The page itself reports a missing parameter.
+// checkRight rejects the form and the preview of a change like the change. The page itself reports a missing parameter.
 func (v *visit) checkRight() error {
 	right, ok := changeRights[strings.TrimPrefix(v.r.URL.Path, "/")]
 	names := admin.Map(right.subjects, v.Field)

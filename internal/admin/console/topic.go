@@ -64,7 +64,7 @@ func (v *visit) topic() {
 }
 
 // topicMessages lists the messages for a topic's page. The rest of that page is of use without them, so
-// only a bad parameter fails the visit. refused says why the user or the topic allows no reading.
+// only a bad parameter fails the visit. rejected says why the user or the topic allows no reading.
 func (v *visit) topicMessages(topic string) (list listing, refused []phrase.Phrase) {
 	reading := *v
 	reading.status, reading.Problems = 0, nil

@@ -13,7 +13,7 @@ import (
 )
 
 // Rights returns an error for a request that a user may not send. If the error has a method
-// Report, the console calls it when it refuses the visitor, and not when it only leaves something out.
+// Report, the console calls it when it rejects the visitor, and not when it only leaves something out.
 type Rights func(*remoting.Command) error
 
 // Users are the accounts that may log in, by HTTP basic authentication. The zero
@@ -23,7 +23,7 @@ type Users struct {
 	Name, Password string
 	// Login checks a user of access control. It is nil while that is off.
 	Login func(name, password string, from netip.Addr) (Rights, error)
-	// Refused, if set, is told why a visitor is not let in, unless Login has refused them.
+	// Refused, if set, is told why a visitor is not let in, unless Login has rejected them.
 	Refused func(r *http.Request, why string)
 }
 
@@ -52,7 +52,7 @@ func (u user) check(req *remoting.Command) error {
 	return notPermitted{remoting.Errorf(remoting.CodeNoPermission, "%v", err)}
 }
 
-// allows reports whether the user may send a request, without counting as a refusal.
+// allows reports whether the user may send a request, without counting as a rejection.
 func (u user) allows(code int32, h remoting.Header) bool {
 	return u.permits(remoting.NewRequest(code, h))
 }
@@ -73,7 +73,7 @@ func (u user) mayKnowGroup(group string) bool {
 // mayList reports whether the user may read the cluster, and not just some topics and groups.
 func (v *visit) mayList() bool { return v.user.allows(remoting.ReqGetBrokerRuntimeInfo, nil) }
 
-// may checks the user's right to a request, so that a preview is refused like its change.
+// may checks the user's right to a request, so that a preview is rejected like its change.
 func (v *visit) may(code int32, h remoting.Header) error {
 	return v.user.check(remoting.NewRequest(code, h))
 }

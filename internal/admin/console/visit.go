@@ -45,7 +45,7 @@ type visit struct {
 	responded bool            // the page has begun its response
 }
 
-// serve returns the handler of a page. A page that returns without a response has refused the visit,
+// serve returns the handler of a page. A page that returns without a response has rejected the visit,
 // which then gets nothing but its problems.
 func (c *Console) serve(page func(*visit), holds weight) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -156,7 +156,7 @@ func (v *visit) With(pairs ...any) string {
 // Posted reports whether the page is the response to a form, so that no link leads to it.
 func (v *visit) Posted() bool { return v.r.Method == http.MethodPost }
 
-// A refusal is an error of the visitor.
+// A rejection is an error of the visitor.
 type refusal struct {
 	status int
 	error

@@ -80,7 +80,7 @@ func IgnoreNone(err error) error {
 	return err
 }
 
-// Each calls do for the chosen dead letters until it fails. It goes on after
+// Each calls do for the chosen dead letters until it fails. It continues after
 // a broker's error. Finding none, not even one that was resent, is an error.
 func Each(ctx context.Context, a *admin.Admin, c DeadLetterChoice, do func(DeadLetter) error) (Outcome, error) {
 	w := walk{DeadLetterChoice: c, resends: NewResends(a, c.Group), do: do}

@@ -49,7 +49,7 @@ func (d DeadLetter) AppendTo(dst []byte, isCSV bool) []byte {
 }
 
 // List yields the dead letters that a group has when the sequence starts, resent or not,
-// queue by queue. After the error of one broker it goes on with the others.
+// queue by queue. After the error of one broker it continues with the others.
 func List(ctx context.Context, a *admin.Admin, group string, f reading.Filter) iter.Seq2[DeadLetter, error] {
 	return listPart(ctx, a, group, f, func(q admin.Queue) admin.Queue { return q })
 }

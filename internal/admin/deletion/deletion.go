@@ -38,7 +38,7 @@ func WeighTopicDeletion(ctx context.Context, a *admin.Admin, brokers []admin.Bro
 			}
 		}
 	}
-	// A Java broker tells only some of its delayed messages, so an error is no reason to refuse.
+	// A Java broker tells only some of its delayed messages, so an error is no reason to reject.
 	// Max also bounds the counts, of which each broker has one for its timers and one for each level.
 	delayed, _ := pending.Delayed(ctx, a, waitwire.Query{Topic: topic, Max: waitwire.MaxMax})
 	for _, c := range delayed.Counts {

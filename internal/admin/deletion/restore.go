@@ -29,7 +29,7 @@ type Restoration struct {
 }
 
 // RestoreEverywhere is RestoreTopic at the masters of some brokers. It asks all of them first, and changes
-// nothing if one refuses or does not respond. If none has anything to bring back, the error is ErrNotFound.
+// nothing if one rejects or does not respond. If none has anything to bring back, the error is ErrNotFound.
 //
 // A broker that cannot restore any topic, such as RocketMQ, keeps the others from nothing. Its error
 // comes with their results.

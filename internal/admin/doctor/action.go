@@ -41,7 +41,7 @@ const (
 	DeleteGroup ActionKind = "delete-group"
 )
 
-// An Action is a part of a remedy that a program can carry out. The console shows it as a button.
+// An Action is a part of a fix that a program can carry out. The console shows it as a button.
 type Action struct {
 	Kind       ActionKind        `json:"kind"`
 	Group      string            `json:"group,omitempty"`

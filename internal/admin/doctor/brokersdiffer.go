@@ -12,7 +12,7 @@ import (
 const (
 	// BrokersDiffer is a broker that lacks settings, users or groups of the brokers whose topics it shares.
 	BrokersDiffer Cause = "brokers-differ"
-	// ReplicaCannotKeep is a replica whose program does not heed a pause, a drain or the like.
+	// ReplicaCannotKeep is a replica whose program does not enforce a pause, a drain or the like.
 	ReplicaCannotKeep Cause = "replica-cannot-keep"
 )
 
@@ -35,7 +35,7 @@ func (e *exam) comparisons() map[string]*compare.Comparison {
 }
 
 // brokersDiffer warns of the settings that decide how messages are kept and delayed, because nothing else
-// would show their effect in time. A client that misses any other lack is refused, which has findings of its own.
+// would show their effect in time. A client that misses any other lack is rejected, which has findings of its own.
 func brokersDiffer(e *exam) {
 	comparisons := e.comparisons()
 	for _, s := range only(e.leaders, func(s *server) bool { return comparisons[s.Name] != nil }) {

@@ -8,7 +8,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// ClientsRefused are the refusals that no other cause accounts for, of any request and at any port.
+// ClientsRefused are the rejections that no other cause accounts for, of any request and at any port.
 const ClientsRefused Cause = "clients-refused"
 
 // clientsRefused has one finding for each consumer group, and for the other clients one for each topic.
@@ -32,7 +32,7 @@ func (r refusal) isRegistration() bool {
 	return r.Request == remoting.RequestName(remoting.ReqRegisterBroker)
 }
 
-// severityOf returns how much a series says by itself, or "" if it says nothing. Clients are refused for
+// severityOf returns how much a series says by itself, or "" if it says nothing. Clients are rejected for
 // a while in every failover and rebalance, and until they have a new route.
 func (e *exam) severityOf(r refusal) Severity {
 	switch r.Kind {
@@ -60,7 +60,7 @@ func (e *exam) persists(r refusal, lasted time.Duration) bool {
 	return r.Count >= minRefused && r.Lasted >= lasted && r.Age < max(e.Patience/2, r.interval()*3/2)
 }
 
-// isAccountedFor reports whether an earlier finding tells of a refusal, or of what leads to it.
+// isAccountedFor reports whether an earlier finding tells of a rejection, or of what leads to it.
 func (e *exam) isAccountedFor(r refusal) bool {
 	sameClient := func(other refusal) bool {
 		return r.Kind == refused.Denied && other.Remote.Addr() == r.Remote.Addr() && other.Reason == r.Reason && (r.Topic == "" || r.Topic == other.Topic)

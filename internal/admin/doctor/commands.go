@@ -11,7 +11,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// This file spells the commands of remedies.
+// This file spells the commands of fixes.
 
 // localNameServer is the one that commands ask unless they are given another.
 const localNameServer = "127.0.0.1:9876"

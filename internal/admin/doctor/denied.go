@@ -6,7 +6,7 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/refused"
 )
 
-// ConsumerDenied is a consumer whose credentials access control refuses, or that lacks a right.
+// ConsumerDenied is a consumer whose credentials access control rejects, or that lacks a right.
 const ConsumerDenied Cause = "consumer-denied"
 
 func consumerDenied(e *exam) {
@@ -47,7 +47,7 @@ func (e *exam) addDeniedConsumer(name string, all []refusal) {
 }
 
 // severityOfDenied allows for a consumer that starts together with its user, and reaches a slave or a proxy
-// before that has copied the user. A consumer that was refused may also have exited, and so be refused no more.
+// before that has copied the user. A consumer that was rejected may also have exited, and so be rejected no more.
 func (e *exam) severityOfDenied(name string, all []refusal) Severity {
 	going := only(all, e.goesOn)
 	switch g := e.group(name); {
@@ -59,7 +59,7 @@ func (e *exam) severityOfDenied(name string, all []refusal) Severity {
 	return Note
 }
 
-// adviseOnLogin replaces the remedy if no right for the application's user helps: a proxy was refused, or only credentials were.
+// adviseOnLogin replaces the fix if no right for the application's user helps: a proxy was rejected, or only credentials were.
 func (e *exam) adviseOnLogin(f *Finding, all []refusal) {
 	switch {
 	case slices.ContainsFunc(all, func(r refusal) bool { return r.OfProxy }):

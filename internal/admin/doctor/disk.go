@@ -29,7 +29,7 @@ type growth struct {
 // A disk is what a broker tells of its disk. Sizes are in bytes, and limits in percent.
 type disk struct {
 	total, used, log float64
-	// Above deletes the broker deletes messages before they expire, and above refuses it rejects sends.
+	// Above deletes the broker deletes messages before they expire, and above rejects it rejects sends.
 	deletes, refuses float64
 	// limit is the first of those that does harm, and room is how much the log can grow until then.
 	limit, room float64

@@ -47,7 +47,7 @@ const (
 	// recent is the past in which retries, dead letters and the messages of a hot queue count.
 	recent = 10 * time.Minute
 	// parallel bounds the concurrent requests to a broker. It is half of the requests that Gantry
-	// relays to clients at a time, so that two examinations do not refuse each other.
+	// relays to clients at a time, so that two examinations do not reject each other.
 	parallel = 8
 	// glance is the time between the looks if nothing is suspect. A slave that follows its master
 	// has copied by then what that had at the first look.
@@ -69,7 +69,7 @@ type Options struct {
 	Skip []Cause
 	// Bypassed is the advertised address of a broker that the client reaches by another way.
 	Bypassed func(addr string) bool
-	// Reach has the flags by which the commands of remedies reach the cluster. Without any, they name
+	// Reach has the flags by which the commands of fixes reach the cluster. Without any, they name
 	// its name servers, unless that is the default one.
 	Reach []string
 
@@ -226,7 +226,7 @@ type exam struct {
 	mu        sync.Mutex
 	report    Report
 	silent    map[string]error // the client ids that have not answered in time
-	routeless map[string]bool  // the topics of refusals that have no queue to send to
+	routeless map[string]bool  // the topics of rejections that have no queue to send to
 }
 
 // Examine examines the cluster of a. It fails only if ctx ends, or if neither a broker nor a machine is found.

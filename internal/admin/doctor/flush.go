@@ -53,7 +53,7 @@ func slowDisk(e *exam, s *server) {
 	e.add(Finding{
 		Severity: Note, Broker: s.Name,
 		Summary: textf("Senders wait for the disk of broker %s at %s, where a sync takes %.1f ms.", s.Name, s.Addr, each.Seconds()*1000),
-		// A note is printed without its harm and remedy.
+		// A note is printed without its harm and fix.
 		Evidence: []Text{
 			textf("Syncs a second: %.0f. Messages for each sync: %.1f.", syncs/window.Seconds(), grown("putMessageTimesTotal")/syncs),
 			textf("Each send waits for a sync, but a batch and parallel sends share one."),

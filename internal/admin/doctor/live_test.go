@@ -17,7 +17,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// This file lets a rig live in the bubble's time: no clock is shifted, applications go on working,
+// This file lets a rig live in the bubble's time: no clock is shifted, applications continue working,
 // and the doctor has its default options.
 
 func (r *rig) live() *rig {

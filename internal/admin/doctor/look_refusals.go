@@ -15,14 +15,14 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// A refusal is a series of requests that a server has turned away.
+// A rejection is a series of requests that a server has turned away.
 type refusal struct {
 	refused.Series
 	broker  string // "": a name server
 	atSlave bool
 }
 
-// interval returns the mean time between the refusals of a series.
+// interval returns the mean time between the rejections of a series.
 func (r refusal) interval() time.Duration { return r.Lasted / time.Duration(max(r.Count-1, 1)) }
 
 func total(all []refusal) (count int64) {
@@ -63,7 +63,7 @@ func (e *exam) lookAtRefusals() {
 	slices.SortStableFunc(e.refusals, func(a, b refusal) int { return cmp.Compare(a.Age, b.Age) })
 }
 
-// refusalsBy returns the refusals for which keep is true by their topic or group, and those names in order.
+// refusalsBy returns the rejections for which keep is true by their topic or group, and those names in order.
 func (e *exam) refusalsBy(name func(refusal) string, keep func(refusal) bool) ([]string, map[string][]refusal) {
 	byName := make(map[string][]refusal)
 	for _, r := range only(e.refusals, keep) {

@@ -11,7 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 )
 
-// MalformedRequests are requests that a server has recently refused for their form.
+// MalformedRequests are requests that a server has recently rejected for their form.
 const MalformedRequests Cause = "malformed-requests"
 
 func malformedRequests(e *exam) {
@@ -45,13 +45,13 @@ func malformedRequests(e *exam) {
 }
 
 // isOfOldRoute reports whether a consumer may only have asked for a queue that was just taken away.
-// It goes on with that until it has the new route and has rebalanced.
+// It continues with that until it has the new route and has rebalanced.
 func (e *exam) isOfOldRoute(r malformed.Series) bool {
 	reads := slices.Contains([]string{"PULL_MESSAGE", "LITE_PULL_MESSAGE", "POP_MESSAGE"}, r.Request)
 	return reads && r.Field == "queueId" && strings.Contains(r.Reason, "] is illegal") && r.Lasted < routeInterval+e.Patience
 }
 
-// addMalformed reports the refusals of one server, if it has any, the newest first.
+// addMalformed reports the rejections of one server, if it has any, the newest first.
 func (e *exam) addMalformed(broker string, summary Text, all []malformed.Series) {
 	if len(all) == 0 {
 		return

@@ -48,7 +48,7 @@ func noMaster(e *exam) {
 	}
 }
 
-// adviseOnStraySlave replaces the remedy for a slave that seems never to have had a master. Promoting it
+// adviseOnStraySlave replaces the fix for a slave that seems never to have had a master. Promoting it
 // would add an empty broker, and leave the master that it was meant for without a replica.
 func (e *exam) adviseOnStraySlave(f *Finding, s *server) {
 	mayHaveMessages := func(r *server) bool { return r.Name == s.Name && (r.runtime[1] == nil || r.logEnd(1) > 0) }

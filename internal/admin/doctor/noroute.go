@@ -80,7 +80,7 @@ func (e *exam) judgeUnknownTopic(topic string, askers []refusal) {
 	if similar := spelling.Closest(topic, e.topicNames()); similar != "" {
 		f.Severity, f.others, f.Evidence = Warning, []string{similar}, append(f.Evidence, textf("There is a topic %s.", similar))
 	}
-	// A client that once used a topic goes on asking for it, also after it was deleted on purpose.
+	// A client that once used a topic continues asking for it, also after it was deleted on purpose.
 	if slices.ContainsFunc(askers, func(r refusal) bool { return r.Producer || r.extraRequests() >= 3 }) {
 		f.Severity = Warning
 	}

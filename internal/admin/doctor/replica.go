@@ -97,7 +97,7 @@ func (e *exam) judgeMembers(master *server, slaves int, f Finding) bool {
 	for _, m := range gone {
 		retire := e.line("cluster retire", m.Addr)
 		f.Commands = append(f.Commands, retire)
-		if f.Severity == Note { // a note is printed without its remedy
+		if f.Severity == Note { // a note is printed without its fix
 			f.Evidence = append(f.Evidence, textf("Start it, or retire it if it is gone for good: %s", retire))
 		}
 	}

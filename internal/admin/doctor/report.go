@@ -17,7 +17,7 @@ type Cause string
 type Severity string
 
 const (
-	// Critical means that messages are being lost, held up or refused, or soon will be.
+	// Critical means that messages are being lost, held up or rejected, or soon will be.
 	Critical Severity = "critical"
 	Warning  Severity = "warning"
 	// Note is a state that is a fault in one cluster and meant in another, without evidence of a mistake.
@@ -83,7 +83,7 @@ type Unchecked struct {
 	Causes []Cause `json:"unchecked"`
 	Broker string  `json:"brokerName,omitempty"`
 	Reason Text    `json:"reason"`
-	// Failed is true if a server refused or did not respond, and false if it has no way to tell.
+	// Failed is true if a server rejected or did not respond, and false if it has no way to tell.
 	Failed bool `json:"failed"`
 }
 
@@ -126,7 +126,7 @@ func (r *Report) Touches(f Finding, group, topic string) bool {
 	case f.Group != "":
 		return false
 	}
-	// A group that has no topics yet may be on the very broker that is away, or be the client that is refused.
+	// A group that has no topics yet may be on the very broker that is away, or be the client that is rejected.
 	return slices.ContainsFunc(topics, tellsOf) || (!known || len(topics) == 0) && f.Topic == "" && f.affects != nil && (f.Cause == VanishedBroker || f.affects(""))
 }
 

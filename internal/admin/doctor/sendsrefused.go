@@ -10,7 +10,7 @@ import (
 // SendsRefused are the sends to a topic that brokers turn away although they are well-formed.
 const SendsRefused Cause = "sends-refused"
 
-// minRefused is the number of refusals that are more than a slip.
+// minRefused is the number of rejections that are more than a slip.
 const minRefused = 3
 
 func sendsRefused(e *exam) {
@@ -50,8 +50,8 @@ func (e *exam) noteUnusedType(topic string) {
 	})
 }
 
-// isFault tells a refusal that needs a remedy from one that passes. While a master is switched or a
-// broker is drained, producers are refused until they have the new route, and try another broker.
+// isFault tells a rejection that needs a fix from one that passes. While a master is switched or a
+// broker is drained, producers are rejected until they have the new route, and try another broker.
 func (e *exam) isFault(r refusal) bool {
 	switch r.Kind {
 	case refused.Denied, refused.Rejected:

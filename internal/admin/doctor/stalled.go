@@ -11,7 +11,7 @@ import (
 )
 
 // StalledQueue is a queue that a connected member should read and does not: its process is frozen,
-// it has stopped pulling, or the broker refuses it.
+// it has stopped pulling, or the broker rejects it.
 const StalledQueue Cause = "stalled-queue"
 
 // stalledQueue is twice as patient as usual, because the offset of a group with a filter moves only
@@ -52,7 +52,7 @@ func (q *queue) hasUndelivered() bool {
 	return q.then.PullOffset < q.BrokerOffset || q.ByKey != nil && q.Ready() > 0
 }
 
-// firstWaiting returns the offset at which the group goes on. Without a filter, the lag tells it also after expiry.
+// firstWaiting returns the offset at which the group continues. Without a filter, the lag tells it also after expiry.
 func (q *queue) firstWaiting(g *group) int64 {
 	if subscribed.FilterOf(g.subscriptions[q.Topic]) != "*" {
 		return q.ConsumerOffset

@@ -254,7 +254,7 @@ func testTroubles(t *testing.T, all []trouble) {
 // destructive matches the commands that skip or delete.
 var destructive = regexp.MustCompile(`resetOffsetByTime .* -o |giveUpArchive| delete | purge | prune |cluster retire 127|fileReservedTime`)
 
-// checkFirstAdvice fails if a remedy begins with skipping or deleting. A slow group's fileReservedTime is a longer one.
+// checkFirstAdvice fails if a fix begins with skipping or deleting. A slow group's fileReservedTime is a longer one.
 func (r *rig) checkFirstAdvice(f Finding) {
 	r.Helper()
 	first, _, _ := strings.Cut(strings.ToLower(f.Remedy.String()), " ")

@@ -55,7 +55,7 @@ func (e *exam) judgeAbsence(b admin.Absence) {
 	}
 	f.Evidence = append(f.Evidence, describeDepartures(b.Gone)...)
 	e.addRefusals(&f, only(e.refusals, func(r refusal) bool {
-		// A producer that was last refused while the broker was still there had another reason.
+		// A producer that was last rejected while the broker was still there had another reason.
 		sinceThen := slices.ContainsFunc(b.Gone, func(m admin.AbsentMember) bool { return r.Age <= m.For+e.report.Waited })
 		return r.Kind == refused.NoTopic && r.Producer && slices.Contains(b.Topics, r.Topic) && sinceThen
 	}))

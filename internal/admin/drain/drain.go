@@ -99,7 +99,7 @@ func Look(ctx context.Context, env Env, name string, force bool) (Status, error)
 // from its end, so no message in it is owed to anybody.
 const proxiesTopic = "DefaultHeartBeatSyncerTopic"
 
-// look goes on with j, unless that is nil.
+// look continues with j, unless that is nil.
 func look(ctx context.Context, env Env, name string, force bool, j *javaDrain) (Status, error) {
 	master, l, err := env.MasterNamed(ctx, name)
 	if err == nil && j == nil {
@@ -233,7 +233,7 @@ func lookAgain(ctx context.Context, env Env, name string, force bool) Status {
 type Wait struct {
 	Force bool // as in Look
 	Limit time.Duration
-	// Patient goes on until the Limit, also when all that is left needs the operator.
+	// Patient continues until the Limit, also when all that is left needs the operator.
 	Patient  bool
 	Progress func(Status) // is told of each look; it may be nil
 }
@@ -245,7 +245,7 @@ const (
 	standstill = 35 * time.Second
 )
 
-// Await goes on from the result of Start, and returns nil when the broker can be switched off.
+// Await continues from the result of Start, and returns nil when the broker can be switched off.
 // Otherwise the error matches ErrNotNow, or is that of ctx.
 func Await(ctx context.Context, env Env, d Status, w Wait) (Status, error) {
 	end, moved := time.Now().Add(w.Limit), time.Now()

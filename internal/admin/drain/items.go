@@ -239,7 +239,7 @@ func (i *Item) endCommand(master admin.Broker) string {
 	return admin.CommandLine("topic purge", i.Topic, "--broker", master.Name, "--force")
 }
 
-// nameOrderedReaders adds to the remedy of an ordered topic the groups that make it one.
+// nameOrderedReaders adds to the fix of an ordered topic the groups that make it one.
 func (i *Item) nameOrderedReaders(groups []string) {
 	if len(groups) > 0 {
 		i.Remedy = phrase.Of("%s is treated as ordered because these groups read it in order: %s. If that is only a running gantry receive, end it and repeat the drain. %s",

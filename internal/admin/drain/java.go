@@ -25,7 +25,7 @@ import (
 //     commit log does not grow, and no producer can have got a route to it.
 //  3. It closes the broker, which saves that, and counts once more.
 //
-// A closed broker refuses a consumer's send-back. rocketmq-client-go up to 2.1.2 takes that for a
+// A closed broker rejects a consumer's send-back. rocketmq-client-go up to 2.1.2 takes that for a
 // success, and the retry is lost. So the broker is never left closed while a message waits there.
 
 const (
@@ -76,7 +76,7 @@ func isWithdrawnJava(ctx context.Context, env Env, b admin.Broker) bool {
 	return !routed && err == nil
 }
 
-// begin goes on from the first look. It changes nothing unless the command can also finish the drain.
+// begin continues from the first look. It changes nothing unless the command can also finish the drain.
 func (j *javaDrain) begin(ctx context.Context, d Status, force bool) (Status, error) {
 	err := errors.Join(j.routesErr, j.checkNameServers(j.last.Config), checkMayConfigure(ctx, j.env, j.members.running))
 	if err == nil && !force && !d.Draining && len(d.Unknown) > 0 {
@@ -269,7 +269,7 @@ func (j *javaDrain) amend(d *Status, master admin.Broker, force bool) {
 	d.Done = d.Draining && len(d.Unknown) == 0 && !slices.ContainsFunc(d.Items, func(i Item) bool { return i.Blocks })
 }
 
-// explain replaces the remedies that need a Gantry broker.
+// explain replaces the fixes that need a Gantry broker.
 func (j *javaDrain) explain(i *Item, master admin.Broker, force bool) {
 	switch {
 	case i.Kind == drainwire.NoReader:
@@ -300,7 +300,7 @@ func (j *javaDrain) end(ctx context.Context, master admin.Broker, l admin.Listin
 	}
 	j.members.look(ctx, j.env, master, config, l)
 	if err := setWritable(ctx, j.env, j.members.running, true); err != nil {
-		return err // producers must not return to a broker that refuses their consumers' retries
+		return err // producers must not return to a broker that rejects their consumers' retries
 	}
 	// That makes all its topics writable, also the read-only ones, until the master registers them again.
 	routesErr := setRouted(ctx, j.env, j.name, true)

@@ -13,7 +13,7 @@ import (
 )
 
 // A Java broker has a write permission in two places. Without that at the name servers it is
-// withdrawn: producers leave it, but it refuses nothing. Without that in its settings it is closed.
+// withdrawn: producers leave it, but it rejects nothing. Without that in its settings it is closed.
 
 // setPermission also makes a Java broker register all its topics, and write all its settings to its file.
 func setPermission(ctx context.Context, env Env, addr string, perm int32) error {

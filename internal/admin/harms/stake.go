@@ -1,5 +1,5 @@
 // Package harms counts the messages that a change would hide, end or reorder. Commands and console
-// show the [Stakes], and go on only if there are none or if the user insists.
+// show the [Stakes], and continue only if there are none or if the user insists.
 package harms
 
 import (
@@ -61,7 +61,7 @@ func (s Stake) count() phrase.Phrase {
 
 func (s Stake) String() string { return s.About + s.Phrase().String() }
 
-// Stakes are all harms of a change. A caller goes on only if there are none, or if the user insists.
+// Stakes are all harms of a change. A caller continues only if there are none, or if the user insists.
 type Stakes []Stake
 
 // Index returns the position of the stake with a harm, or -1.
@@ -103,7 +103,7 @@ func (all *Stakes) AddAlways(b admin.Broker, harm phrase.Phrase, t Tally) {
 	s.Messages, s.Unread, s.Err = s.Messages+t.Messages, s.Unread+t.Unread, cmp.Or(s.Err, t.Err)
 }
 
-// Refusal returns the error of a command that does not go on, or nil if there are no stakes.
+// Refusal returns the error of a command that does not continue, or nil if there are no stakes.
 func (all Stakes) Refusal() error {
 	if len(all) == 0 {
 		return nil

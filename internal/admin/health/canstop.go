@@ -21,7 +21,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// RouteTime is how long Java clients may go on using a route: they fetch it every 30 s.
+// RouteTime is how long Java clients may continue using a route: they fetch it every 30 s.
 const RouteTime = 35 * time.Second
 
 // A Verdict says whether a server can be stopped. It needs only RocketMQ's own requests, so it is there
@@ -49,7 +49,7 @@ func (v Verdict) and(other Verdict) Verdict {
 	return v
 }
 
-// JudgeBroker says whether the others go on taking messages without the broker at addr, and without the
+// JudgeBroker says whether the others continue taking messages without the broker at addr, and without the
 // controller in its process if it has one.
 func JudgeBroker(ctx context.Context, a *admin.Admin, addr string) (Verdict, error) {
 	config, err := a.Config(ctx, addr, remoting.ReqGetBrokerConfig)
@@ -180,7 +180,7 @@ func replicasNeeded(config map[string]string) int {
 	return 1
 }
 
-// JudgeController says whether the others go on without the controller at addr, and without the broker in its
+// JudgeController says whether the others continue without the controller at addr, and without the broker in its
 // process if it has one.
 func JudgeController(ctx context.Context, a *admin.Admin, addr string) (Verdict, error) {
 	resp, err := a.Invoke(ctx, addr, release.Ask(remoting.NewRequest(remoting.ReqGetControllerMetadata, nil)))

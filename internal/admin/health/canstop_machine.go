@@ -24,7 +24,7 @@ type MachineVerdict struct {
 	Masters []string `json:"-"`
 }
 
-// JudgeMachine says whether the cluster goes on without every replica, controller and name server on a host.
+// JudgeMachine says whether the cluster continues without every replica, controller and name server on a host.
 // name is that host, or the address of one of its servers. The host may be down already, and its servers may
 // be separate processes, or Java's.
 func JudgeMachine(ctx context.Context, a *admin.Admin, name string) (MachineVerdict, error) {

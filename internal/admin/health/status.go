@@ -52,7 +52,7 @@ type Server struct {
 	Release string `json:"release,omitempty"`
 	// Draining says that a broker is being taken out, which is no fault.
 	Draining bool `json:"draining,omitempty"`
-	// ReadOnly says of a Java broker that is Draining that it refuses sends, as it does when its drain has finished.
+	// ReadOnly says of a Java broker that is Draining that it rejects sends, as it does when its drain has finished.
 	ReadOnly bool          `json:"readOnly,omitempty"`
 	Relays   []admin.Relay `json:"relays,omitempty"` // of a broker
 	// Load is nil unless it is a broker that has responded.

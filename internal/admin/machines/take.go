@@ -32,7 +32,7 @@ type Env struct {
 	Network     vnet.Network
 }
 
-// patience returns how long the survey goes on after the first response of a machine. That is 2 s, so that
+// patience returns how long the survey continues after the first response of a machine. That is 2 s, so that
 // a command ends within 3 s while a machine is silent. It grows with a timeout that is longer than the usual 5 s.
 func (env Env) patience() time.Duration {
 	return min(env.Timeout, max(2*time.Second, env.Timeout*2/5))
@@ -89,7 +89,7 @@ func (t *taker) once(name string, job func()) {
 	}
 }
 
-// ask sends a name server or a controller a request that all servers know, and goes on if it is a machine's.
+// ask sends a name server or a controller a request that all servers know, and continues if it is a machine's.
 func (t *taker) ask(port machinewire.Port) {
 	t.once(port.Addr, func() {
 		req := rosterwire.Request()

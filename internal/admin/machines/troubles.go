@@ -52,7 +52,7 @@ func (t Trouble) Has(wanted func(Sighting) bool) bool {
 	return slices.ContainsFunc(t.Sightings, wanted)
 }
 
-// IsSilent reports whether connections to a machine that is Down get no response at all, and not a refusal.
+// IsSilent reports whether connections to a machine that is Down get no response at all, and not a rejection.
 func (t Trouble) IsSilent() bool {
 	return t.Has(hasFault(machinewire.Silent))
 }

@@ -33,7 +33,7 @@ type Source struct {
 }
 
 // Directory returns the report for a directory, which a broker may hold. It does not
-// read the whole commit log, so it finds only such damage as would stop a start.
+// read the whole commit log, so it finds only such corruption as would stop a start.
 func Directory(ctx context.Context, src Source) (Report, error) {
 	holder, err := store.LockHolder(src.Dir, src.Store.FS)
 	if err != nil {
@@ -67,7 +67,7 @@ func Directory(ctx context.Context, src Source) (Report, error) {
 }
 
 // preview asks the converter. A running broker deletes the files of a database after a flush
-// or a compaction, which looks like damage to a reader that has just listed them. Real damage
+// or a compaction, which looks like corruption to a reader that has just listed them. Real corruption
 // is still there at the next attempt.
 func (s *survey) preview(ctx context.Context, src Source) (*convert.Report, vfs.FS, error) {
 	const attempts = 3
@@ -141,7 +141,7 @@ func (s *survey) readQueues(fsys vfs.FS) {
 // readUnserved adds the state on which a broker refuses to start.
 func (s *survey) readUnserved(fsys vfs.FS) {
 	for _, it := range unserved.Find(fsys, s.dir).Items {
-		if it.Kind == unserved.RocksDB { // the converter has described it, unless it met damage
+		if it.Kind == unserved.RocksDB { // the converter has described it, unless it met corruption
 			s.rocksDB = true
 			if !s.has(featureRocksDB) {
 				s.add(Change, featureRocksDB, it.String())
@@ -174,7 +174,7 @@ func (s *survey) readSettings(src Source) {
 			edited = append(edited, r.Name+"="+r.Supported)
 		}
 	}
-	if slices.Contains(s.remove, dledgerSwitch) { // its other lines are refused without it
+	if slices.Contains(s.remove, dledgerSwitch) { // its other lines are rejected without it
 		for name := range s.settings {
 			if strings.HasPrefix(name, "dLeger") {
 				s.remove = append(s.remove, name)

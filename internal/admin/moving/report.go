@@ -3,7 +3,7 @@
 //
 // [Directory] reads a store and its settings, and [Cluster] asks running brokers.
 // Both feed the same rules. The package has no list of what is supported: it asks
-// the code that would refuse a setting, an attribute or a directory. Nothing is changed.
+// the code that would reject a setting, an attribute or a directory. Nothing is changed.
 package moving
 
 import (
@@ -39,7 +39,7 @@ const (
 	Change     Kind = "change"     // Gantry serves it after a change
 	Unserved   Kind = "unserved"   // Gantry does not serve it
 	Note       Kind = "note"       // it does not change the verdict
-	Unanswered Kind = "unanswered" // a broker refused a question, or was silent
+	Unanswered Kind = "unanswered" // a broker rejected a question, or was silent
 )
 
 var verdictOf = map[Kind]Verdict{Change: AfterChanges, Unserved: No, Unanswered: Unknown}

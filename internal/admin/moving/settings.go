@@ -44,7 +44,7 @@ var bySwitch = []struct {
 	{"enableLmq", lightQueues},
 }
 
-// quietRocksDB are the switches that put data into RocksDB although no server refuses them.
+// quietRocksDB are the switches that put data into RocksDB although no server rejects them.
 var quietRocksDB = []string{"rocksdbCQDoubleWriteEnable", "popConsumerKVServiceEnable"}
 
 // seeSettings judges the settings of one broker. It returns them as Gantry would hold

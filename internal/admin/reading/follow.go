@@ -21,7 +21,7 @@ const (
 
 // Follow yields the last n messages of a topic that f chooses, then those that arrive,
 // until ctx ends. With f.From it begins there instead. It commits nothing. After an
-// error for which Partial is true it goes on, and resumes the queue where it stopped.
+// error for which Partial is true it continues, and resumes the queue where it stopped.
 func Follow(ctx context.Context, a *admin.Admin, topic string, f Filter, n int) iter.Seq2[message.Ext, error] {
 	return follow(ctx, a, topic, "", f, n)
 }
@@ -176,7 +176,7 @@ func (w *follower) next(ctx context.Context, refresh <-chan time.Time) ([]messag
 	}
 }
 
-// passing marks an error as Partial unless a broker refuses the request itself.
+// passing marks an error as Partial unless a broker rejects the request itself.
 func passing(err error) error {
 	if err == nil || admin.HasCode(err, remoting.CodeNoPermission) || admin.HasCode(err, remoting.CodeSubscriptionParseFailed) {
 		return err

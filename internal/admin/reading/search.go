@@ -62,7 +62,7 @@ type Hit struct {
 type SearchProgress struct {
 	Messages int64 `json:"searchedMessages"`
 	Bytes    int64 `json:"searchedBytes"`
-	// Unreadable counts the bodies that are damaged or too large to decompress, and were not searched whole.
+	// Unreadable counts the bodies that are corrupt or too large to decompress, and were not searched whole.
 	Unreadable int64 `json:"unreadableBodies"`
 	Left       int64 `json:"leftMessages"`
 	// Reached is the time before which all messages are searched; 0 if there is none, or nothing is left.

@@ -63,7 +63,7 @@ type NewestSearch struct {
 	Topic string
 	Match
 	From, To time.Time    // as in Filter
-	Before   SearchCursor // the Cursor of an earlier result, to go on with older messages
+	Before   SearchCursor // the Cursor of an earlier result, to continue with older messages
 	After    SearchCursor // the Ends of an earlier result, to search only what has arrived since
 	Limits   SearchLimits
 	// Narrow and Keep, unless they are nil, choose further: the one a part of each queue, and the other among its messages.

@@ -153,7 +153,7 @@ func ExistingGroup(ctx context.Context, a *admin.Admin, q admin.QueueRef, group 
 
 // Original returns the message with an offset id or a unique key; topic may be "". An offset id
 // names one record. Of the records with a unique key it prefers the one in the message's own topic
-// to a retry, and a retry to one that waits. It refuses a key that several topics have.
+// to a retry, and a retry to one that waits. It rejects a key that several topics have.
 func Original(ctx context.Context, a *admin.Admin, topic, id string) (message.Ext, error) {
 	records, err := reading.MessagesWithID(ctx, a, topic, id)
 	if len(records) == 0 {

@@ -129,7 +129,7 @@ func holdersOf(ctx context.Context, a *admin.Admin, brokers []admin.Broker, lmq 
 	return holders, nil
 }
 
-// checkResettable reports whether the broker at addr has the group, and refuses a reset that
+// checkResettable reports whether the broker at addr has the group, and rejects a reset that
 // could not move it.
 func checkResettable(ctx context.Context, a *admin.Admin, addr string, r Reset) (known bool, err error) {
 	g, known, err := a.GroupConfigAt(ctx, addr, r.Group)

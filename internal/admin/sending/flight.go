@@ -155,7 +155,7 @@ func (s *Sender) outcomeOf(ctx context.Context, f flying) Outcome {
 func (s *Sender) retry(ctx context.Context, f flying, renewed map[string]bool) Outcome {
 	f.Retry(ctx)
 	first := s.outcomeOf(ctx, f)
-	// A topic that has fewer queues by now refuses the others. RocketMQ 4 calls that a system error.
+	// A topic that has fewer queues by now rejects the others. RocketMQ 4 calls that a system error.
 	if !admin.HasCode(first.Err, remoting.CodeInvalidParameter) && !admin.HasCode(first.Err, remoting.CodeSystemError) {
 		return first
 	}

@@ -23,7 +23,7 @@ type Request struct {
 	IfNew bool
 	// NoNewTopics creates no topic. The broker gets the users, the groups, and their offsets in the topics that it has.
 	NoNewTopics bool
-	// Force goes on although one of the Lacks of the plan loses something.
+	// Force continues although one of the Lacks of the plan loses something.
 	Force bool
 	// Lead is how long new queues can be read before they can be written; nil: as long as is needed.
 	Lead *time.Duration
@@ -31,7 +31,7 @@ type Request struct {
 	planned map[string]bool // if not nil, the only topics that may be created
 }
 
-// A ChoiceError refuses the Topics or Exclude of a Request.
+// A ChoiceError rejects the Topics or Exclude of a Request.
 type ChoiceError struct{ error }
 
 // The kinds of an Item.

@@ -55,7 +55,7 @@ func (p topicPlanner) planTopics(ctx context.Context) (items []Item, _ error) {
 	return items, p.env.PlanGroupTopics(ctx, p.Extension, admin.Distinct(groups, strings.Compare))
 }
 
-// checkChoice refuses a malformed pattern, and a name that no broker has. A misspelt exclusion would
+// checkChoice rejects a malformed pattern, and a name that no broker has. A misspelt exclusion would
 // otherwise spread the topic that it was to protect.
 func checkChoice(flag string, patterns, topics []string) error {
 	for _, pattern := range patterns {

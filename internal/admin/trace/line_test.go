@@ -43,7 +43,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// FuzzParse checks that no damage hides the line behind it.
+// FuzzParse checks that no corruption hides the line behind it.
 func FuzzParse(f *testing.F) {
 	for _, tc := range parseCases {
 		f.Add(body(tc.body))

@@ -12,7 +12,7 @@
 //
 // A gateway keeps nothing on disk, and no request depends on an earlier one: a receipt handle
 // carries all that is needed to use it, and brokers find a transaction by its id. So clients
-// go on after a restart, or at another server.
+// continue after a restart, or at another server.
 //
 // The package has four words of its own:
 //

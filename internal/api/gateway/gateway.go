@@ -32,7 +32,7 @@ type Options struct {
 	Logger *slog.Logger // nil: discard
 	// Observe, if set, is told the method, the Kind of the outcome and the duration of each request.
 	Observe func(method, status string, took time.Duration)
-	// Malformed gets the requests that are refused for their form. nil: they are only logged.
+	// Malformed gets the requests that are rejected for their form. nil: they are only logged.
 	Malformed *malformed.Record
 	// Refused gets the clients that are turned away for other reasons. nil: nobody does.
 	Refused *refused.Record

@@ -26,7 +26,7 @@ func (gw *Gateway) checkLiteName(name string) error {
 	return nil
 }
 
-// checkBinding refuses a group that does not consume the lite topics of parent.
+// checkBinding rejects a group that does not consume the lite topics of parent.
 func checkBinding(config *remoting.GroupConfig, parent string) (metadata.LiteGroup, error) {
 	g, ok := metadata.LiteGroupOf(config)
 	if !ok || g.Parent != parent {
@@ -38,7 +38,7 @@ func checkBinding(config *remoting.GroupConfig, parent string) (metadata.LiteGro
 // NoteLite is called when c has said that it is a lite consumer.
 func (c *Client) NoteLite() { c.lite.declared.Store(true) }
 
-// CheckLiteConsumer takes whether c declares itself a lite consumer, and refuses one whose type or topics do not fit its group.
+// CheckLiteConsumer takes whether c declares itself a lite consumer, and rejects one whose type or topics do not fit its group.
 func (gw *Gateway) CheckLiteConsumer(ctx context.Context, c *Client, declared bool, group string, topics []string) error {
 	c.lite.declared.Store(declared)
 	config, err := gw.GroupOrDefaults(ctx, group)
@@ -62,7 +62,7 @@ func (gw *Gateway) CheckLiteConsumer(ctx context.Context, c *Client, declared bo
 
 // checkLiteReceive reports whether a receive is for lite topics. The group decides, because the
 // client's settings may have gone to another server. But a lite consumer whose group has lost its
-// binding is refused; it would get the messages of all lite topics.
+// binding is rejected; it would get the messages of all lite topics.
 func (gw *Gateway) checkLiteReceive(r *Receive, config *remoting.GroupConfig) (bool, error) {
 	if _, bound := metadata.LiteGroupOf(config); !bound && !r.client.lite.declared.Load() {
 		return false, nil

@@ -9,7 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 )
 
-// faultFields has the kinds that refuse a request for its form, each with the field that applies
+// faultFields has the kinds that reject a request for its form, each with the field that applies
 // unless the error names its own. InvalidReceiptHandle is not among them, because an ack that
 // comes too late gets it too.
 var faultFields = map[Kind]string{

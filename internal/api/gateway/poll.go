@@ -14,7 +14,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// run goes on with a receive until it is parked or has its response.
+// run continues with a receive until it is parked or has its response.
 func (r *Receive) run() {
 	found, parked, err := r.poll()
 	if parked {
@@ -74,7 +74,7 @@ func (r *Receive) resume() {
 	r.run()
 }
 
-// take takes a step. It returns neither messages nor an error if the receive goes on.
+// take takes a step. It returns neither messages nor an error if the receive continues.
 func (r *Receive) take(st step) (*Found, error) {
 	switch st.kind {
 	case stepPop:
@@ -130,7 +130,7 @@ func (r *Receive) notifyRequest(key *watchKey) pop.Request {
 	}
 }
 
-// popAt pops at the broker of a watch. It returns neither messages nor an error if the receive goes on.
+// popAt pops at the broker of a watch. It returns neither messages nor an error if the receive continues.
 func (r *Receive) popAt(w *watch, withheld bool) (*Found, error) {
 	gw, began := r.gateway, time.Now()
 	if r.ctx.Err() != nil {
@@ -159,7 +159,7 @@ func (r *Receive) popAt(w *watch, withheld bool) (*Found, error) {
 	return nil, nil
 }
 
-// reports reports whether the error of a pop ends the receive. A broker's refusal reaches the consumers
+// reports reports whether the error of a pop ends the receive. A broker's rejection reaches the consumers
 // that name this broker, and keeps no other from the messages elsewhere.
 func (r *Receive) reports(broker string, err error) bool {
 	hasLeft := errors.Is(err, ops.ErrNoTopic) && len(r.route.Brokers) > 1 // the route follows

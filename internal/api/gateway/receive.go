@@ -246,7 +246,7 @@ func (r *Receive) follow(group *remoting.GroupConfig, broker string) {
 	}
 	// In a batch, the C++ push consumer tries a failed message every second for ever, and
 	// it ignores the batch size in its settings. A single message follows the retry policy.
-	// The C# push consumer goes on with the batch while a failed message waits for its retry.
+	// The C# push consumer continues with the batch while a failed message waits for its retry.
 	if l := r.client.Language(); l == remoting.LanguageCPP || l == remoting.LanguageDotNet {
 		r.MaxMessages = min(r.MaxMessages, 1)
 	}

@@ -12,7 +12,7 @@ import (
 // A consumer that keeps up makes a receive for almost every message, and waking a worker takes longer than
 // the pop. So a receive at the broker of this process runs *at once*: on the goroutine that has read it, and
 // when it is woken, on the goroutine that has stored the message. Neither may wait. At the first step that
-// might, the receive goes on at a worker.
+// might, the receive continues at a worker.
 
 // A knownReceive is what a receive would otherwise have to look up, and might have to wait for.
 type knownReceive struct {

@@ -61,7 +61,7 @@ func (gw *Gateway) NoteFailure(req *Request, err error) {
 	}
 }
 
-// logRefusal warns of the refusals that keep a client from starting, because clients hide the
+// logRefusal warns of the rejections that keep a client from starting, because clients hide the
 // cause or put it into a log of their own. Access control logs a failed login itself.
 func (gw *Gateway) logRefusal(req *Request, kind Kind, text string) {
 	attrs := []any{"method", req.Method, "remote", req.Remote, "request", fmt.Sprintf("%.100s", req.RequestID), "code", string(kind), "err", text}
@@ -80,7 +80,7 @@ func (gw *Gateway) logRefusal(req *Request, kind Kind, text string) {
 	gw.refusals.Note(gw.log, slog.LevelWarn, fmt.Sprint(req.Remote.Addr(), topic, text), req.LogAs, attrs...)
 }
 
-// refusalKinds has the refusals of a send that do not pass by themselves.
+// refusalKinds has the rejections of a send that do not pass by themselves.
 var refusalKinds = map[Kind]refused.Kind{
 	TopicNotFound:                   refused.NoTopic,
 	Forbidden:                       refused.Closed,
@@ -89,7 +89,7 @@ var refusalKinds = map[Kind]refused.Kind{
 	LiteTopicQuotaExceeded:          refused.Rejected,
 }
 
-// barringKinds are the refusals of other calls that do not pass by themselves.
+// barringKinds are the rejections of other calls that do not pass by themselves.
 var barringKinds = []Kind{Forbidden, ConsumerGroupNotFound, Unsupported, LiteSubscriptionQuotaExceeded}
 
 // noteRefused records a request that has failed, unless its form has a fault.
@@ -138,7 +138,7 @@ func (gw *Gateway) noteNoQueue(c Caller, topic string) {
 	}
 }
 
-// startKinds are the refusals that logRefusal warns of in any call.
+// startKinds are the rejections that logRefusal warns of in any call.
 var startKinds = []Kind{
 	TopicNotFound, ConsumerGroupNotFound, IllegalTopic, IllegalConsumerGroup,
 	ClientIDRequired, UnrecognizedClientType,

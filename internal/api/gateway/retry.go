@@ -35,7 +35,7 @@ func IsFailOver(err error) bool {
 // leaves time. It returns the last error. again is false in the first attempt.
 //
 // The official clients repeat a failed call at once, so they use up their attempts before
-// any election is over. The attempts go on for a while during Shutdown, because a master that
+// any election is over. The attempts continue for a while during Shutdown, because a master that
 // has handed over may stop before its successor has registered.
 func (gw *Gateway) retry(ctx context.Context, attempt func(again bool) error) error {
 	err := attempt(false)

@@ -120,7 +120,7 @@ func WriteQueues(q remoting.QueueData) int32 {
 // OnlyType returns the type of all messages of the topic, or 0 if it takes any.
 func (r Route) OnlyType() Type { return Type(max(slices.Index(typeNames[:], r.Type), 0)) }
 
-// checkType refuses a message that a topic with a type is not meant for.
+// checkType rejects a message that a topic with a type is not meant for.
 func (r Route) checkType(t Type) error {
 	if only := r.OnlyType(); only != 0 && only != t {
 		return Reject(MessagePropertyConflictWithType, "the topic's attribute message.type is %s, but the message is of type %s", only, t)

@@ -23,7 +23,7 @@ const (
 	// watchInterval is how soon a parked receive follows a change of its route.
 	watchInterval = 500 * time.Millisecond
 	// A broker that fails is asked again after a share of the time for which it has been failing, between
-	// minRetry and maxRest. One that refuses, or does not let a notification wait, is asked after refusalRest.
+	// minRetry and maxRest. One that rejects, or does not let a notification wait, is asked after refusalRest.
 	restShare, maxRest, refusalRest = 20, time.Second, 500 * time.Millisecond
 
 	// A broker may have messages and withhold them: for a rate, for memory, or while it reads the archive.
@@ -201,7 +201,7 @@ func (ws *watches) wakeLocked(r *Receive) {
 }
 
 // attendAtOnceLocked is attendLocked for a watch at which a message has just arrived. If a send of this
-// process has brought it, the goroutine of that send goes on with the receive.
+// process has brought it, the goroutine of that send continues with the receive.
 func (ws *watches) attendAtOnceLocked(local *Local, w *watch) {
 	if len(w.parked) == 0 || !w.parked[0].mayRunAtOnce {
 		ws.attendLocked(w)
@@ -447,7 +447,7 @@ func (ws *watches) setStop(st step, stop func(), isLocal bool) {
 }
 
 // notified takes the response to a notification. One without messages is followed by a pop too. That
-// moves the group past what its filter skips, and tells of a refusal that has begun meanwhile.
+// moves the group past what its filter skips, and tells of a rejection that has begun meanwhile.
 func (ws *watches) notified(st step, found bool, err error) {
 	ws.mu.Lock()
 	defer ws.unlock()

@@ -79,7 +79,7 @@ func respondToAck(stream *grpctransport.Call, st *pb.Status, results []ackResult
 	stream.Finish(grpctransport.Piece{Data: buf.B, Release: buf.Release}, nil)
 }
 
-// ChangeInvisibleDuration sets when a message comes again. Push consumers refuse a
+// ChangeInvisibleDuration sets when a message comes again. Push consumers reject a
 // message this way.
 func (s service) ChangeInvisibleDuration(ctx context.Context, req *pb.ChangeInvisibleDurationRequest) *pb.ChangeInvisibleDurationResponse {
 	// Clients take the handle of the answer even if the call has failed.

@@ -62,7 +62,7 @@ func (r *ackRun) serve(run []*grpctransport.Call) {
 	r.release()
 }
 
-// add makes an ack a member of the run, refuses it, or passes it to a worker.
+// add makes an ack a member of the run, rejects it, or passes it to a worker.
 func (r *ackRun) add(stream *grpctransport.Call) {
 	s := r.server
 	req, err := r.decoder.decode(stream.Request())

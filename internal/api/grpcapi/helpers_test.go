@@ -355,7 +355,7 @@ func (c *testClient) terminate() {
 // subscribe opens a telemetry stream and returns the answer to a consumer's settings.
 func (c *testClient) subscribe(language pb.Language) (pb.MessagingService_TelemetryClient, *pb.TelemetryCommand) {
 	stream := must(c.Telemetry(c.ctx))
-	_ = stream.Send(&pb.TelemetryCommand{Command: &pb.TelemetryCommand_Settings{Settings: &pb.Settings{ // a refused stream may have ended
+	_ = stream.Send(&pb.TelemetryCommand{Command: &pb.TelemetryCommand_Settings{Settings: &pb.Settings{ // a rejected stream may have ended
 		UserAgent: &pb.UA{Language: language},
 		PubSub:    &pb.Settings_Subscription{Subscription: &pb.Subscription{Group: named(c.group), Subscriptions: []*pb.SubscriptionEntry{{Topic: named(c.topic)}}}},
 	}}})

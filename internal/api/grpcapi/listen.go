@@ -40,7 +40,7 @@ func (s *Server) Serve(l net.Listener, config *tls.Config, tlsRequired bool) err
 		nc, err := l.Accept()
 		switch {
 		case err == nil:
-			go s.ServeConn(nc) // Close waits for it in the transport, or that refuses it
+			go s.ServeConn(nc) // Close waits for it in the transport, or that rejects it
 		case s.gateway.IsStopping():
 			return nil
 		case !mayPass(err):
@@ -85,7 +85,7 @@ func (s *Server) ServeConn(nc net.Conn) {
 	}
 }
 
-// A GatedConn is a connection for ServeConn whose calls are refused while Admit returns an error.
+// A GatedConn is a connection for ServeConn whose calls are rejected while Admit returns an error.
 // Admit may wait.
 type GatedConn struct {
 	net.Conn

@@ -41,7 +41,7 @@ func offsetOption(o *pb.OffsetOption) *lite.OffsetOption {
 	return nil
 }
 
-// checkLiteSettings refuses a consumer whose type or topic does not fit its group.
+// checkLiteSettings rejects a consumer whose type or topic does not fit its group.
 func (s *Server) checkLiteSettings(ctx context.Context, c *gateway.Client, settings *pb.Settings) error {
 	consumer := settings.GetSubscription()
 	if consumer == nil {

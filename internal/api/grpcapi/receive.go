@@ -131,7 +131,7 @@ func (r *receive) OnAbort(f func()) { r.stream.OnAbort(f) }
 func (r *receive) Go(f func()) { r.server.transport.Go(f) }
 
 // pollingTime returns how long to wait for messages; asked is 0 if the client leaves
-// that to its deadline. A deadline that is nearer than asked and minDeadline is refused.
+// that to its deadline. A deadline that is nearer than asked and minDeadline is rejected.
 func pollingTime(ctx context.Context, asked, minDeadline time.Duration) (time.Duration, error) {
 	if asked < 0 {
 		return 0, gateway.Reject(gateway.IllegalPollingTime, "the polling time %v is negative", asked)

@@ -21,7 +21,7 @@ func (c call) describe(req proto.Message) *gateway.Request {
 		ClientID: stream.Header("x-mq-client-id"), Language: stream.Header("x-mq-language"), Version: stream.Header("x-mq-client-version"),
 		RequestID: stream.Header("x-mq-request-id"),
 	}
-	// A call that is refused for the address that its proxy has named has only that of its connection.
+	// A call that is rejected for the address that its proxy has named has only that of its connection.
 	d.Remote = cmp.Or(c.From, stream.Conn().RemoteAddr())
 	d.Topic, d.Group = subjectOf(req)
 	switch req.(type) {

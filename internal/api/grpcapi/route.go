@@ -118,7 +118,7 @@ func permission(q remoting.QueueData, id int32) pb.Permission {
 }
 
 // acceptedTypes leaves PRIORITY and LITE out of the list of a topic without a type, because
-// clients that do not know the value refuse the whole route.
+// clients that do not know the value reject the whole route.
 func acceptedTypes(r gateway.Route) []pb.MessageType {
 	if only := r.OnlyType(); only != 0 {
 		return []pb.MessageType{messageTypes[only]}

@@ -56,7 +56,7 @@ func (r *rig) dialGathering() (*testClient, *gatheringConn) {
 	return c, nc
 }
 
-// together makes n calls, in their order and in one write. It returns when none can go on.
+// together makes n calls, in their order and in one write. It returns when none can continue.
 func (c *gatheringConn) together(n int, call func(i int)) *sync.WaitGroup {
 	var calls sync.WaitGroup
 	c.mu.Lock()

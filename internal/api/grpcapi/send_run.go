@@ -57,7 +57,7 @@ func (s *Server) serveSends(run []*grpctransport.Call) {
 	r.store()
 }
 
-// add makes a send a member of the run, refuses it, or passes it to a worker.
+// add makes a send a member of the run, rejects it, or passes it to a worker.
 func (r *sendRun) add(stream *grpctransport.Call) {
 	s := r.server
 	req, err := r.decoder.decode(stream.Request())

@@ -18,7 +18,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// checkClientType refuses the kinds of clients that are not served.
+// checkClientType rejects the kinds of clients that are not served.
 func checkClientType(t pb.ClientType) error {
 	switch t {
 	case pb.ClientType_CLIENT_TYPE_UNSPECIFIED, pb.ClientType_PRODUCER, pb.ClientType_PUSH_CONSUMER, pb.ClientType_SIMPLE_CONSUMER,
@@ -47,7 +47,7 @@ func languageOf(name string) remoting.Language {
 }
 
 // declarationOf checks the topics and the group in the settings of a client. A producer
-// is refused only if it may send to none of its topics: the Go client also lists those
+// is rejected only if it may send to none of its topics: the Go client also lists those
 // to which a send has failed, and needs its stream for the transactions of the others.
 func (s *Server) declarationOf(c call, settings *pb.Settings) (d gateway.Declaration, err error) {
 	if err := checkClientType(settings.GetClientType()); err != nil {
@@ -109,7 +109,7 @@ func (s *Server) completeSettings(ctx context.Context, c *gateway.Client, own *p
 		*consumer.ReceiveBatchSize = gateway.MaxPushReceived
 	}
 	if group.ConsumeMessageOrderly && language == pb.Language_GOLANG {
-		// After a failure the Go client goes on with the rest of the batch.
+		// After a failure the Go client continues with the rest of the batch.
 		*consumer.ReceiveBatchSize = 1
 	}
 	if g, ok := metadata.LiteGroupOf(group); ok {

@@ -170,7 +170,7 @@ func (t *telemetry) read(incoming chan<- *pb.TelemetryCommand) {
 	}
 }
 
-// check refuses what the stream's user has no right to now.
+// check rejects what the stream's user has no right to now.
 func (t *telemetry) check(needs ...access.Need) error {
 	caller, err := t.call.Rights.Refresh()
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 )
 
 // RocketMQ's proxy also stands in for name server and brokers of remoting clients, so such
-// clients may be pointed at this port. Each of their requests is refused with where to go.
+// clients may be pointed at this port. Each of their requests is rejected with where to go.
 
 const (
 	// A remoting frame begins with its length, which is below 16 MiB. HTTP/2 begins with a letter.

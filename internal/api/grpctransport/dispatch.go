@@ -69,7 +69,7 @@ func (c *Conn) guardedRun(run, lent []*Call, f func([]*Call)) {
 	f(lent)
 }
 
-// Go keeps the request and goes on with the call on a worker. If the server has no room, Options.Refuse
+// Go keeps the request and continues with the call on a worker. If the server has no room, Options.Refuse
 // gets the call instead.
 func (c *Call) Go(f func(*Call)) {
 	c.conn.keepAndPin(c)
@@ -105,7 +105,7 @@ func (c *Conn) keepAndPin(calls ...*Call) (largest int) {
 	return largest
 }
 
-// onWorker passes a pinned call to f, or refuses it.
+// onWorker passes a pinned call to f, or rejects it.
 func (c *Call) onWorker(f func(*Call)) {
 	conn, size := c.conn, len(c.Request())
 	if isLarge(prefixSize + size) { // it has a loan
@@ -133,7 +133,7 @@ func (c *Call) dispatchLarge() {
 // serveLarge reads a large request on a loan, and serves it.
 //
 // The peer decides how long the reading takes, so the connection holds the worker until then. If the
-// worker counted as running, one peer that never completes its requests would have all others refused.
+// worker counted as running, one peer that never completes its requests would have all others rejected.
 func (c *Call) serveLarge() {
 	conn := c.conn
 	message, err := c.Recv()

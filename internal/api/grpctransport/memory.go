@@ -13,13 +13,13 @@ import (
 // These limits are for the bytes of all connections that have no loan. A small budget lowers them.
 const (
 	// maxBuffered bounds what connections hold: read buffers, open calls with their headers and
-	// requests, and responses that are not written. No refusal frees those, so beyond it the connection
+	// requests, and responses that are not written. No rejection frees those, so beyond it the connection
 	// that holds most is closed. The calls of a closed connection are orphans until they are finished.
-	// While those take as much again, new calls are refused.
+	// While those take as much again, new calls are rejected.
 	maxBuffered = 1 << 30
 	// maxRunning bounds the calls that have a worker. Requests up to smallRequest may go beyond it, so
-	// that heartbeats and acks go on. A connection with fewer than fewWorkers may go further still, so
-	// that one peer cannot have all others refused.
+	// that heartbeats and acks continue. A connection with fewer than fewWorkers may go further still, so
+	// that one peer cannot have all others rejected.
 	maxRunning, smallRequest, fewWorkers = 256 << 20, 1 << 10, 8
 )
 
@@ -118,7 +118,7 @@ func (c *Conn) endDuplex() {
 }
 
 // maxPatience bounds how long a call with a deadline waits for a loan. It waits longer than others
-// if it may, because a request that is refused has to be transferred twice.
+// if it may, because a request that is rejected has to be transferred twice.
 const maxPatience = 10 * time.Second
 
 // Borrow waits for a loan of n bytes, and leaves the call half of its time. Each request that waits has

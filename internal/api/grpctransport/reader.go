@@ -64,7 +64,7 @@ func (in *reader) Read(p []byte) (int, error) {
 }
 
 // frameSize returns the bytes of the next frame, or those of a frame's header if it has not arrived.
-// A frame that is too large counts as its header, which is enough to refuse it.
+// A frame that is too large counts as its header, which is enough to reject it.
 func (in *reader) frameSize() int {
 	if b := in.buffered(); len(b) >= frameHeaderSize {
 		if n := int(b[0])<<16 | int(b[1])<<8 | int(b[2]); n <= maxFrameSize {

@@ -21,7 +21,7 @@ type request struct {
 	message []byte // the complete request of a method that is not Duplex
 	inPlace bool   // message lies in the read buffer
 	large   bool   // the message is above base.LargeRequest, so a worker reads it
-	fault   error  // why the call is refused
+	fault   error  // why the call is rejected
 	ended   bool   // the peer has sent all
 	length  int64  // what content-length still promises; -1 without that header
 
@@ -104,7 +104,7 @@ func (c *Call) isUnreadLocked() bool { return c.rejection != nil || c.finished |
 
 func (c *Call) awaitsMessage() bool { return !c.started && c.method != nil && !c.method.Duplex }
 
-// startIfReadyLocked reports whether the call can be served or refused, given all its bytes so far.
+// startIfReadyLocked reports whether the call can be served or rejected, given all its bytes so far.
 func (c *Call) startIfReadyLocked(data []byte) bool {
 	r := &c.in
 	switch {

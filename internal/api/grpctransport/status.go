@@ -43,9 +43,9 @@ func CodeOf(err error) codes.Code {
 }
 
 var (
-	// ErrBusy refuses a call for which the server has no room at present.
+	// ErrBusy rejects a call for which the server has no room at present.
 	ErrBusy = Errorf(codes.ResourceExhausted, "running calls take all the memory that a server has for them; try again later")
-	// ErrUnknownMethod refuses a call whose path is not in Options.Methods.
+	// ErrUnknownMethod rejects a call whose path is not in Options.Methods.
 	ErrUnknownMethod = Errorf(codes.Unimplemented, "the method is not served")
 	// ErrAborted says that the peer has reset the call, its deadline has passed, or its connection has closed.
 	ErrAborted = Errorf(codes.Canceled, "the call has ended")

@@ -56,7 +56,7 @@ type API struct {
 // A route is an operation of the API on messages. All are POSTs.
 type route struct {
 	path   string
-	method string // metrics and refusals are counted by it; it is that of the gRPC call which does the same
+	method string // metrics and rejections are counted by it; it is that of the gRPC call which does the same
 	params []string
 	serve  func(*request) error
 }
@@ -108,7 +108,7 @@ func New(opts Options) *API {
 
 // ServeHTTP implements http.Handler.
 //
-// It refuses all web pages. One that has pointed its own name at this server looks like a page of the same
+// It rejects all web pages. One that has pointed its own name at this server looks like a page of the same
 // origin, but browsers send Origin with every POST, and other programs do not.
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch site := r.Header.Get("Sec-Fetch-Site"); {

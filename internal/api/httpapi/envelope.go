@@ -172,7 +172,7 @@ func textOf(value []byte) (string, error) {
 
 var errNoUTF8 = errors.New("it is not UTF-8")
 
-// decodeStrictly refuses what encoding/json would drop or alter: unknown fields, further values, and bytes that are not UTF-8.
+// decodeStrictly rejects what encoding/json would drop or alter: unknown fields, further values, and bytes that are not UTF-8.
 func decodeStrictly(data []byte, into any) error {
 	if !utf8.Valid(data) {
 		return errNoUTF8

@@ -15,7 +15,7 @@ import (
 // repeatable are the parameters that a request may have several times.
 var repeatable = []string{"key", "property", "header", "receipt"}
 
-// parseQuery refuses a parameter that is not known, because a misspelt delay or filter would silently have no effect.
+// parseQuery rejects a parameter that is not known, because a misspelt delay or filter would silently have no effect.
 func parseQuery(raw string, known []string) (url.Values, error) {
 	query, err := url.ParseQuery(raw)
 	if err != nil {

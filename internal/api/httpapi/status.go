@@ -73,7 +73,7 @@ func (s *subject) failureOf(err error) failure {
 	return f
 }
 
-// bad refuses a request for the form of a field.
+// bad rejects a request for the form of a field.
 func bad(field, format string, args ...any) error {
 	return badAs(gateway.BadRequest, field, format, args...)
 }

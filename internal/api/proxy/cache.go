@@ -98,7 +98,7 @@ func (c *cache[T]) last(key string) (value T) {
 	return value
 }
 
-// getRetrying is get for a caller that cannot go on after an error.
+// getRetrying is get for a caller that cannot continue after an error.
 func (c *cache[T]) getRetrying(ctx context.Context, key string) (T, error) {
 	return c.await(ctx, key, waitIfFailed)
 }

@@ -73,7 +73,7 @@ type Cluster struct {
 	lost       lostPops
 	rejections base.RefusalLog
 
-	noRenewals sync.Map // address to the time.Time at which it refused GANTRY_RENEW_POP
+	noRenewals sync.Map // address to the time.Time at which it rejected GANTRY_RENEW_POP
 	gantries   sync.Map // has the addresses whose last notification came from a Gantry broker
 
 	links    sync.Map      // *remoting.Conn to *link

@@ -35,7 +35,7 @@ func TestHasDefaults(t *testing.T) {
 // A mockBroker has the topic T and the group G until a test changes it.
 type mockBroker struct {
 	down, unlisted, masterless, lacksTopic, ordered bool
-	// The name server lists it as the master, but it is none, and refuses those who ask for one.
+	// The name server lists it as the master, but it is none, and rejects those who ask for one.
 	deposed bool
 	// The first master responds to nothing, or responds to sends with sendCode.
 	frozen   bool

@@ -16,7 +16,7 @@ const (
 	// requestTimeout bounds a request that has no deadline.
 	requestTimeout = 3 * time.Second
 	// connectPatience is how long a call waits for a connection before it looks for the
-	// master again. Connecting goes on meanwhile.
+	// master again. Connecting continues meanwhile.
 	connectPatience = 500 * time.Millisecond
 	// successorTime is how long after a master's role has ended its successor may register.
 	successorTime = time.Second

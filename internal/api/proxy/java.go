@@ -34,7 +34,7 @@ func (b remote) createBySend(ctx context.Context, topic string, queues int32) er
 // errNoRenewals says that a broker does not know GANTRY_RENEW_POP.
 var errNoRenewals = errors.New("the broker does not renew whole pops")
 
-// lacksRenewals reports whether the server at addr has lately refused GANTRY_RENEW_POP. It is
+// lacksRenewals reports whether the server at addr has lately rejected GANTRY_RENEW_POP. It is
 // asked again after idleLimit, because an upgrade keeps the address.
 func (c *Cluster) lacksRenewals(addr string) bool {
 	refused, ok := c.noRenewals.Load(addr)

@@ -29,7 +29,7 @@ func newLargeSends(opts Options) *largeSends {
 	return l
 }
 
-// begin counts a body of n bytes until end, or refuses it.
+// begin counts a body of n bytes until end, or rejects it.
 func (l *largeSends) begin(n int) (end func(), err error) {
 	end = func() { l.bytes.Add(-int64(n)) }
 	if all := l.bytes.Add(int64(n)); l.most > 0 && all > max(l.most, int64(n)) {

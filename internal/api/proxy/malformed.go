@@ -15,10 +15,10 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// reportInterval is the time after which the doctor knows of a refusal.
+// reportInterval is the time after which the doctor knows of a rejection.
 const reportInterval = 2 * time.Second
 
-// noteRefusal records the refusals that are the relay's own: those of its port, of its access control,
+// noteRefusal records the rejections that are the relay's own: those of its port, of its access control,
 // and for a broker that it does not reach. Brokers and name servers record theirs.
 func (r *Relay) noteRefusal(c *remoting.Conn, req *remoting.Command, err error) {
 	if _, isDenial := errors.AsType[refused.Denial](err); req == nil || isDenial || call.Code(err) == remoting.CodeServiceNotAvailable {
@@ -26,7 +26,7 @@ func (r *Relay) noteRefusal(c *remoting.Conn, req *remoting.Command, err error) 
 	}
 }
 
-// reportMalformed passes the refusals of a proxy to a broker whenever there are new ones, until ctx
+// reportMalformed passes the rejections of a proxy to a broker whenever there are new ones, until ctx
 // ends. A proxy registers nowhere, so the doctor cannot ask it.
 func (c *Cluster) reportMalformed(ctx context.Context, proxy string, record *malformed.Record, turnedAway *refused.Record) {
 	var reported map[malformed.Kind]uint64
@@ -48,7 +48,7 @@ func (c *Cluster) reportMalformed(ctx context.Context, proxy string, record *mal
 }
 
 // leaveWithAMaster offers a report to the masters until one takes it. It returns false if none has
-// responded. A refusal is final, since a Java broker would refuse every repetition too.
+// responded. A rejection is final, since a Java broker would reject every repetition too.
 func (c *Cluster) leaveWithAMaster(ctx context.Context, report, turnedAway string) (responded bool) {
 	masters, _ := c.masters.get(ctx, "") // without them the next round tries again
 	for _, name := range slices.Sorted(maps.Keys(masters)) {

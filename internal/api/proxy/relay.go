@@ -40,7 +40,7 @@ type RelayOptions struct {
 	Cluster Options
 	Local   *LocalBroker // nil: the process has none
 	// LendsRights serves a client with the rights of the relay where the client would otherwise be
-	// refused, as RocketMQ's proxy does. It is for the port that stands in for that proxy's.
+	// rejected, as RocketMQ's proxy does. It is for the port that stands in for that proxy's.
 	LendsRights bool
 	// Refused gets the clients that the relay turns away. It may be nil.
 	Refused *refused.Record
@@ -200,7 +200,7 @@ func (r *Relay) route(ctx context.Context, client *remoting.Conn, req *remoting.
 		}
 	}
 	if outdated { // the client is about to use a master that the relay does not know yet
-		_, _ = r.cluster.masters.getFresh(ctx, "") // after an error its requests are refused, and it tries again
+		_, _ = r.cluster.masters.getFresh(ctx, "") // after an error its requests are rejected, and it tries again
 	}
 	resp.Body = handler.EncodeRoute(req, &route)
 	return resp, nil

@@ -21,12 +21,12 @@ const (
 	pollTimeout     = 2 * time.Minute
 	// The requests in a lane, apart from long polls, may take maxPending bytes, each at least
 	// minCost. At that limit the client's connection is not read, until the broker has been silent
-	// for stallTime. Then the lane refuses requests, so that those for other brokers get through.
+	// for stallTime. Then the lane rejects requests, so that those for other brokers get through.
 	maxPending = 8 << 20
 	minCost    = 8 << 10
 	stallTime  = 2 * time.Second
 	// The long polls in a lane may take maxPending bytes too, each at least minPollCost. Further
-	// ones are refused, or they would pile up before a broker that hangs.
+	// ones are rejected, or they would pile up before a broker that hangs.
 	minPollCost = 512
 	// retireTime is how long an old master may still respond.
 	retireTime = time.Second

@@ -85,7 +85,7 @@ func asClient(own, clients *remoting.Command) *remoting.Command {
 	return own
 }
 
-// showsAccessControl reads a broker's response to GET_BROKER_CONFIG. A refusal shows it too.
+// showsAccessControl reads a broker's response to GET_BROKER_CONFIG. A rejection shows it too.
 func showsAccessControl(config *remoting.Command) bool {
 	return config.Code != remoting.CodeSuccess || access.EnabledIn(config.Body)
 }
@@ -95,7 +95,7 @@ func isTransient(resp *remoting.Command) bool {
 	return resp.Code == remoting.CodeServiceNotAvailable || resp.Code == remoting.CodeSystemBusy || resp.Code == remoting.CodeGoAway
 }
 
-// gated returns serve for connections whose calls are refused while a broker checks its clients.
+// gated returns serve for connections whose calls are rejected while a broker checks its clients.
 // The signature of a gRPC call means nothing to a broker, so it would see only this process.
 func (r *Relay) gated(serve func(net.Conn)) func(net.Conn) {
 	return func(nc net.Conn) { serve(&grpcapi.GatedConn{Conn: nc, Admit: r.admitCall}) }
@@ -142,7 +142,7 @@ func (r *Relay) fetchSurvey(ctx context.Context, _ string) (found survey, err er
 	return found, nil
 }
 
-// keepSurvey keeps the calls refused while the broker that checks its clients is expected back.
+// keepSurvey keeps the calls rejected while the broker that checks its clients is expected back.
 func (r *Relay) keepSurvey(_ context.Context, _ string, last, now survey, _ time.Duration) bool {
 	return now.checking == "" && r.cluster.roster.has(last.checking) && !slices.Contains(now.open, last.checking)
 }

@@ -107,7 +107,7 @@ func (b remote) ask(ctx context.Context, req *remoting.Command, body remoting.Bo
 	if resp != nil && resp.Code == remoting.CodeServiceNotAvailable {
 		return b.lost(err)
 	}
-	if errors.Is(err, ops.ErrForbidden) { // callers go on with the other brokers, so clients do not see this error
+	if errors.Is(err, ops.ErrForbidden) { // callers continue with the other brokers, so clients do not see this error
 		b.cluster.rejections.Note(b.cluster.opts.Client.Logger, slog.LevelWarn, b.name,
 			"a broker rejects the requests of this server; give it the brokers' innerClientAuthenticationCredentials", "broker", b.name, "err", err)
 	}
@@ -386,7 +386,7 @@ func isMessageOf(r gateway.Receipt, m *message.Ext) bool {
 	return m.Topic == topic && m.QueueID == r.Handle.QueueID && m.QueueOffset == r.Handle.Offset
 }
 
-// checkKeepsDeadLetters refuses a group without retry queues: a broker confirms what
+// checkKeepsDeadLetters rejects a group without retry queues: a broker confirms what
 // such a group sends back, and stores nothing. An unknown group gets the defaults.
 func (b remote) checkKeepsDeadLetters(ctx context.Context, group string) error {
 	var g remoting.GroupConfig

@@ -43,7 +43,7 @@ func (b remote) renewPop(ctx context.Context, held gateway.Held, pop popwire.Han
 	return client.DecodeRenewal(resp, pop)
 }
 
-// checkHandle refuses a handle that is known to be stale. If its own time is over, another server
+// checkHandle rejects a handle that is known to be stale. If its own time is over, another server
 // may still have renewed it. A broker that renews whole pops keeps the handle valid then, and
 // judges it itself. A Java broker accepts any handle, so there the time decides.
 func (b remote) checkHandle(ctx context.Context, r gateway.Receipt) error {

@@ -13,7 +13,7 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// TestPutCodes: each refusal of the store has its code, RocketMQ's words and the cause.
+// TestPutCodes: each rejection of the store has its code, RocketMQ's words and the cause.
 func TestPutCodes(t *testing.T) {
 	for _, c := range []struct {
 		err    error

@@ -51,7 +51,7 @@ func withOwnForwarded(all map[int32]forward.Kind) map[int32]forward.Kind {
 }
 
 // atMaster returns the handler that lets the master serve a request. Without a controller the
-// role never changes, and a slave refuses as RocketMQ's does.
+// role never changes, and a slave rejects as RocketMQ's does.
 func (a *API) atMaster(code int32, own remoting.Handler) remoting.Handler {
 	kind, ok := forMaster[code]
 	switch {
@@ -73,7 +73,7 @@ func (a *API) atMaster(code int32, own remoting.Handler) remoting.Handler {
 	return a.Forwarder.Wrap(kind, own, a.Inline)
 }
 
-// ofMasterForProxies refuses a look-up if its sender takes this broker for the master, and it is none. A replica
+// ofMasterForProxies rejects a look-up if its sender takes this broker for the master, and it is none. A replica
 // that has lost its disk may have the master's address in the routes. It lacks all topics, and creates groups
 // with the defaults. A proxy that believed it would pop an ordered group without order at the next master.
 func (a *API) ofMasterForProxies(own remoting.Handler) remoting.Handler {

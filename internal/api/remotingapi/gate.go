@@ -51,7 +51,7 @@ func (a *API) limitLarge(g base.Semaphore, h remoting.Handler) remoting.Handler 
 }
 
 // building wraps a handler whose response may be large. It borrows most bytes beforehand, and
-// keeps what the response needs. Slaves copy tables this way, so the loan is never refused.
+// keeps what the response needs. Slaves copy tables this way, so the loan is never rejected.
 func (a *API) building(most int64, h remoting.Handler) remoting.Handler {
 	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (resp *remoting.Command, err error) {
 		loan, err := a.Memory.BorrowMore(ctx.Done(), most)

@@ -114,7 +114,7 @@ func TestHoldEnds(t *testing.T) {
 }
 
 // TestHoldBound: beyond the bound a pull is answered SYSTEM_BUSY, and others of
-// the connection go on.
+// the connection continue.
 func TestHoldBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t, func(o *broker.Options) { o.Limits.MaxHeldTotal = 5 })

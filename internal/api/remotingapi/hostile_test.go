@@ -225,7 +225,7 @@ func testNeverReads(t *testing.T) {
 	t.Logf("the heap grew by %d MiB", grown>>20)
 }
 
-// TestJSONBombs: every handler refuses small bodies that decode to much,
+// TestJSONBombs: every handler rejects small bodies that decode to much,
 // without taking much memory. The clock is real, for wantPrompt.
 func TestJSONBombs(t *testing.T) {
 	tier.Slow(t, "decodes 160 large bodies")

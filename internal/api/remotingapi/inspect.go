@@ -247,7 +247,7 @@ func (a *API) timeSpan(r *lookup.Report, group, topic string, id int32) remoting
 		s.ConsumeTimeStamp = orUnknown(r.TimeAt(topic, id, last))
 	}
 	next := message.QueueOffset(at)
-	if ok { // the group goes on at the first message that has not ended
+	if ok { // the group continues at the first message that has not ended
 		next = max(next, first)
 	}
 	if next >= first && next < end {

@@ -64,7 +64,7 @@ func TestRequestsWithFewFieldsHaveTheirEffect(t *testing.T) {
 	}
 }
 
-// The store refuses a nil body, so each part that copies a message has to keep an empty one.
+// The store rejects a nil body, so each part that copies a message has to keep an empty one.
 func TestEmptyBodyIsCopiedLikeAnyOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)

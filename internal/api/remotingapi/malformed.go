@@ -52,7 +52,7 @@ func markFault(err error) error {
 }
 
 // reportMalformed handles 60204 GANTRY_REPORT_MALFORMED. The doctor does not know of proxies, so
-// they leave their refusals with a broker.
+// they leave their rejections with a broker.
 func (a *API) reportMalformed(_ context.Context, _ *remoting.Conn, r ownreq.Refusals) (none, error) {
 	reported, err := malformed.Decode(r.Malformed)
 	if err != nil {

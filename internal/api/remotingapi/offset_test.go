@@ -157,7 +157,7 @@ func TestQuery(t *testing.T) {
 			}
 		}
 
-		// Pages: each goes on before the first message of the one before.
+		// Pages: each continues before the first message of the one before.
 		for i := range 150 {
 			r.Send("T", 0, fmt.Sprint(i), "KEYS", "many")
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// TestPullRefused: the code, remark and forbiddenType for each kind of refusal.
+// TestPullRefused: the code, remark and forbiddenType for each kind of rejection.
 func TestPullRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)

@@ -14,7 +14,7 @@ import (
 )
 
 // NoteRefusal is the remoting.ServerOptions.OnRefusal of the broker. The handlers record the sends
-// that they refuse, since the error says more than the response.
+// that they reject, since the error says more than the response.
 func (a *API) NoteRefusal(c *remoting.Conn, cmd *remoting.Command, err error) {
 	if _, isDenial := errors.AsType[refused.Denial](err); !isDenial && cmd != nil {
 		hasPassedProbe := cmd.Ext.Value("queueId") == strconv.Itoa(probeQueueID) && call.Code(err) != remoting.CodeNoPermission

@@ -210,7 +210,7 @@ func (b *edge) setConfig(c broker.Config) {
 	b.cfg.Store(values)
 }
 
-// updateSettings refuses what a broker refuses. It saves nothing, and does not tell the store.
+// updateSettings rejects what a broker rejects. It saves nothing, and does not tell the store.
 func (b *edge) updateSettings(_ context.Context, request remoting.Fields) error {
 	next := b.opts
 	if _, err := (settings.Target{Broker: &next.Config, Store: &next.Store}).Change(request); err != nil {

@@ -15,7 +15,7 @@ import (
 
 // The sends to a topic with a limit join no run. Each is handled alone on the goroutine that reads
 // the connection, so they enter the limit in their order. That goroutine waits for nothing: a send
-// that has to wait is held, and the connection's other requests go on.
+// that has to wait is held, and the connection's other requests continue.
 
 // limitOf returns the limit of a send's topic, or nil.
 func (a *API) limitOf(cmd *remoting.Command) *throttle.Topic {

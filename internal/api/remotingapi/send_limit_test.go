@@ -37,7 +37,7 @@ func TestLimitedSendsWaitInOrderAndHoldUpNoOtherTopic(t *testing.T) {
 			p.Write(SendOf("U", 0, strings.Repeat("x", 2000))) // it overwrites the connection's buffer
 			expect(6, remoting.CodeSuccess, 0)
 			expect(3, remoting.CodeSuccess, time.Second/2)
-			for range 2 { // under a synchronous flush the refusal may come first
+			for range 2 { // under a synchronous flush the rejection may come first
 				if resp := p.Read(); time.Since(began).Round(100*time.Millisecond) != time.Second || resp.Code != map[int32]int32{5: remoting.CodeFlowControl}[resp.Opaque] {
 					t.Errorf("%v after %v", resp, time.Since(began))
 				}

@@ -99,7 +99,7 @@ func TestSend(t *testing.T) {
 	}
 }
 
-// TestSendRefused: the code, remark and fields for each kind of refusal.
+// TestSendRefused: the code, remark and fields for each kind of rejection.
 func TestSendRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t, largeLog)

@@ -67,7 +67,7 @@ const handshakeTimeout = 30 * time.Second
 // Listener serves TLS on l, and plain connections too unless required is set. It is
 // for protocols in which the client speaks first. Accept returns a *tls.Conn after its
 // handshake; a slow client delays no other, and log, which may be nil, is told of
-// failed handshakes. With a nil config it refuses TLS, and tells log of that.
+// failed handshakes. With a nil config it rejects TLS, and tells log of that.
 func Listener(l net.Listener, config *tls.Config, required bool, log *slog.Logger) net.Listener {
 	return TellingListener(l, config, required, log, func(net.Addr, error) {})
 }
@@ -103,7 +103,7 @@ func (l *listener) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		conn, err := l.Listener.Accept()
 		if err != nil {
-			l.deliver(accepted{err: err}) // the caller decides whether to go on
+			l.deliver(accepted{err: err}) // the caller decides whether to continue
 			continue
 		}
 		l.running.Go(func() {

@@ -30,7 +30,7 @@ const (
 	oidSHA1RC4  = "1.2.840.113549.1.12.1.1"
 	oidSHA13DES = "1.2.840.113549.1.12.1.3"
 
-	// maxIterations keeps a damaged file from holding up the start for hours.
+	// maxIterations keeps a corrupt file from holding up the start for hours.
 	maxIterations = 10_000_000
 )
 

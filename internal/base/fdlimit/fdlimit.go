@@ -167,7 +167,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// temporary is a net.Error after which a server goes on accepting.
+// temporary is a net.Error after which a server continues accepting.
 type temporary struct{ error }
 
 func (t temporary) Unwrap() error { return t.error }

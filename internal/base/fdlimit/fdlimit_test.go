@@ -100,7 +100,7 @@ func TestFavouredConnectionsHaveAShare(t *testing.T) {
 	connect := func(from net.IP) *socket {
 		s := &socket{fd: Limit() - 1, from: from}
 		waiting.sockets = []*socket{s}
-		_, _ = l.Accept() // it closes what it refuses
+		_, _ = l.Accept() // it closes what it rejects
 		return s
 	}
 	if !connect(client).closed.Load() {

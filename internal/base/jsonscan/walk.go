@@ -26,7 +26,7 @@ func (n Node) Int() (int64, bool) {
 // for the elements of lists, and is valid during the call.
 //
 // Walk accepts standard JSON with integers as names, and no more: in a file, a
-// control character within a string is damage.
+// control character within a string is corruption.
 func Walk(b []byte, visit func(path []string, n Node) error) error {
 	var walk func(path []string, index, i int) (int, error)
 	walk = func(path []string, index, i int) (int, error) {

@@ -59,13 +59,13 @@ type Refusal struct {
 	Group string `json:"group,omitempty"`
 }
 
-// A Series is the refusals of one host that have the same kind, language, version, field, topic
+// A Series is the rejections of one host that have the same kind, language, version, field, topic
 // and group. It describes the last of them.
 type Series struct {
 	Refusal
 	Proxy string `json:"proxy,omitempty"` // the proxy that has refused them, if it was not this server
 	Count int64  `json:"count"`
-	// Age is that of the last refusal. Unlike a time, it means the same under any clock.
+	// Age is that of the last rejection. Unlike a time, it means the same under any clock.
 	Age time.Duration `json:"ageNanos"`
 	// Lasted is the time from the first refusal to the last.
 	Lasted time.Duration `json:"lastedNanos,omitempty"`
@@ -77,7 +77,7 @@ func (s *Series) key() string {
 	return strings.Join([]string{s.Proxy, s.Remote.Addr().String(), s.Request, s.Language, s.Version, s.Field}, "\n")
 }
 
-// A Record has the refusals of one server. The zero value is ready for concurrent use.
+// A Record has the rejections of one server. The zero value is ready for concurrent use.
 type Record struct {
 	lines base.RefusalLog
 
@@ -86,7 +86,7 @@ type Record struct {
 	series []Series // in the order of their last change
 }
 
-// Note counts a refusal, keeps it for the doctor, and logs it at a bounded rate.
+// Note counts a rejection, keeps it for the doctor, and logs it at a bounded rate.
 func (r *Record) Note(log *slog.Logger, n Refusal) {
 	for _, name := range []*string{&n.Client, &n.Language, &n.Version, &n.Field} {
 		*name = cmp.Or(Inert(*name, maxName), Unknown)
@@ -154,14 +154,14 @@ func (r *Record) Adopt(reported []Series) {
 	}
 }
 
-// Counts returns the number of refusals since the start.
+// Counts returns the number of rejections since the start.
 func (r *Record) Counts() map[Kind]uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return maps.Clone(r.counts)
 }
 
-// Recent returns the series with a refusal within Memory.
+// Recent returns the series with a rejection within Memory.
 func (r *Record) Recent() []Series {
 	r.mu.Lock()
 	defer r.mu.Unlock()

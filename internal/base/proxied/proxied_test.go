@@ -47,7 +47,7 @@ func TestClient(t *testing.T) {
 func FuzzClient(f *testing.F) {
 	f.Add("198.51.100.1, 10.0.0.2;[::1]:9", "10.0.0.2")
 	f.Fuzz(func(t *testing.T, forwardedFor, realIP string) {
-		// Whatever a client writes, it has the address that the proxy appends, or is refused.
+		// Whatever a client writes, it has the address that the proxy appends, or is rejected.
 		got, err := trusted.Client(netip.MustParseAddrPort("10.0.0.1:7"), headers(forwardedFor+", 192.0.2.1", realIP))
 		if err == nil && got.String() != "192.0.2.1:0" {
 			t.Errorf("the client is %v", got)

@@ -40,7 +40,7 @@ const applyInterval = 500 * time.Millisecond
 const fileUsage = "the YAML `file`, or - for the standard input"
 
 // apply is the verb of "gantry admin". Deployments run it unattended and it has no --force, so it
-// only warns of the harms that "gantry apply" refuses.
+// only warns of the harms that "gantry apply" rejects.
 func apply(f flags) action {
 	where := f.target()
 	act := applier(f, where, f.name("f,filename!", fileUsage), new(string), asWritten, func(s *session, r *review) (bool, error) {
@@ -59,7 +59,7 @@ func apply(f flags) action {
 func asWritten(*manifest) {}
 
 // applier returns the action of apply. adapt may change the manifest before its passwords are read. Before
-// each attempt changes something, approve says whether to go on.
+// each attempt changes something, approve says whether to continue.
 func applier(f flags, where target, file, only *string, adapt func(*manifest), approve func(*session, *review) (bool, error)) action {
 	var (
 		expected    = f.list("brokers", "names of brokers that must have registered, for a cluster that is starting")
@@ -123,7 +123,7 @@ func (s *session) checkUsers(ctx context.Context, masters []admin.Broker, users 
 	})
 }
 
-// isLasting reports whether err refuses the manifest itself, so that waiting does not help.
+// isLasting reports whether err rejects the manifest itself, so that waiting does not help.
 func isLasting(err error) bool {
 	_, isInvalid := errors.AsType[*metadata.InvalidError](err)
 	return isInvalid || verbs.IsUsage(err) || errors.Is(err, admin.ErrRefused) || errors.Is(err, errFewerQueues) || errors.Is(err, lockout.ErrLockout) ||

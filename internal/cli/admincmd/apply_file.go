@@ -138,7 +138,7 @@ func readUsers(list part) (users []wantedUser, err error) {
 	return users, err
 }
 
-// checkBrokers refuses an entry for a broker that is not among all masters of the cluster.
+// checkBrokers rejects an entry for a broker that is not among all masters of the cluster.
 func checkBrokers[T catalog.Config](entries []entry[T], masters []admin.Broker) error {
 	for _, e := range entries {
 		for _, name := range e.brokers {

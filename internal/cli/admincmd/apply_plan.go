@@ -144,7 +144,7 @@ func (r *review) newTopics() (topics []remoting.TopicConfig) {
 	return topics
 }
 
-// errFewerQueues refuses a change after which nobody would read the messages in the dropped queues.
+// errFewerQueues rejects a change after which nobody would read the messages in the dropped queues.
 var errFewerQueues = errors.New(`fewer queues would hide the messages in the others: lower the number with "gantry topic update", first --write-queues and later --read-queues`)
 
 func (r *review) refuseFewerQueues() error {

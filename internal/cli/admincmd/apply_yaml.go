@@ -55,7 +55,7 @@ func parseYAML(file string, text []byte) (part, error) {
 	return root, nil
 }
 
-// checkKeys refuses a key that is not a word.
+// checkKeys rejects a key that is not a word.
 func (p part) checkKeys() error {
 	for i, node := range p.Content {
 		inner := part{node, p.file, ""}

@@ -20,7 +20,7 @@ their order, is rejected without --force, and nothing of the file is applied.
 With --export it prints such a file of the cluster's topics and groups.`
 
 // AtTop returns a verb of TopLevel as a command of its own. Unlike under "gantry admin", -c is
-// optional, tables fit a terminal, and apply refuses what would harm messages.
+// optional, tables fit a terminal, and apply rejects what would harm messages.
 func AtTop(name string, env verbs.Env) *cobra.Command {
 	v := verb{"apply", applySummary + reviewSummary, "-f orders.yaml", reviewedApply}
 	if i := slices.IndexFunc(watchVerbs, func(v verb) bool { return strings.Fields(v.name)[0] == name }); i >= 0 {

@@ -28,7 +28,7 @@ const (
 	writeSize = 64 << 10
 	// The responses to so many messages fit into the buffers of any connection.
 	fewMessages = 512
-	// A send that the broker refuses as busy is repeated so often, as RocketMQ's clients do.
+	// A send that the broker rejects as busy is repeated so often, as RocketMQ's clients do.
 	sendRetries = 2
 )
 

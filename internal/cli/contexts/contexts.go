@@ -92,7 +92,7 @@ func (c *Context) check() error {
 
 var lineOfError = regexp.MustCompile(`line \d+`)
 
-// parse reads the file. It refuses an unknown key: a misspelt tls would send in the clear.
+// parse reads the file. It rejects an unknown key: a misspelt tls would send in the clear.
 func parse(data []byte) (Set, error) { return yamltext.Parse(data, parseText) }
 
 func parseText(text []byte) (s Set, err error) {

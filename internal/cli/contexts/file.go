@@ -49,7 +49,7 @@ func Load(file string) (Set, error) {
 	return s, nil
 }
 
-// Update lets change alter the contexts, and saves them unless it fails. A file that Load refuses
+// Update lets change alter the contexts, and saves them unless it fails. A file that Load rejects
 // stays as it is.
 func Update(ctx context.Context, file string, change func(*Set) error) error {
 	if target, err := filepath.EvalSymlinks(file); err == nil { // the link stays a link

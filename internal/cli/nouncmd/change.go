@@ -29,7 +29,7 @@ func (f flags) guard() guard {
 	}
 }
 
-// pass returns the refusal of a change with stakes. If the user insists or only looks, it notes them.
+// pass returns the rejection of a change with stakes. If the user insists or only looks, it notes them.
 func (s *session) pass(g guard, stakes harms.Stakes) error {
 	refused := !*g.force && !*g.dryRun
 	for _, stake := range stakes {

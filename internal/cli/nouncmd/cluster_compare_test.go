@@ -10,7 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin/admintest"
 )
 
-// followLacks checks that the drain of broker-b is refused, runs the printed commands that begin with
+// followLacks checks that the drain of broker-b is rejected, runs the printed commands that begin with
 // prefix, and checks that the drain could then begin.
 func (r *rig) followLacks(pattern, prefix string) {
 	r.t.Helper()

@@ -93,7 +93,7 @@ func clusterDrain(f flags) action {
 	}
 }
 
-// checkInScope refuses a broker that -c or --broker leaves out.
+// checkInScope rejects a broker that -c or --broker leaves out.
 func (s *session) checkInScope(ctx context.Context, name string) error {
 	if *s.scope.cluster+*s.scope.broker == "" {
 		return nil
@@ -182,7 +182,7 @@ func (s *session) printDrain(d drain.Status) {
 			out.Print()
 		}
 	}
-	// Other remedies may need a topic at another broker, as moving its timers does.
+	// Other fixes may need a topic at another broker, as moving its timers does.
 	sole := slices.DeleteFunc(slices.Clone(d.Items), func(i drain.Item) bool { return i.Kind != drainwire.SoleTopic })
 	s.printRemedies(append(sole, slices.DeleteFunc(d.Items, func(i drain.Item) bool { return i.EndsByItself() || i.Warns })...))
 	for _, what := range d.Unknown {
@@ -222,7 +222,7 @@ func (s *session) withReach(items []drain.Item) []drain.Item {
 	return items
 }
 
-// maxRemedies bounds the remedies that are printed for one kind of items. The next run prints the next ones.
+// maxRemedies bounds the fixes that are printed for one kind of items. The next run prints the next ones.
 const maxRemedies = 10
 
 func (s *session) printRemedies(items []drain.Item) {
@@ -248,7 +248,7 @@ func (s *session) printRemedies(items []drain.Item) {
 }
 
 // printWaysOn ends the output of a drain that is not done: with what could shorten a wait, and with the
-// commands that go on from here.
+// commands that continue from here.
 func (s *session) printWaysOn(d drain.Status, force bool) {
 	if d.Draining {
 		s.printRemedies(slices.DeleteFunc(s.withReach(d.Items), func(i drain.Item) bool { return !i.EndsByItself() || len(i.Commands) == 0 }))

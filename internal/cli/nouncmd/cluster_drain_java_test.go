@@ -241,7 +241,7 @@ func TestJavaDrainBeginsAgainWhenProducersMayHaveReturned(t *testing.T) {
 	}
 }
 
-// A closed broker refuses send-backs, and some clients then lose the retry.
+// A closed broker rejects send-backs, and some clients then lose the retry.
 func TestJavaBrokerIsNeverLeftClosedWithAMessage(t *testing.T) {
 	withJava(t, func(r *rig, java *admintest.Java) {
 		var once sync.Once

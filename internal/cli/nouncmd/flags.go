@@ -108,7 +108,7 @@ func respellFlags(own *pflag.FlagSet) func(*pflag.FlagSet, string) pflag.Normali
 	}
 }
 
-// checkSet refuses a --set whose key is a flag of the verb. Other tools change a topic that way,
+// checkSet rejects a --set whose key is a flag of the verb. Other tools change a topic that way,
 // but ours is for the properties of a configuration file.
 func checkSet(cmd *cobra.Command) error {
 	pairs, _ := cmd.Flags().GetStringArray("set") // it is the root's flag

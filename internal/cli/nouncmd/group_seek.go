@@ -101,7 +101,7 @@ func (s *session) topicsToSeek(ctx context.Context, group string, named []string
 	return all, nil
 }
 
-// checkSeekReaches refuses a seek that would leave out a broker of the topic which lacks the group.
+// checkSeekReaches rejects a seek that would leave out a broker of the topic which lacks the group.
 func (s *session) checkSeekReaches(ctx context.Context, group, topic string, lacking []string) error {
 	if len(lacking) == 0 || message.IsLight(topic) { // an LMQ has no route
 		return nil

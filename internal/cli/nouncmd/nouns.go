@@ -132,7 +132,7 @@ func (v verb) command(n noun, env verbs.Env, where *scope) *cobra.Command {
 	return cmd
 }
 
-// checkArguments compares args with the names in a verb's usage. An empty argument is refused:
+// checkArguments compares args with the names in a verb's usage. An empty argument is rejected:
 // it is mostly an unset shell variable.
 func checkArguments(names, args []string) error {
 	if err := verbs.CountArguments(names, args); err != nil {

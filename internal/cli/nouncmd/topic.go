@@ -43,7 +43,7 @@ func topicDelete(f flags) action {
 	var deleted []string
 	var weighing *admin.Admin
 	remove := topics.remove(f.guard(), func(ctx context.Context, a *admin.Admin, brokers []admin.Broker, topic string) (harms.Stakes, error) {
-		if isSystem, err := a.SystemTopics(ctx, brokers[0].Addr); err == nil && isSystem(topic) { // else the broker refuses
+		if isSystem, err := a.SystemTopics(ctx, brokers[0].Addr); err == nil && isSystem(topic) { // else the broker rejects
 			return nil, fmt.Errorf("%s is a system topic and cannot be deleted", topic)
 		}
 		return deletion.WeighTopicDeletion(ctx, weighing, brokers, topic), nil

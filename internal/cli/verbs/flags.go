@@ -43,7 +43,7 @@ func Flag[T any](set *pflag.FlagSet, long, short, kind string, initial T, usage 
 	return &initial
 }
 
-// ParseName is the parser of a flag for a name. An empty one is refused: it is mostly an unset
+// ParseName is the parser of a flag for a name. An empty one is rejected: it is mostly an unset
 // shell variable, and would widen the verb to everything.
 func ParseName(s string) (string, error) {
 	if s = strings.TrimSpace(s); s == "" {

@@ -27,7 +27,7 @@ import (
 // A file that begins with "gantry-raft 1" is the same without tenures. It is read, but not written.
 //
 // The state is small and changes rarely, so each change replaces the file
-// atomically. A crash leaves the old file or the new one; anything else is damage.
+// atomically. A crash leaves the old file or the new one; anything else is corruption.
 const (
 	fileName    = "raft.state"
 	maxFileSize = 256 << 20

@@ -94,7 +94,7 @@ func (n *Node[V]) step(req request, batch []*pb.Message) error {
 		case foreign == nil && n.lacksAcknowledged(m):
 			n.fatal = errOutdated
 		case foreign == nil:
-			_ = n.raft.Step(m) // a message that raft refuses counts as lost
+			_ = n.raft.Step(m) // a message that raft rejects counts as lost
 		case kind == pb.MsgHeartbeat, kind == pb.MsgApp, kind == pb.MsgSnap:
 			n.fatal = fmt.Errorf("%s leads, but %w; %s", n.opts.nameOf(from.Self), foreign, foundingAdvice)
 		}

@@ -22,7 +22,7 @@ const (
 	retryPause = 250 * time.Millisecond // of joining and of saving
 )
 
-// run drives raft until ctx ends or the member cannot go on.
+// run drives raft until ctx ends or the member cannot continue.
 func (n *Node[V]) run(ctx context.Context) (err error) {
 	defer func() {
 		// raft panics when the log contradicts what this member told the leader.
@@ -138,7 +138,7 @@ func (n *Node[V]) saveStorage(ctx context.Context) error {
 }
 
 // saveOrWait saves until it succeeds. Meanwhile the member is silent, so the others
-// go on without it. Trying again is safe because each try writes a new file.
+// continue without it. Trying again is safe because each try writes a new file.
 func (n *Node[V]) saveOrWait(ctx context.Context, im *image) error {
 	err := n.save(im)
 	if err == nil {

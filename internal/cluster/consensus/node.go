@@ -36,14 +36,14 @@ var (
 type Options struct {
 	FS      vfs.FS
 	Dir     string
-	Group   string   // members of other groups are refused
+	Group   string   // members of other groups are rejected
 	Members []string // the names of all members
 	Self    string   // one of Members, or "" for a node that only locks the directory
 	Tenures Tenures  // nil until members may move
 	// Bootstrap lets a majority without a history found the group, although the absent
 	// members may have one. It is enough that one member of that majority has it.
 	Bootstrap bool
-	// Machines says where the members run. Members that disagree on it refuse each other, so two
+	// Machines says where the members run. Members that disagree on it reject each other, so two
 	// machines cannot vote under one name. It is not stored, so that a member can move.
 	Machines string
 	// Call passes request to Receive of a member and returns the result.

@@ -11,7 +11,7 @@ import (
 //
 // To raft, a move looks like a member that has lost its disk: the new holder starts empty, and copies
 // the state of all others (see join). That is safe only if the old holder takes no part from then on.
-// So members refuse each other unless they agree on both their tenures, and the new holder copies only
+// So members reject each other unless they agree on both their tenures, and the new holder copies only
 // images that were saved with its tenure. Such an image has everything that its owner has ever
 // accepted from the old holder, and the owner accepts no more, not even after a restart.
 //

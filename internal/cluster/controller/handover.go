@@ -18,7 +18,7 @@ const pauseTimeout = 2500 * time.Millisecond
 // succeed. A master that cannot, such as a Java broker, is replaced all the same: that loses
 // nothing, but consumers get again what they committed in the last moments.
 //
-// If the election would be refused, pauseMaster returns why, and the caller must not try it. The
+// If the election would be rejected, pauseMaster returns why, and the caller must not try it. The
 // successor's next heartbeat could otherwise let it succeed beside a master that has not paused.
 func (s *Server) pauseMaster(ctx context.Context, name string, successor int64) error {
 	state, err := s.read(ctx)

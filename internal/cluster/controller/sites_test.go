@@ -53,7 +53,7 @@ func TestPromoteSite(t *testing.T) {
 	for name, c := range map[string]struct {
 		living    map[int64]hb
 		isStarted bool
-		want      int64 // 0: refused
+		want      int64 // 0: rejected
 	}{
 		"the longest log":             {living: map[int64]hb{3: {Epoch: 5, MaxOffset: 1}, 4: {Epoch: 5, MaxOffset: 2}}, want: 4},
 		"the newest epoch first":      {living: map[int64]hb{3: {Epoch: 5, MaxOffset: 1}, 4: {Epoch: 4, MaxOffset: 2}}, want: 3},

@@ -124,7 +124,7 @@ type Agent struct {
 	siteWarnings base.RefusalLog
 }
 
-// New reads the broker's identity. It refuses the store of another group.
+// New reads the broker's identity. It rejects the store of another group.
 func New(opts Options) (*Agent, error) {
 	a := &Agent{opts: opts, wake: make(chan struct{}, 1), tasks: make(chan func()), answered: make(chan struct{})}
 	a.contact = contact{examine: make(chan struct{}, 1), own: map[netip.Addr]time.Time{}, waiting: map[netip.Addr]time.Time{}}

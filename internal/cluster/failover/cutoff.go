@@ -14,7 +14,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// A home that is cut off from the controllers goes on confirming the sends of its own clients, although the standby
+// A home that is cut off from the controllers continues confirming the sends of its own clients, although the standby
 // may have been promoted. When the link returns, the clients of the new home can reach the old master before that
 // reaches a controller, and their messages would be set aside. So such a master takes the sends of a host only if it
 // has asked the controllers in vain after that host's first request. The host is then on its side of the cut.

@@ -60,7 +60,7 @@ func (a *Agent) fetchView(ctx context.Context) (view, error) {
 	}
 	if !a.isListed(v) && !v.fromJava {
 		// cleanBrokerMetadata may have removed the id. Until the broker claims it again,
-		// the controller refuses every set in which the master names it.
+		// the controller rejects every set in which the master names it.
 		a.registered = false
 	}
 	return v, nil
@@ -147,7 +147,7 @@ func (a *Agent) claim(ctx context.Context, v view) error {
 	if !slices.Contains(v.set.Members, a.identity.id) {
 		return errors.New("this broker has a longer log than the master, and takes over once it is in the in-sync set")
 	}
-	// The last heartbeat may still say MayLack, for which the election would be refused.
+	// The last heartbeat may still say MayLack, for which the election would be rejected.
 	if err := a.beat(ctx, a.leader, a.identity.id); err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func (a *Agent) inLoop(ctx context.Context, f func() error) error {
 // Yield hands the master's role over to a slave, and returns when this broker follows it. Call it
 // while Run runs. It does nothing on a slave.
 //
-// The rounds go on during the pause. The last sends may wait for a slave that has stopped, and only
+// The rounds continue during the pause. The last sends may wait for a slave that has stopped, and only
 // a smaller in-sync set ends that wait.
 func (a *Agent) Yield(ctx context.Context) error {
 	var epoch int32

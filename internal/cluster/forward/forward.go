@@ -10,7 +10,7 @@
 // judges them as if the client were connected to it, and the member's rights never count.
 //
 // A request that has come through a tunnel is never forwarded again. A broker that is not the
-// master refuses it, and the first member tries again when it knows the next master.
+// master rejects it, and the first member tries again when it knows the next master.
 //
 // # Order
 //
@@ -120,7 +120,7 @@ func (f *Forwarder) admits(c *remoting.Conn, kind Kind) bool {
 func (f *Forwarder) Leave() { f.env.Node.Leave() }
 
 // Wrap returns a handler that calls own on the master, and elsewhere forwards the request. It also
-// calls own if no master can be reached, which then refuses the request or serves it as a slave may.
+// calls own if no master can be reached, which then rejects the request or serves it as a slave may.
 // inline is that of remoting.Options: only such a call of own must end before the next begins.
 func (f *Forwarder) Wrap(kind Kind, own remoting.Handler, inline func(*remoting.Command) bool) remoting.Handler {
 	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
@@ -135,7 +135,7 @@ func (f *Forwarder) Wrap(kind Kind, own remoting.Handler, inline func(*remoting.
 		if kind != Read && !r.takeTurn(ctx) {
 			return nil, ctx.Err()
 		}
-		// The wait for a turn does not count. The request would be refused untried, and later ones would pass it.
+		// The wait for a turn does not count. The request would be rejected untried, and later ones would pass it.
 		r.deadline = time.Now().Add(replica.SwitchTime)
 		cmd.Body = bytes.Clone(cmd.Body)    // it may lie in the connection's buffer
 		if kind != Read && cmd.IsOneway() { // its sender need not stay

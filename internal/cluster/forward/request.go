@@ -96,7 +96,7 @@ func (r *request) send(ctx context.Context, t *tunnel) (*remoting.Command, error
 	if r.turn.await(ctx, t, r.deadline); !t.usable() {
 		return nil, errRetry
 	}
-	// A oneway request asks for a response too, or a refusal would lose it.
+	// A oneway request asks for a response too, or a rejection would lose it.
 	call, err := t.conn.Begin(passedOn(r.cmd))
 	if err != nil {
 		return nil, errRetry

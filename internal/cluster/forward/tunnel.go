@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// redialInterval is how long a tunnel that has failed or was refused is not replaced.
+	// redialInterval is how long a tunnel that has failed or was rejected is not replaced.
 	redialInterval = 100 * time.Millisecond
 	// graceTime is how long an old master may still respond through a tunnel.
 	graceTime = time.Second

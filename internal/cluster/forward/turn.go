@@ -20,7 +20,7 @@ const (
 // A turn is the place of a request among those of its connection.
 //
 // A request enters a tunnel only when the one before it has entered the same tunnel or has ended.
-// So many requests can be on their way at once. A master that refuses one of them also refuses
+// So many requests can be on their way at once. A master that rejects one of them also rejects
 // all later ones, and they enter the next tunnel in the same order.
 //
 // The methods do nothing on nil.

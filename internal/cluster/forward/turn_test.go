@@ -18,7 +18,7 @@ func TestOrderOutlastsASwitch(t *testing.T) {
 			withGroup(t, func(t *testing.T, g *group) {
 				g.a.pause(1)
 				calls, want := g.beginNumbers(100)
-				time.Sleep(time.Second) // they wait at a, which then refuses them
+				time.Sleep(time.Second) // they wait at a, which then rejects them
 				master := next(g)
 				master.lead(2)
 				g.a.follow(master.addr, 2)

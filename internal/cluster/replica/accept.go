@@ -123,7 +123,7 @@ func (n *Node) admit(ctx context.Context, rs *roleState, s *sender, from netip.A
 	}
 	first, end := n.env.Log.Range()
 	s.slave.acked, s.slave.start = theirs, max(theirs, first)
-	// A slave stops at a damaged record and connects again from there.
+	// A slave stops at a corrupt record and connects again from there.
 	n.env.Log.Restore(ctx, s.slave.start)
 	switch {
 	case n.protocol == controlled && s.slave.id == rs.ID:

@@ -73,7 +73,7 @@ func (n *Node) returnAsMaster(ctx context.Context) error {
 func (n *Node) finishReturn(ctx context.Context) {
 	var failures base.RefusalLog
 	for interval := minRetry; base.Sleep(ctx, interval); interval = min(2*interval, maxRetry) {
-		err := errors.Join(n.finishCut(ctx), n.tryReturn(ctx)) // a store that refuses changes must still notice another master
+		err := errors.Join(n.finishCut(ctx), n.tryReturn(ctx)) // a store that rejects changes must still notice another master
 		if ctx.Err() != nil {
 			return
 		}
@@ -270,7 +270,7 @@ func (n *Node) catchUpFrom(ctx context.Context, slave *profile, self int64) erro
 // has another history, or has what this broker has lost.
 //
 // It has another history if it has missed this broker's last promotion: it is a replaced master that
-// went on alone, or has followed one. And where sends wait for no slave, an intact member may be
+// continued alone, or has followed one. And where sends wait for no slave, an intact member may be
 // elected however far it is behind, whether or not it has restarted.
 func (n *Node) checkGap(ctx context.Context, slave remoteLog) error {
 	theirs, err := slave.version(ctx)

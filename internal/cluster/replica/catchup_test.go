@@ -104,7 +104,7 @@ type idleBroker struct{ Broker }
 func (idleBroker) CatchUpProgress(context.Context, Peer, bool) error { return nil }
 
 // The log of a Gantry slave ends with a whole record. If the fetched one does not, a size
-// is damaged, and confirmed messages lie after it.
+// is corrupt, and confirmed messages lie after it.
 func TestFetchThatEndsInsideARecord(t *testing.T) {
 	for java, wantErr := range map[bool]bool{false: true, true: false} {
 		synctest.Test(t, func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 var errLaterHistory = errors.New("this broker does not become the master")
 
 // checkDivergedSlave is for a starting master whose log differs from a slave's after common. It returns
-// an errLaterHistory if the group went on at that slave after the local log had ended.
+// an errLaterHistory if the group continued at that slave after the local log had ended.
 //
 // That happens when a snapshot is put back whose last records a takeover or a power loss has lost
 // since, or when a replaced master is started as a master again. Such a master would give queue

@@ -46,7 +46,7 @@ func (n *Node) LastMaster() time.Time {
 	return time.Time{}
 }
 
-// gathering reports whether a new master would refuse requests only because its slaves have not
+// gathering reports whether a new master would reject requests only because its slaves have not
 // connected yet. The first master of a group has no slaves to expect.
 func (n *Node) gathering(rs *roleState) bool {
 	if _, err := n.Admit(); err == nil && n.Readable() {

@@ -42,7 +42,7 @@ func (n *Node) dropExpired(ctx context.Context, master *profile, theirs remoteLo
 			return fmt.Errorf("quarantine the log from %d: %w", last.end(), err)
 		}
 	}
-	// The queues keep their ends and will go on at the master's, so offsets up to the master's stay right.
+	// The queues keep their ends and will continue at the master's, so offsets up to the master's stay right.
 	if err := n.env.Broker.Rewind(ctx, theirs.Peer, first); err != nil {
 		return fmt.Errorf("lower the consumer offsets to the master's: %w", err)
 	}

@@ -118,7 +118,7 @@ func (n *Node) publishForks(began time.Time) {
 	n.forks.Store(&Forks{List: n.version.current().Forks, Began: began})
 }
 
-// withFork returns the forks of a log that goes on at f. Those at or after its end give way to it, and so
+// withFork returns the forks of a log that continues at f. Those at or after its end give way to it, and so
 // do all if there are too many. f then protects the consumers that they have protected.
 func withFork(forks []Fork, f Fork) []Fork {
 	kept := 0

@@ -57,7 +57,7 @@ func openGroup(env *Env) *group {
 	if _, err := env.FS.Stat(file.Path); errors.Is(err, fs.ErrNotExist) {
 		return g // an operator removes the file to forget members, so its .bak must not bring them back
 	}
-	_ = statefile.Load(file, env.Logger, func(v view) { g.view = v }) // it logs the damage
+	_ = statefile.Load(file, env.Logger, func(v view) { g.view = v }) // it logs the corruption
 	for _, m := range g.view.Addresses {
 		env.Addresses.Add(m)
 	}

@@ -146,12 +146,12 @@ func (l remoteLog) checkNotExpired(ctx context.Context, boundary offset) error {
 }
 
 // checkBoundary returns an error if the logs only seem to diverge at boundary because the
-// header of the peer's next record is damaged. Without this check a slave would move
-// valid records to diverged/ and replace them with the damaged ones.
+// header of the peer's next record is corrupt. Without this check a slave would move
+// valid records to diverged/ and replace them with the corrupt ones.
 //
-// The sign of damage is that the peer finds no record where the local log has one. The
+// The sign of corruption is that the peer finds no record where the local log has one. The
 // peer gives the same response for the blank record that pads a file, which is a real
-// divergence. If the peer's file is full, so that padding is possible, damage is assumed
+// divergence. If the peer's file is full, so that padding is possible, corruption is assumed
 // only when the following record of that file is the same in both logs. A Java peer is
 // not checked.
 func (l remoteLog) checkBoundary(ctx context.Context, log Log, boundary offset) error {

@@ -154,7 +154,7 @@ func (n *Node) Admit() (*Quorum, error) {
 // Readable reports whether consumers may read all that the consume queues have. After a
 // restart or a promotion the queues cover the whole log, including messages that were
 // never confirmed. A failover could give their queue offsets to other messages, which a
-// consumer that had read on would skip. So reads are refused until those messages are
+// consumer that had read on would skip. So reads are rejected until those messages are
 // confirmed; but see ReadableBefore.
 func (n *Node) Readable() bool {
 	switch rs := n.state.Load(); {

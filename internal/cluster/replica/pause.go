@@ -21,7 +21,7 @@ const (
 // ErrNoSuccessor says that no slave could take over from the master.
 var ErrNoSuccessor = errors.New("no slave of the in-sync set is connected and keeps up")
 
-// A pause is the time from when a master refuses new requests until it is replaced or resumes.
+// A pause is the time from when a master rejects new requests until it is replaced or resumes.
 type pause struct {
 	resuming atomic.Bool
 

@@ -43,7 +43,7 @@ func (q *Quorum) setLayout(l sitewire.Layout) {
 	})
 }
 
-// placeLocked applies the layout to a connection. Sends go on waiting for a member of the in-sync set
+// placeLocked applies the layout to a connection. Sends continue waiting for a member of the in-sync set
 // until the controller has stored a set without it.
 func (q *Quorum) placeLocked(s *slave) {
 	isKeptOut := q.set != nil && q.set.layout.IsLearner(s.id)

@@ -140,7 +140,7 @@ func (n *Node) replicateOnce(ctx context.Context) error {
 
 // awaitConfirmation is called before r receives. After a restart, or after this node was the master,
 // the consume queues may cover the whole log, confirmed or not. It stops dispatching until a frame
-// brings the master's confirm offset, and has consumers refused (see Readable) until that offset has
+// brings the master's confirm offset, and has consumers rejected (see Readable) until that offset has
 // reached the current end of the log.
 func (n *Node) awaitConfirmation(r *receiver) {
 	if n.protocol == controlled && !n.queuesConfirmed.Load() {

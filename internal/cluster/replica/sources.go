@@ -14,11 +14,11 @@ import (
 )
 
 // silenceTimeout is how long a member that did not respond is not asked for records. A consumer
-// would otherwise wait for it at every damaged record.
+// would otherwise wait for it at every corrupt record.
 const silenceTimeout = 10 * time.Second
 
 // RecordSources returns a reader for the log of each other member of the group that is known.
-// The store replaces damaged records with theirs; see store.Replication.RestoreFrom.
+// The store replaces corrupt records with theirs; see store.Replication.RestoreFrom.
 func (n *Node) RecordSources(ctx context.Context) (sources []func(context.Context, offset) []byte) {
 	addrs := slices.Collect(maps.Values(n.group.known(ctx).Members))
 	if master := n.upstream.master(); master != "" {
@@ -70,7 +70,7 @@ func (n *Node) askRecord(ctx context.Context, p Peer, at offset) []byte {
 		return resp.Body
 	}
 	code := call.Code(err)
-	// A member with the same damage responds with the same code as one that is starting or stopping.
+	// A member with the same corruption responds with the same code as one that is starting or stopping.
 	isUnavailable := code == remoting.CodeServiceNotAvailable && !strings.Contains(err.Error(), base.CorruptAt)
 	if code == call.NoResponse || code == remoting.CodeSystemBusy || isUnavailable {
 		n.noteUnanswered(p.Addr)

@@ -47,7 +47,7 @@ func TestUnansweredProposalIsAwaited(t *testing.T) {
 	})
 }
 
-// A Java controller refuses an unchanged set, so the epoch stays and the unanswered proposal
+// A Java controller rejects an unchanged set, so the epoch stays and the unanswered proposal
 // may still be applied.
 func TestUnansweredProposalOutlastsTheRefusalOfAnUnchangedSet(t *testing.T) {
 	for _, joins := range []int64{2, 3} { // the proposed member, or another

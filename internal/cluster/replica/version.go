@@ -34,7 +34,7 @@ type versionContent struct {
 	Alone bool `json:"alone,omitempty"`
 }
 
-// isPromoted reports whether the broker would go on with Run as a master, without a new promotion.
+// isPromoted reports whether the broker would continue with Run as a master, without a new promotion.
 func (c versionContent) isPromoted() bool { return c.Run != "" && !c.Demoted }
 
 // isCopy reports whether the tables were copied from a master since this broker was one.
@@ -72,7 +72,7 @@ type versionFile struct {
 func (f *versionFile) load(env *Env) {
 	f.file, f.process = statefile.TablesVersion.In(env.FS, env.Dir), rand.Text()
 	var c versionContent
-	_ = f.file.Read(env.Logger, func(data []byte) error { return json.Unmarshal(data, &c) }) // it logs the damage
+	_ = f.file.Read(env.Logger, func(data []byte) error { return json.Unmarshal(data, &c) }) // it logs the corruption
 	if f.file.IsMissing() {
 		return
 	}

@@ -108,7 +108,7 @@ func TestPurgeOfAFullArchiveWithAHoleInTheOldGeneration(t *testing.T) {
 	for name, test := range map[string]struct{ afterMiddle, want int64 }{"before the rest": {-1, 0}, "within the rest": {25, 8}, "after the rest": {1 << 40, 10}} {
 		t.Run(name, func(t *testing.T) {
 			withUncopiedGeneration(t, forADay, func(short, _ *rig, middle int64) {
-				// The note that asks the slaves is refused, so the copy stays unfinished.
+				// The note that asks the slaves is rejected, so the copy stays unfinished.
 				short.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create, Name: "wanted"})
 				short.bucket.(*objectstest.Faulty).Inject(objectstest.Rule{Ops: objectstest.Create, Name: ".seg"})
 				short.open()

@@ -102,7 +102,7 @@ func (q *queue) compactOld(ctx context.Context, v *view, c archive.Compaction, t
 		q.s.cache.Forget(o.Queue)
 	}
 	if err != nil {
-		return true, ignoreDamage(err) // the scan for holes reports damage, and copies must go on
+		return true, ignoreDamage(err) // the scan for holes reports corruption, and copies must continue
 	}
 	intervals := time.Duration(size / (oldSegmentsPerInterval * c.Limits.Size))
 	q.oldCompactedTo = to

@@ -88,7 +88,7 @@ func (q *queue) flushedBefore(to message.QueueOffset) func(*message.Header) bool
 	return func(h *message.Header) bool { return h.QueueOffset < to && h.PhysicalOffset < flushed }
 }
 
-// reachLog moves the end of the archive up to the first message of the log, so that copies can go on. The offsets in
+// reachLog moves the end of the archive up to the first message of the log, so that copies can continue. The offsets in
 // between are copied from an old generation or from a Java broker's compaction log. What remains is skipped if a purge
 // or a deletion has ended it, and otherwise becomes a hole.
 func (q *queue) reachLog(ctx context.Context) error {
@@ -151,7 +151,7 @@ func (q *queue) reachLog(ctx context.Context) error {
 // removedTo returns the offset before which a deletion of the topic has taken the queue's messages.
 //
 // A crash or a failover may come after a deletion has removed the queues and before the table of topics has changed.
-// The topic then keeps its generation, and its queues go on from their former ends. No member will copy what the
+// The topic then keeps its generation, and its queues continue from their former ends. No member will copy what the
 // archive lacks before those, so a hole there would never close.
 func (q *queue) removedTo(firstInLog message.QueueOffset) message.QueueOffset {
 	start, _ := q.s.Store.Range()
@@ -240,7 +240,7 @@ func (q *queue) dueRecords(v *view, end message.QueueOffset) func(*message.Heade
 	now := s.env.Now()
 	stored, err := s.Store.StoreTimeAt(q.name, q.id, max(v.state.End, firstInLog))
 	age := time.Duration(now-stored) * time.Millisecond
-	if err != nil || age < 0 { // the message is damaged, or the clock was set back
+	if err != nil || age < 0 { // the message is corrupt, or the clock was set back
 		age = math.MaxInt64
 	}
 	if interval := settings.CompactionInterval.Of(s.env.Settings()); q.compacts {
@@ -271,7 +271,7 @@ func (s *Store) diskIsFilling() bool {
 	return err != nil || used > s.Tuning().DiskCleanForciblyPercent-diskMargin
 }
 
-// atDamage says what a copy does with a record that is damaged, and that no replica has replaced.
+// atDamage says what a copy does with a record that is corrupt, and that no replica has replaced.
 type atDamage bool
 
 const (

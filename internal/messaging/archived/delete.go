@@ -29,7 +29,7 @@ type deletion struct {
 	Offsets map[string]map[int32]int64    `json:"offsets,omitempty"`
 	// Undone says that the topic has come back. The entry stays until every slave has its Ends.
 	Undone bool `json:"undone,omitempty"`
-	// Replaced says that the topic goes on with the generation of an earlier one, and has not been deleted.
+	// Replaced says that the topic continues with the generation of an earlier one, and has not been deleted.
 	Replaced bool `json:"replaced,omitempty"`
 	// Begun says that the generation was there when its objects began to be deleted. Until then an
 	// absent generation may still arrive. AbsentAt is the running time at which it was first missed.

@@ -3,7 +3,7 @@
 // directory or a bucket. Package archive has the format, and docs/internals/archive.md argues why
 // nothing is lost.
 //
-// A [Store] is the broker's store as consumers see it: each queue begins in the archive and goes on
+// A [Store] is the broker's store as consumers see it: each queue begins in the archive and continues
 // in the log. A read of messages never waits for the archive. It returns a [Wait] instead, so that a
 // slow bucket holds no lock and no permit. [Store.Run] does the work in the background. All methods
 // may be called concurrently.

@@ -22,7 +22,7 @@ const (
 	runningTimeInterval = 10 * time.Minute
 	// The archive's disk counts as full so many percent before log files would be deleted by force.
 	fullMargin = 2
-	// fullFor is how long a location counts as full after it has refused a write.
+	// fullFor is how long a location counts as full after it has rejected a write.
 	fullFor = time.Minute
 )
 
@@ -67,7 +67,7 @@ func (s *Store) hasRun(d time.Duration, since int64) bool {
 }
 
 // isFull reports whether the archive has no room to spare for messages that have ended: its disk is close to forced
-// cleaning, or it has lately refused a write for lack of space.
+// cleaning, or it has lately rejected a write for lack of space.
 func (s *Store) isFull() bool {
 	return s.diskIsFull.Load() || isWithin(s.refusedAt.Load(), fullFor)
 }
@@ -253,7 +253,7 @@ func (q *queue) needsOldGenerations(state archive.State) bool {
 }
 
 // sweepOldGenerations deletes the segments of the old generations that this group has created: those before the newest
-// generation's mark, or all if they are not needed. It skips a damaged generation.
+// generation's mark, or all if they are not needed. It skips a corrupt generation.
 func (q *queue) sweepOldGenerations(ctx context.Context, state archive.State) error {
 	for _, g := range q.oldGenerations {
 		isOwn, err := q.s.hasCreated(ctx, g)

@@ -155,7 +155,7 @@ func (q *queue) states(v *view) map[string]archive.State {
 
 // removeForeignNotes removes the foreign notes of all queues. They do not count for this group, but the tools that
 // read an archive without its store know no claims, and a copy's purge would hide messages from them. It leaves a
-// damaged queue to the passes, which report it.
+// corrupt queue to the passes, which report it.
 func (s *Store) removeForeignNotes(ctx context.Context) error {
 	topics := s.archivedTopics()
 	err := base.Parallel(ctx, viewsAtOnce, len(topics), func(_, i int) error {

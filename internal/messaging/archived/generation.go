@@ -76,7 +76,7 @@ func (t *topic) prepare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	// A generation from before a restore is the original's, which may go on writing it.
+	// A generation from before a restore is the original's, which may continue writing it.
 	continues := t.generation.ID != "" && !t.needsGeneration.Load()
 	if t.generation.ID != "" { // before the claim, so that nothing is written into the mount point of an absent share
 		d, err := t.findGeneration(ctx)
@@ -280,7 +280,7 @@ func (q *queue) inheritedTo(ctx context.Context, old archive.Inheritance, firstI
 	if err == nil && hasEvictedOwnMessages {
 		to, err = beforeLastHoles(ctx, history, holes, to)
 	}
-	if archive.IsDamage(err) { // damage must not stop the copies
+	if archive.IsDamage(err) { // corruption must not stop the copies
 		return from, nil
 	}
 	return to, err

@@ -42,7 +42,7 @@ func (l *rangeList) sorted() []archivewire.Part {
 const scanTimeout = 2 * time.Second
 
 // GiveUp returns what the archive of a topic lacks. With confirm, readers skip that unless it turns up, and it counts as
-// lost. It deletes nothing. In a large archive the scan for holes may not finish; it then goes on in the background,
+// lost. It deletes nothing. In a large archive the scan for holes may not finish; it then continues in the background,
 // and in the next call if continues is set. Only a master may call it.
 func (s *Store) GiveUp(ctx context.Context, name string, confirm, continues bool) (archivewire.Lacking, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)

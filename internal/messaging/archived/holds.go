@@ -49,7 +49,7 @@ func (t *topic) isLeftToJavaMaster() bool {
 	return !t.hasArchive() && !t.s.env.IsMaster() && t.s.masterIsJava.Load()
 }
 
-// whyHeld returns the error that keeps a topic from being copied, and its remedy if that is not the usual one.
+// whyHeld returns the error that keeps a topic from being copied, and its fix if that is not the usual one.
 func (t *topic) whyHeld() (why, lift string) {
 	if err := t.s.dispute(); errors.Is(err, ErrDisputed) {
 		return err.Error(), "Stop the copy of this broker, and name the owner with gantry admin ownArchive."

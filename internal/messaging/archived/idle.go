@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// idleAfter is how long passes go on at their usual interval after something has happened.
+	// idleAfter is how long passes continue at their usual interval after something has happened.
 	idleAfter = 20 * time.Second
 	// While the archive is idle, each queue adds idlePerQueue to the interval between two rounds, up to maxIdleInterval.
 	idlePerQueue    = 30 * time.Millisecond

@@ -220,7 +220,7 @@ func TestCopyErasesNothingOfItsOriginalHoweverLateTheListings(t *testing.T) {
 		twin := r.copyOfDirectory()
 		beLate()
 		twin.open()
-		_ = twin.purge(Purge{Erase: true}) // it may be refused
+		_ = twin.purge(Purge{Erase: true}) // it may be rejected
 		r.pass(r.lag + time.Minute)
 		r.want(numbers(0, 10))
 		if twin.Status().Dispute == "" {

@@ -169,7 +169,7 @@ func (s *Store) refreshOwnership(ctx context.Context, st *ownership) error {
 			continue
 		}
 		// The broker of that claim may still run, and notices this one only when its claim is gone. If the withdrawal fails,
-		// copies go on, but the grace period does not begin.
+		// copies continue, but the grace period does not begin.
 		if err := register.Withdraw(ctx, id); err != nil {
 			if ctx.Err() != context.Canceled { // a stop is no failure of the archive
 				s.fail("", err)

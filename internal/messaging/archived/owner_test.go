@@ -16,7 +16,7 @@ import (
 )
 
 var slips = map[string]func(*rig){
-	"purge":         func(r *rig) { _ = r.purge(Purge{}) }, // it is refused once the original is known
+	"purge":         func(r *rig) { _ = r.purge(Purge{}) }, // it is rejected once the original is known
 	"delete":        func(r *rig) { r.deleteTopic(false) },
 	"-reserve.time": func(r *rig) { r.update("T", "-reserve.time") },
 }
@@ -294,7 +294,7 @@ func TestCopyWithoutItsLedgerMeetsTheOriginal(t *testing.T) {
 		twin.check(twin.disk.Remove("/store/" + statefile.Archive.Rel()))
 		twin.open()
 		twin.pass(20 * time.Second)
-		_ = twin.purge(Purge{Erase: true}) // it is refused
+		_ = twin.purge(Purge{Erase: true}) // it is rejected
 		twin.pass(20 * time.Second)
 		r.restart()
 		r.want(numbers(0, 20))

@@ -201,7 +201,7 @@ func (q *queue) hasLeftLog(off message.QueueOffset) bool {
 		return false
 	}
 	// Cleaning removes files before the queues follow, and a queue then begins before the log. If it does not, the
-	// unit at off is only damaged or empty, and must not hold the read up for ever.
+	// unit at off is only corrupt or empty, and must not hold the read up for ever.
 	first, _, _ := st.QueueRange(q.name, q.id)
 	if at, err := st.PhysicalOffsetOf(q.name, q.id, first); err == nil && at < start {
 		return true
@@ -211,7 +211,7 @@ func (q *queue) hasLeftLog(off message.QueueOffset) bool {
 }
 
 // readArchive reads from the archive. again says that it has only skipped offsets without messages, and the caller
-// must go on.
+// must continue.
 func (r *reader) readArchive(firstInLog, end message.QueueOffset) (_ Wait, again bool, err error) {
 	v := r.currentView()
 	if v == nil {

@@ -54,7 +54,7 @@ func (s *Store) RestoredMarkChanged() {
 }
 
 // The original is the broker whose backup was restored. A restored broker may read the original's archive, in which
-// messages go on ending. Its readers skip those too, although no rule of its own has ended them. So it reports them
+// messages continue ending. Its readers skip those too, although no rule of its own has ended them. So it reports them
 // once, as it reports a purge.
 
 // An offsetRange is a first offset and an end.

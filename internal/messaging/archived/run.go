@@ -243,7 +243,7 @@ func (p *pass) try(ctx context.Context, key any, topic string, f func() error) b
 	switch {
 	case errors.Is(err, errReplaced):
 		p.TopicsChanged()
-	case errors.Is(err, errNeedsGeneration), isDelay(err): // the next pass goes on
+	case errors.Is(err, errNeedsGeneration), isDelay(err): // the next pass continues
 	case err != nil && ctx.Err() == nil:
 		p.fail(topic, err)
 		p.pauses.Store(key, time.Now().Add(retryInterval))

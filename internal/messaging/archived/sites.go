@@ -141,7 +141,7 @@ func (s *Store) rankClaims(ctx context.Context, register archive.Register, activ
 
 var errMayBeReplaced = errors.New("this master does not reach the controllers, so the standby site may have been promoted; try again when it does")
 
-// checkMayHide refuses a note that hides messages while this master may have been replaced. Its successor trusts the
+// checkMayHide rejects a note that hides messages while this master may have been replaced. Its successor trusts the
 // note, and may have archived other messages at those offsets.
 func (s *Store) checkMayHide(n archive.Note) error {
 	if sites := s.env.Sites(); (n.Kind == archive.Purged || n.Kind == archive.Lost) && len(sites.Standbys()) > 0 && !sites.IsConfirmed {

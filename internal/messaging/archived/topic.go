@@ -129,7 +129,7 @@ type queue struct {
 	unscanned    []archive.Gap // ranges in which the next repair looks for holes
 	nameSearch   nameSearch
 	returns      returnSearch
-	wasAbsent    bool                // the last check has failed because an object was missing or damaged
+	wasAbsent    bool                // the last check has failed because an object was missing or corrupt
 	hasBeginNote bool                // the queue has its begin note
 	reportedTo   message.QueueOffset // the end of a loss that is reported already, but whose note could not be written
 

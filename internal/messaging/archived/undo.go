@@ -20,7 +20,7 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// ErrNothingToUndo and ErrNewerTopic refuse an Undo.
+// ErrNothingToUndo and ErrNewerTopic reject an Undo.
 var (
 	ErrNothingToUndo = errors.New("there is nothing to bring back")
 	ErrNewerTopic    = errors.New("a newer topic has that name")
@@ -34,7 +34,7 @@ type Undoing struct {
 	DryRun bool
 	// After, unless it is nil, is the configuration that the topic is about to get.
 	After *remoting.TopicConfig
-	// Continue, unless it is nil, says that the queues go on from the ends of the deleted topic ID already,
+	// Continue, unless it is nil, says that the queues continue from the ends of the deleted topic ID already,
 	// and may have messages of a newer topic. It gives the topic that generation.
 	Continue func() error
 }
@@ -303,7 +303,7 @@ func (old oldNotes) takeBack(ctx context.Context) error {
 	return old.queue.DeleteNotes(ctx, old.notes)
 }
 
-// undoDeletion creates a deleted topic again. Its queues go on from their ends, so that the archive
+// undoDeletion creates a deleted topic again. Its queues continue from their ends, so that the archive
 // continues them and no offset is given twice.
 func (s *Store) undoDeletion(ctx context.Context, d deletion, u Undoing) (archivewire.Restored, error) {
 	t := s.newTopic(d.Topic, policy{ids: d.Config.Attributes[metadata.AttrArchiveID]})

@@ -79,7 +79,7 @@ func (q *queue) changeView(change func(*view)) *view {
 	return &v
 }
 
-// addNote creates a note with this master's claim, and publishes it. It refuses in a shared archive before there is a
+// addNote creates a note with this master's claim, and publishes it. It rejects in a shared archive before there is a
 // claim, because a note without one would count for every broker. The caller holds q.work.
 func (q *queue) addNote(ctx context.Context, n archive.Note) error {
 	n.Claim = q.s.ownership().claim
@@ -287,7 +287,7 @@ func (q *queue) blockIfKeysMayLack(ctx context.Context, v *view, firstInLog mess
 	return err
 }
 
-// findFirstRecord sets v.firstRecord. It ignores an error, so that copies go on; a reader gets it there.
+// findFirstRecord sets v.firstRecord. It ignores an error, so that copies continue; a reader gets it there.
 func (v *view) findFirstRecord(ctx context.Context) {
 	r, found, err := v.history.Search(ctx, archive.ByTime, math.MinInt64)
 	_, v.firstRecord = v.history.Range()
@@ -349,7 +349,7 @@ func (q *queue) sealAt(off message.QueueOffset) archive.Seal {
 // lostSeal stands for a record that has left the log without a copy.
 func lostSeal(off message.QueueOffset) archive.Seal { return archive.Seal{Offset: off, Position: -1} }
 
-// explain adds the operator's remedies to an error about something missing.
+// explain adds the operator's fixes to an error about something missing.
 func (t *topic) explain(err error) error {
 	switch {
 	case errors.Is(err, archive.ErrOvertaken):

@@ -18,7 +18,7 @@ import (
 
 // DeleteTopic deletes topics with their queues, lite topics, consumer offsets and popped messages.
 // The messages can be found by id and key until they expire; beginTopics decides where a new topic
-// of such a name begins. If one name is refused, nothing is deleted.
+// of such a name begins. If one name is rejected, nothing is deleted.
 func (e *Editor) DeleteTopic(ctx context.Context, topics ...string) error {
 	e.env.Archive.CopyBeforeDeletion(ctx, topics)
 	return e.deleteMakingRoom(ctx, topics, false)
@@ -180,7 +180,7 @@ func (e *Editor) DeleteGroup(name string, withOffsets bool) error {
 }
 
 // DeleteGroups deletes consumer groups. If withOffsets is set, and always for a lite group, it also
-// deletes their offsets, popped messages in flight and POP retry topics. If one name is refused,
+// deletes their offsets, popped messages in flight and POP retry topics. If one name is rejected,
 // nothing is deleted.
 func (e *Editor) DeleteGroups(names []string, withOffsets bool) error {
 	if len(names) == 0 || slices.ContainsFunc(names, isBlank) {

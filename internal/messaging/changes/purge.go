@@ -19,7 +19,7 @@ import (
 
 // Purge ends the messages of a topic that were stored before a time in ms, whether or not
 // groups have read them, and returns their number; see store.Store.Purge. With DryRun it only counts.
-// The time math.MaxInt64 stands for all messages; any other time far ahead is refused.
+// The time math.MaxInt64 stands for all messages; any other time far ahead is rejected.
 func (e *Editor) Purge(ctx context.Context, p archived.Purge) (messages int64, err error) {
 	topic, before, dryRun := p.Topic, p.Before, p.DryRun
 	switch {

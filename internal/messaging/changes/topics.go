@@ -23,7 +23,7 @@ func (e *Editor) Topic(name string) (*remoting.TopicConfig, error) {
 }
 
 // UpdateTopics creates or changes topics; see metadata.Topics.Update. It stops at
-// the first that is refused and keeps those before it, as RocketMQ does.
+// the first that is rejected and keeps those before it, as RocketMQ does.
 func (e *Editor) UpdateTopics(ctx context.Context, topics ...remoting.TopicConfig) error {
 	return e.administerTopics(ctx, false, topics)
 }
@@ -148,7 +148,7 @@ func (e *Editor) checkWindow(update *remoting.TopicConfig, isStatic bool) error 
 	return nil
 }
 
-// checkArchivable refuses an update that asks for an archive which would not keep its promise. A
+// checkArchivable rejects an update that asks for an archive which would not keep its promise. A
 // tool may repeat what a topic already has.
 func (e *Editor) checkArchivable(update *remoting.TopicConfig) error {
 	old, exists := e.env.Topics.Get(update.TopicName)

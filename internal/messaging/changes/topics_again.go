@@ -129,7 +129,7 @@ func (e *Editor) noteDeleted(topic string, groups []string) {
 	})
 }
 
-// NotePullOfDeleted is called when a pull is refused for want of its topic. closed is that of its connection.
+// NotePullOfDeleted is called when a pull is rejected for want of its topic. closed is that of its connection.
 func (e *Editor) NotePullOfDeleted(topic string, closed <-chan struct{}) {
 	if len(e.former(topic).Ends) == 0 {
 		return
@@ -178,7 +178,7 @@ func (e *Editor) removeKeepingEnds(topics []string) error {
 }
 
 // beginTopics decides where the queues of topics begin that are about to be created. A failure is only
-// logged: offsets then go on, and a full disk must not keep a consumer from its retry topic.
+// logged: offsets then continue, and a full disk must not keep a consumer from its retry topic.
 func (e *Editor) beginTopics(bySend bool, topics ...metadata.NewTopic) {
 	var anew []string
 	subscribers := sync.OnceValue(e.env.Members.GroupsByTopic)

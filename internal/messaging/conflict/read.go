@@ -191,7 +191,7 @@ func (rd *Read) MatchRecord(v *message.View) bool {
 	return false
 }
 
-// maxAge, in ms, keeps the age of a record with a damaged time within a time.Duration.
+// maxAge, in ms, keeps the age of a record with a corrupt time within a time.Duration.
 const maxAge = 1 << 42
 
 // timeOf returns the moment of a record's time, but none after the read's.

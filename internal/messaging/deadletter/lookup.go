@@ -95,7 +95,7 @@ func (a Archive) OffsetByTime(ctx context.Context, topic string, queueID int32, 
 }
 
 // ArchivedRecord is that of archived.Store. For the position of a dead letter that was moved it returns the copy,
-// so that its offset id goes on naming it.
+// so that its offset id continues naming it.
 func (a Archive) ArchivedRecord(at message.PhysicalOffset, hint string) ([]byte, error) {
 	rec, err := a.Store.ArchivedRecord(at, hint)
 	if !errors.Is(err, store.ErrNotFound) {

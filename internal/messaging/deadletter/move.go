@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// patience bounds each wait for the replicas. A shutdown lets a move go on for as long, because one that
+	// patience bounds each wait for the replicas. A shutdown lets a move continue for as long, because one that
 	// is interrupted leaves duplicates.
 	patience = 5 * time.Second
 	// replicaInterval is the time between two looks at what the replicas have.

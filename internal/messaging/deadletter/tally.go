@@ -100,7 +100,7 @@ func (k *Keeper) withLedger(ctx context.Context, topic string, do func(*ledger) 
 }
 
 // Tally tells for each queue of a dead-letter topic which of its messages were resent. After an error a
-// further call goes on where this one has stopped.
+// further call continues where this one has stopped.
 func (k *Keeper) Tally(ctx context.Context, topic string) (all []letterwire.Tally, err error) {
 	err = k.withLedger(ctx, topic, func(l *ledger) error {
 		for _, q := range k.env.Store.TopicQueues(topic) {

@@ -160,7 +160,7 @@ func (t *Tracker) ResumeGrace() {
 	t.since, t.after = d.Since, min(max(after, 0), t.age(d))
 }
 
-// IsClosed reports whether the broker refuses producers because it drains.
+// IsClosed reports whether the broker rejects producers because it drains.
 func (t *Tracker) IsClosed() bool {
 	d := t.env.Topics.Drain()
 	return d != nil && t.graceLeft(d) <= 0

@@ -220,7 +220,7 @@ func (g *Guard) IsChecked(q metadata.GroupQueue) bool {
 	return kind != passed
 }
 
-// Served notes that a group that IsChecked may go on at an offset, because of a pull or a seek.
+// Served notes that a group that IsChecked may continue at an offset, because of a pull or a seek.
 // It does not ask the store, so a pull may call it while its records pin the log.
 func (g *Guard) Served(q metadata.GroupQueue, next message.QueueOffset) {
 	g.lock()

@@ -191,7 +191,7 @@ func (f Fullness) explainHolders() string {
 	return fmt.Sprintf("%d holders keep the oldest commit log file, which is freed only when the messages of all are consumed or given up: %s", count, strings.Join(each, ", "))
 }
 
-// explain says who has a hold with a Command, what it keeps, and the remedy that loses nothing.
+// explain says who has a hold with a Command, what it keeps, and the fix that loses nothing.
 func (h Hold) explain() (who, what, remedy string) {
 	switch {
 	case h.Kind == DeadLetters:

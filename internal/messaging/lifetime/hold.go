@@ -96,7 +96,7 @@ type Hold struct {
 	From message.PhysicalOffset `json:"from"`
 	// Why is the error or the state that keeps the hold from moving on. It may be empty.
 	Why string `json:"why,omitempty"`
-	// Lift tells an operator in whole sentences what lifts the hold. If it is empty, the usual remedy for the kind
+	// Lift tells an operator in whole sentences what lifts the hold. If it is empty, the usual fix for the kind
 	// applies, which package admin has in each language.
 	Lift string `json:"lift,omitempty"`
 

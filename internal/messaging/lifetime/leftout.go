@@ -69,7 +69,7 @@ func (k *Keeper) loadLeftOut() {
 		if p.From < p.To {
 			k.leftOut.part = &p
 		}
-	}) // it logs the damage
+	}) // it logs the corruption
 }
 
 func setOf(names []string) map[string]bool {

@@ -49,7 +49,7 @@ func (t *Kept) Include(from message.PhysicalOffset) {
 type SlaveDisk struct {
 	store.Shortage
 	// Full says that the disk is beyond the limit at which sends are rejected. It is false again for a slave that has
-	// no room for copies at all. That slave leaves the in-sync set with the next send, and the others go on.
+	// no room for copies at all. That slave leaves the in-sync set with the next send, and the others continue.
 	Full bool `json:"full,omitempty"`
 }
 

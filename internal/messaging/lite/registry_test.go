@@ -128,7 +128,7 @@ func TestFullRegistryRefusesOnlyGrowth(t *testing.T) {
 	r.want(r.Replace(r.change(x, "a b c d", true)), nil)
 	r.want(r.Add(r.change(y, "a e", true), keepOffset), ErrTooManySubscriptions)
 	r.want(r.Replace(r.change(x, "b c d e f", true)), ErrTooManySubscriptions)
-	r.drain(x, "a b c d") // a refused change has no effect
+	r.drain(x, "a b c d") // a rejected change has no effect
 	r.want(r.Add(r.change(y, "a", true), keepOffset), nil)
 	r.want(r.Replace(r.change(x, "e f g", true)), nil)
 	if clients, pairs := r.Len(); clients != 2 || pairs != 4 {

@@ -12,7 +12,7 @@ import (
 var (
 	// ErrTooManySubscriptions says that the broker has no room for a Change.
 	ErrTooManySubscriptions = errors.New("too many subscriptions to lite topics")
-	// ErrWildcard refuses a subscription to one lite topic in a group that consumes all.
+	// ErrWildcard rejects a subscription to one lite topic in a group that consumes all.
 	ErrWildcard = errors.New("the group has the attribute lite.sub.wildcard, so its clients cannot choose lite topics")
 )
 

@@ -20,7 +20,7 @@ import (
 
 const maxClientID = 1024 // bytes
 
-// ErrDisabled refuses the use of lite topics in a store that would never fill them.
+// ErrDisabled rejects the use of lite topics in a store that would never fill them.
 var ErrDisabled = opserr.Errorf(opserr.ErrForbidden, "lite topics need enableLmq=true and enableMultiDispatch=true in broker.conf")
 
 // Env holds the dependencies of Topics. Every field must be set.

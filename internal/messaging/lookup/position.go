@@ -181,7 +181,7 @@ func (f *Finder) MessageAt(at message.PhysicalOffset) (message.Ext, error) {
 const recordCopies = 3
 
 // BorrowRecord waits for the memory to read the record at a position and store it again. It
-// is never refused, because a commit or a send-back is not repeated. The caller must hold
+// is never rejected, because a commit or a send-back is not repeated. The caller must hold
 // no lock.
 func (f *Finder) BorrowRecord(at message.PhysicalOffset) *base.Loan {
 	return f.BorrowCopies(f.env.Store.SizeAt(at))

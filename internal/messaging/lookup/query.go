@@ -110,7 +110,7 @@ func (f *Finder) queryLog(ctx context.Context, topic, key string, opts store.Que
 	return found, errors.Is(err, full) || len(found) >= opts.Max || hasUnique, nil
 }
 
-// isOnlyDamagedRecords reports whether a query of the store has missed nothing but damaged records,
+// isOnlyDamagedRecords reports whether a query of the store has missed nothing but corrupt records,
 // which no consumer gets either. After any other error, such as that of an index on a full disk,
 // valid messages may be missing, and a client would take the rest for all.
 func isOnlyDamagedRecords(err error) bool {

@@ -42,7 +42,7 @@
 // Clients may be hostile. The length of names and lists is bounded, and so is
 // the memory for one connection and for all of them.
 // A heartbeat beyond a bound changes nothing and gets an error that
-// names the field. A heartbeat that adds nothing is never refused, so that one
+// names the field. A heartbeat that adds nothing is never rejected, so that one
 // client at a bound does not expire others.
 //
 // All types may be used concurrently. Callbacks are called without locks held.

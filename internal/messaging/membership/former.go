@@ -189,7 +189,7 @@ func (f *formerVersions) keepOnly(isKept func(Version) bool) {
 	}
 }
 
-// ForgetVersion forgets a version that members have left. One that a member has goes on counting.
+// ForgetVersion forgets a version that members have left. One that a member has continues counting.
 func (ms *Members) ForgetVersion(groupName string, data remoting.Subscription) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()

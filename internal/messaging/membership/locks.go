@@ -14,7 +14,7 @@ import (
 // Locks are the queue locks of orderly consumers: a client of a group holds a
 // queue until it gives it back, or has not asked for it again for a minute
 // (upstream: RebalanceLockManager). Clients ask every 20 s and trust their lock
-// for 30 s. The closing of a connection frees no lock: the client may go on
+// for 30 s. The closing of a connection frees no lock: the client may continue
 // consuming, and come back.
 type Locks struct {
 	meter *base.Meter

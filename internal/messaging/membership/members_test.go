@@ -239,7 +239,7 @@ func TestForPull(t *testing.T) {
 }
 
 // TestLoneConsumer: when the connection of the only member breaks, its pulls
-// are refused until its next heartbeat; with others alive they are not.
+// are rejected until its next heartbeat; with others alive they are not.
 func TestLoneConsumer(t *testing.T) {
 	r := newRegistry(t, Options{})
 	a, b := newConn(), newConn()

@@ -102,7 +102,7 @@ func (ps *Producers) Client(clientID string) (Conn, bool) {
 
 // Pick returns a member of a group whose connection is open, another one each
 // time. It gets the checks of transactions whose sender has gone.
-// It skips the connections that fits, unless nil, refuses.
+// It skips the connections that fits, unless nil, rejects.
 func (ps *Producers) Pick(groupName string, fits func(Conn) bool) (Member, bool) {
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()

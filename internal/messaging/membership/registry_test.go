@@ -82,7 +82,7 @@ func TestExpiry(t *testing.T) {
 		start := time.Now()
 		beat(t, r, silent, consumers("silent", g))
 		beat(t, r, alive, consumers("alive", g))
-		beat(t, r, half, consumers("half", g, push("H"))) // H goes on, G does not
+		beat(t, r, half, consumers("half", g, push("H"))) // H continues, G does not
 		beat(t, r, producer, producers("producer", "P"))
 		if _, err := r.Locks.TryLock(&remoting.LockBatch{ConsumerGroup: "G", ClientID: "silent", Queues: queues("T", 3)}); err != nil {
 			t.Fatal(err)

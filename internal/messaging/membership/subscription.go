@@ -108,7 +108,7 @@ func splitTags(expression string) []string {
 			tags = append(tags, tag)
 		}
 		if len(tags) > maxTags {
-			break // the caller refuses more than maxTags
+			break // the caller rejects more than maxTags
 		}
 	}
 	return tags

@@ -382,7 +382,7 @@ func (ms *Members) OwnAt(groupName, clientID string, addr netip.AddrPort) (Own, 
 // To returns the member's subscription to a topic, or nil.
 func (o Own) To(topic string) *Subscription { return o.own.subs[topic] }
 
-// ForPull is Members.ForPull for one member. It also refuses a pull from before a change of the
+// ForPull is Members.ForPull for one member. It also rejects a pull from before a change of the
 // member's expression, because the client would drop what its earlier tags do not match.
 func (o Own) ForPull(topic string, subVersion int64) (*Subscription, error) {
 	switch sub := o.To(topic); {

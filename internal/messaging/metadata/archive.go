@@ -122,7 +122,7 @@ func (t *Topics) WithRetention() (names []string) {
 }
 
 // Updated returns a topic with the attributes that Update would give it. old is nil for a new topic.
-// If Update would refuse the attributes, the result has none.
+// If Update would reject the attributes, the result has none.
 func Updated(old, update *remoting.TopicConfig) *remoting.TopicConfig {
 	var current map[string]string
 	if old != nil {

@@ -43,7 +43,7 @@ func checkSubscriptionWait(value string) error {
 }
 
 // DefaultAbsence is how long a subscription without a member counts in a group without
-// AttrSubscriptionConflict. With the time that a consumer needs to go on, a queue stops for less than a minute.
+// AttrSubscriptionConflict. With the time that a consumer needs to continue, a queue stops for less than a minute.
 const DefaultAbsence = 55 * time.Second
 
 // A ConflictPolicy says what a group does with a message that only some of its members want. The zero

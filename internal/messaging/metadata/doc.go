@@ -16,9 +16,9 @@
 // the new content. Members that this package does not know are kept in the
 // file, entry by entry; so are entries that cannot be served.
 //
-// A file that is missing, empty or damaged is replaced by its .bak, with an
+// A file that is missing, empty or corrupt is replaced by its .bak, with an
 // error in the log; when the .bak is no better, opening fails and changes
-// nothing. The first Save after a fallback moves the damaged file to .damaged.
+// nothing. The first Save after a fallback moves the corrupt file to .damaged.
 //
 // The Reconcile methods compare what was read with the store's queues. They
 // correct what is certainly wrong and log the rest.

@@ -29,7 +29,7 @@ type Drain struct {
 // Drain returns the mark, or nil. It takes no lock.
 func (t *Topics) Drain() *Drain { return t.drain.Load() }
 
-// HasDrainMark reports whether a broker's table of topics has the mark, whether or not the broker heeds it.
+// HasDrainMark reports whether a broker's table of topics has the mark, whether or not the broker enforces it.
 func HasDrainMark(topics map[string]remoting.TopicConfig) bool {
 	return topics[drainTopic].Attributes[attrDrainSince] != ""
 }
@@ -85,7 +85,7 @@ func (t *Topics) readDrainLocked() {
 	}
 	d := &Drain{Forced: e.config.Attributes[attrDrainForced] == "true", Seen: time.Now()}
 	d.Closed = e.config.Attributes[attrDrainClosed] == e.config.Attributes[attrDrainSince]
-	d.Since, _ = strconv.ParseInt(e.config.Attributes[attrDrainSince], 10, 64) // a damaged time counts as long ago
+	d.Since, _ = strconv.ParseInt(e.config.Attributes[attrDrainSince], 10, 64) // a corrupt time counts as long ago
 	if old := t.drain.Load(); old != nil && old.Since == d.Since {
 		d.Seen = old.Seen
 	}

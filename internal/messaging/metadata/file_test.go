@@ -73,7 +73,7 @@ func TestIdleWritesNothing(t *testing.T) {
 	}
 }
 
-// TestOpenWritesNothing: not even where there is nothing, or something damaged.
+// TestOpenWritesNothing: not even where there is nothing, or something corrupt.
 func TestOpenWritesNothing(t *testing.T) {
 	mem := memfs.New()
 	writeFile(t, mem, "topics.json", "{damaged")
@@ -172,7 +172,7 @@ var fileCases = []fileCase{
 		}},
 }
 
-// TestFallback: a missing, empty or damaged file is replaced by its .bak,
+// TestFallback: a missing, empty or corrupt file is replaced by its .bak,
 // loudly; and saving does not harm what is good.
 func TestFallback(t *testing.T) {
 	const missing = "(missing)"
@@ -246,7 +246,7 @@ func TestFallback(t *testing.T) {
 	}
 }
 
-// TestHostileFiles: what is not the expected content is refused, without
+// TestHostileFiles: what is not the expected content is rejected, without
 // panics; with a .bak, that is used.
 func TestHostileFiles(t *testing.T) {
 	deep := strings.Repeat(`{"a":`, 60) + "1" + strings.Repeat("}", 60)
@@ -435,7 +435,7 @@ func TestDirectoryRemoved(t *testing.T) {
 
 // TestCrash: wherever a crash comes, the offsets of a Save that returned are
 // there, or those of the one that was going on; also when the main file was
-// damaged at the start.
+// corrupt at the start.
 func TestCrash(t *testing.T) {
 	for _, start := range []string{"", "damaged"} {
 		for _, policy := range memfs.Policies() {

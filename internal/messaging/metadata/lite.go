@@ -113,7 +113,7 @@ func (t *Topics) LiteParents() (names []string) {
 	return names
 }
 
-// CheckResettable refuses a reset of a lite group in its parent topic. The group reads the lite
+// CheckResettable rejects a reset of a lite group in its parent topic. The group reads the lite
 // topics, each of which has an offset of its own, so the reset would move nothing.
 func CheckResettable(g *remoting.GroupConfig, topic string) error {
 	if l, ok := LiteGroupOf(g); ok && l.Parent == topic {

@@ -49,7 +49,7 @@ func (t *Topics) Mirror(from remoting.TopicConfigTable, how Copy) {
 	// The master may have made a topic again that this broker deleted in an earlier role.
 	clear(t.deleted)
 	same := func(a, b *topicEntry) bool { return a == b || reflect.DeepEqual(a.config, b.config) }
-	added := maps.Clone(theirs) // a Java master may have attributes that this broker would refuse
+	added := maps.Clone(theirs) // a Java master may have attributes that this broker would reject
 	maps.DeleteFunc(added, func(name string, e *topicEntry) bool {
 		own, ok := t.table.get(name)
 		return ok && (how == OnlyMissing || maps.Equal(own.config.Attributes, e.config.Attributes))

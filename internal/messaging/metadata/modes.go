@@ -46,12 +46,12 @@ func (c modesContent) byPair() map[pair]Mode {
 	return table
 }
 
-// OpenModes reads messageRequestMode.json in dir. Damage is only logged, and the next
+// OpenModes reads messageRequestMode.json in dir. Corruption is only logged, and the next
 // change sets the file aside: groups consume without it too.
 func OpenModes(fsys vfs.FS, dir string, logger *slog.Logger) *Modes {
 	m := &Modes{table: make(map[pair]Mode)}
 	m.file.init(fsys, dir, statefile.Modes, logger)
-	_ = load(&m.file, func(c modesContent) { m.table = c.byPair() }) // it logs the damage
+	_ = load(&m.file, func(c modesContent) { m.table = c.byPair() }) // it logs the corruption
 	return m
 }
 

@@ -40,13 +40,13 @@ const (
 	// MaxQueueNums bounds the queues of a stored topic, and so queue ids.
 	MaxQueueNums = 1 << 17
 	// MaxNewQueueNums bounds the queues that an administrator gives a topic. With more, the list of
-	// their offsets can outgrow a frame, and a name server may refuse the topic.
+	// their offsets can outgrow a frame, and a name server may reject the topic.
 	MaxNewQueueNums = 1 << 16
 	MaxTopics       = 1 << 18
 	MaxGroups       = 1 << 18
 )
 
-// InvalidError says why a name, an attribute or a configuration was refused, in
+// InvalidError says why a name, an attribute or a configuration was rejected, in
 // words for the remark of INVALID_PARAMETER; upstream's own where it has some.
 type InvalidError struct{ Reason string }
 

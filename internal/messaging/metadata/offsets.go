@@ -248,7 +248,7 @@ func (o *Offsets) Forget(group, topic string, queueID int32) {
 	}
 }
 
-// Query returns where a group goes on in a queue: the target of a pending
+// Query returns where a group continues in a queue: the target of a pending
 // reset, or the last commit. ok says whether there is either.
 func (o *Offsets) Query(group, topic string, queueID int32) (offset int64, ok bool) {
 	p := pair{topic, group}
@@ -269,9 +269,9 @@ func (o *Offsets) Query(group, topic string, queueID int32) (offset int64, ok bo
 	return g.queues[i].offset, true
 }
 
-// AssignReset makes the group go on at offset target in a queue: it is stored
+// AssignReset makes the group continue at offset target in a queue: it is stored
 // as the offset, and pending for the next pull. It reports whether it was
-// possible: the target is not negative, and Commit would not have refused it.
+// possible: the target is not negative, and Commit would not have rejected it.
 func (o *Offsets) AssignReset(group, topic string, queueID int32, target int64) bool {
 	if target < 0 || !validQueueID(queueID) {
 		return false

@@ -1,7 +1,7 @@
 package metadata
 
 // Begin gives a group an offset in a queue unless it has one. It reports false if Commit would have
-// refused the offset.
+// rejected the offset.
 func (o *Offsets) Begin(group, topic string, queueID int32, offset int64) bool {
 	if offset < 0 || !validQueueID(queueID) {
 		return false

@@ -287,8 +287,8 @@ func TestOffsetsModel(t *testing.T) {
 	})
 }
 
-// TestOffsetsFull: when there is no room, known queues go on, new ones are
-// refused, and deleting helps.
+// TestOffsetsFull: when there is no room, known queues continue, new ones are
+// rejected, and deleting helps.
 func TestOffsetsFull(t *testing.T) {
 	o := openOffsets(t, memfs.New())
 	o.Commit("g", "T", 0, 1)

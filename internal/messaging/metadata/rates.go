@@ -73,7 +73,7 @@ func SendLimitOf(attributes map[string]string) (l SendLimit) {
 	return l
 }
 
-// checkLimitable refuses a limit for a group by which the tools read. They would take a message
+// checkLimitable rejects a limit for a group by which the tools read. They would take a message
 // that is held back for one that does not exist.
 func checkLimitable(group string, attributes map[string]string) error {
 	if IsBuiltInGroup(group) && group != ReceiveGroup && ConsumeLimitOf(attributes) != (ConsumeLimit{}) {

@@ -36,7 +36,7 @@ type Store interface {
 // store has for it. Call it once, before Reconcile and before t is shared.
 func (t *Topics) Attach(store Store) { t.store = store }
 
-// claim refuses a new topic whose messages the store would refuse.
+// claim rejects a new topic whose messages the store would reject.
 func (t *Topics) claim(name string) error {
 	if t.store == nil {
 		return nil

@@ -70,12 +70,12 @@ type versionsContent struct {
 	Groups VersionTable `json:"groups"`
 }
 
-// OpenVersions reads subscriptionVersions.json in dir. Damage is only logged, and the next change
+// OpenVersions reads subscriptionVersions.json in dir. Corruption is only logged, and the next change
 // sets the file aside: members report their subscriptions again.
 func OpenVersions(fsys vfs.FS, dir string, logger *slog.Logger) *Versions {
 	v := &Versions{table: VersionTable{}}
 	v.file.init(fsys, dir, statefile.Subscriptions, logger)
-	_ = load(&v.file, func(c versionsContent) { maps.Copy(v.table, c.Groups) }) // it logs the damage
+	_ = load(&v.file, func(c versionsContent) { maps.Copy(v.table, c.Groups) }) // it logs the corruption
 	return v
 }
 

@@ -7,7 +7,7 @@ import "cmp"
 type WantedAttributes map[string]*string
 
 // ForTopic returns the changes for Topics.Update that lead from current to w, or the reason why
-// that would refuse them. Unlike changes, w can be applied any number of times.
+// that would reject them. Unlike changes, w can be applied any number of times.
 func (w WantedAttributes) ForTopic(current map[string]string, exists bool) (map[string]string, error) {
 	return w.changes(topicAttributes, current, exists)
 }
@@ -27,7 +27,7 @@ func (w WantedAttributes) changes(known map[string]attribute, current map[string
 			changes["-"+name] = ""
 		case value == nil:
 		case exists && isKnown && !a.changeable && *value == cmp.Or(current[name], a.oneOf[0]):
-			// A broker refuses such an attribute even with the value that it has. The first value is the default.
+			// A broker rejects such an attribute even with the value that it has. The first value is the default.
 		default:
 			changes["+"+name] = *value
 		}

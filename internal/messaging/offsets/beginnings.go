@@ -229,7 +229,7 @@ func (s *beginnings) run() {
 		} else {
 			s.failed = r
 		}
-		// After a failure, the next request or SavePending tries again. If the rounds went on by themselves,
+		// After a failure, the next request or SavePending tries again. If the rounds continued by themselves,
 		// consumers that keep trying would hold up a stop. So the requests of the next round are rejected too.
 		if s.failed != nil && s.next != nil {
 			waiters, s.next.waiters = append(waiters, s.next.waiters...), nil

@@ -46,7 +46,7 @@ func (k *Keeper) OffsetToCommit(client netip.AddrPort, group, topic string, queu
 		return offset
 	}
 	if queues, err := k.committable(group, topic); err != nil || queueID < 0 || queueID >= queues {
-		return offset // the commit will be refused
+		return offset // the commit will be rejected
 	}
 	to, isAhead := k.IsAhead(forks.Request{GroupQueue: q, Offset: message.QueueOffset(offset), Client: client, MaySeek: true, IsCommit: true})
 	if !isAhead {

@@ -83,7 +83,7 @@ func (r *rig) commit(queueID int32, offset int64) error {
 	return r.AwaitBegun(r.T.Context(), "G", "T", queueID)
 }
 
-// wantOffset checks where G goes on in T, as a consumer asks it.
+// wantOffset checks where G continues in T, as a consumer asks it.
 func (r *rig) wantOffset(queueID int32, want int64) {
 	r.T.Helper()
 	if got, err := r.ConsumerOffset("G", "T", queueID, true); got != want || err != nil {

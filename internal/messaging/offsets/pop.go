@@ -37,7 +37,7 @@ func (k *Keeper) BeginPop(ctx context.Context, r *pop.Request) error {
 	}
 	err := k.AwaitBegun(ctx, r.Group, r.Topic, r.QueueID)
 	// A pop of all queues is one request, so a rejection for an added queue would stop a group that has begun.
-	// It may go on: pop.Tracker has logged where it begins that queue, unless that is the first message.
+	// It may continue: pop.Tracker has logged where it begins that queue, unless that is the first message.
 	if r.QueueID < 0 && errors.Is(err, opserr.ErrCannotBegin) && k.env.IsMaster() && k.hasBegunTopic(r.Group, r.Topic) {
 		return nil
 	}

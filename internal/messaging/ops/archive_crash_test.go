@@ -99,7 +99,7 @@ func collectPowerCuts(t *testing.T) (cuts []powerCut) {
 	return cuts
 }
 
-// check also makes sure that the broker goes on copying and compacting.
+// check also makes sure that the broker continues copying and compacting.
 func (c powerCut) check(r *archiveRig) {
 	r.pass(time.Second)
 	firstOfT, _ := r.QueueRange("T", 0)

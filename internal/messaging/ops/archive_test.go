@@ -76,7 +76,7 @@ func numbers(from, to int) (list []string) {
 	return list
 }
 
-// closeLogFile makes the log go on in another file.
+// closeLogFile makes the log continue in another file.
 func (r *archiveRig) closeLogFile() {
 	size := r.env.Store.Replication().FileSize()
 	for range 2 {

@@ -14,7 +14,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// stay lets time pass while the members go on sending heartbeats.
+// stay lets time pass while the members continue sending heartbeats.
 func (r *rig) stay(d time.Duration, members ...*subscriber) {
 	for ; d > 0; d -= 30 * time.Second {
 		r.pass(min(d, 30*time.Second))

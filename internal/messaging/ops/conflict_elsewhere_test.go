@@ -67,7 +67,7 @@ func TestSkipsAreCountedWhileAnotherBrokerIsSilent(t *testing.T) {
 		old.beat().pulls("T", "a1", 2)
 		r.wantConflicts(0, 1)
 
-		time.Sleep(conflict.SpreadGrace) // brokers that never reach each other go on
+		time.Sleep(conflict.SpreadGrace) // brokers that never reach each other continue
 		r.sendTags("c2 a3")
 		old.beat().pulls("T", "a3", 4)
 		r.wantConflicts(0, 1)

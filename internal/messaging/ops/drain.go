@@ -16,7 +16,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// ErrDraining refuses a send to a broker that is being taken out. Another broker may take it.
+// ErrDraining rejects a send to a broker that is being taken out. Another broker may take it.
 var ErrDraining = fmt.Errorf("the broker is draining: %w", ErrForbidden)
 
 func newDrain(b *Broker) *drain.Tracker {
@@ -49,7 +49,7 @@ func (b *Broker) SetDrain(ctx context.Context, mode drainwire.Mode) error {
 	}, func() { b.env.PermissionChanged(ctx) })
 }
 
-// admitWhileDraining refuses a producer's message after the grace. Consumers send retries and dead
+// admitWhileDraining rejects a producer's message after the grace. Consumers send retries and dead
 // letters too, and would otherwise be stuck with the messages that the drain waits for.
 func (b *Broker) admitWhileDraining(topic string) error {
 	d := b.env.Topics.Drain()

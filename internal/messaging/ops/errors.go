@@ -62,7 +62,7 @@ var (
 	ErrBeingChecked = transaction.ErrBeingChecked
 )
 
-// NotStored is the kind of error for a message that the store refused.
+// NotStored is the kind of error for a message that the store rejected.
 type NotStored store.PutStatus
 
 func (s NotStored) Error() string { return store.PutStatus(s).String() }
@@ -112,7 +112,7 @@ func putError(err error) error {
 	return notStored
 }
 
-// RefusalOf says what kind of refusal the error of a send is.
+// RefusalOf says what kind of rejection the error of a send is.
 func RefusalOf(err error) refused.Kind {
 	switch {
 	case errors.Is(err, ErrNoTopic):

@@ -14,7 +14,7 @@ const (
 	// maxAssisted is the longest run of sends whose goroutine dispatches it. Waking the dispatcher costs a
 	// longer run little, and lets another core do the work.
 	maxAssisted = 32
-	// assistedAfterPoll is for how many runs that goes on after a long poll has ended: its consumer returns soon.
+	// assistedAfterPoll is for how many runs that continues after a long poll has ended: its consumer returns soon.
 	assistedAfterPoll = 32
 )
 

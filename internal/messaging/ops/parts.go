@@ -51,7 +51,7 @@ func newOffsets(b *Broker) *offsets.Keeper {
 	})
 }
 
-// Offsets returns the part that decides where consumer groups go on.
+// Offsets returns the part that decides where consumer groups continue.
 func (b *Broker) Offsets() *offsets.Keeper { return b.offsets }
 
 func newPublisher(b *Broker) *changes.Publisher {

@@ -244,7 +244,7 @@ func (b *Broker) popOnce(ctx context.Context, req *pop.Request) (popwire.Result,
 }
 
 // popLiteNow is popNow for lite topics. It makes an ordered pop of each, so a lite topic is blocked
-// until its batch is acknowledged or visible again, while the others go on.
+// until its batch is acknowledged or visible again, while the others continue.
 func (b *Broker) popLiteNow(ctx context.Context, req *pop.Request) (popwire.Result, error) {
 	for ctx.Err() == nil {
 		c, err := b.checkLitePop(req)

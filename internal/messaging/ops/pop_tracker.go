@@ -112,7 +112,7 @@ func (b *Broker) compactReviveLog() error {
 // Pops returns the part that tracks the popped messages, for questions about them. Pops and acks go through b.
 func (b *Broker) Pops() *pop.Tracker { return b.pops }
 
-// dropPops drops the messages in flight of a deleted group or topic. A store that refuses the
+// dropPops drops the messages in flight of a deleted group or topic. A store that rejects the
 // revive records must not prevent the deletion, so a failure is only logged.
 func (b *Broker) dropPops(match func(group, topic string) bool) {
 	if err := b.pops.Drop(match); err != nil {

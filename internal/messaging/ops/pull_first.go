@@ -44,7 +44,7 @@ func (p *pull) firstOffset() int64 {
 	return int64(max(from, 0))
 }
 
-// mayBegin reports whether p tells where its group begins. One that is refused for now does not. Nor
+// mayBegin reports whether p tells where its group begins. One that is rejected for now does not. Nor
 // does one of a static topic, whose group may have its offset in an earlier segment of the queue; see
 // statictopic.Mapping.Begin.
 func (p *pull) mayBegin() bool {

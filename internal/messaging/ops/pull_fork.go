@@ -8,7 +8,7 @@ import (
 
 // This file has what a pull does for a day after a fork; see package forks.
 
-// isAhead reports whether the pull must not read where it is, and where its consumer should go on.
+// isAhead reports whether the pull must not read where it is, and where its consumer should continue.
 func (p *pull) isAhead() (to message.QueueOffset, isAhead bool) {
 	if p.req.OnlyLook || !p.b.hasFork() {
 		return 0, false
@@ -42,7 +42,7 @@ func (p *pull) isChecked() bool {
 	return p.b.forks.IsChecked(p.queue())
 }
 
-// noteServed tells the guard where the consumer goes on. A pull that has advanced may have passed res.End,
+// noteServed tells the guard where the consumer continues. A pull that has advanced may have passed res.End,
 // because messages arrive during a read. One that has not may be beyond the queue, as at a slave that lags.
 func (p *pull) noteServed(res *PullResult) {
 	res.SuggestedBroker = 0 // the master would not learn what a slave serves

@@ -21,7 +21,7 @@ func (f duringRead) MatchRecord(*message.View) bool {
 	return true
 }
 
-// A pull also delivers what arrives while it reads. The consumer that goes on after that is not ahead.
+// A pull also delivers what arrives while it reads. The consumer that continues after that is not ahead.
 func TestMessageThatArrivesDuringAPullCountsAsServed(t *testing.T) {
 	forks := &replica.Forks{List: []replica.Fork{{}}, Began: time.Now()}
 	r := startRig(t, func(o *options) { o.master, o.forks = false, func() *replica.Forks { return forks } })

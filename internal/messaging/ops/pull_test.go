@@ -10,7 +10,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// TestPullRefused: what a pull is refused for, in upstream's order.
+// TestPullRefused: what a pull is rejected for, in upstream's order.
 func TestPullRefused(t *testing.T) {
 	r := startRig(t)
 	r.createTopic("T", 2)
@@ -69,7 +69,7 @@ func TestPullRefused(t *testing.T) {
 	}
 }
 
-// TestPullOffsets: where a pull goes on for each place it may ask for.
+// TestPullOffsets: where a pull continues for each place it may ask for.
 func TestPullOffsets(t *testing.T) {
 	r := startRig(t)
 	r.createTopic("T", 2)

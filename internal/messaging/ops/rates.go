@@ -24,7 +24,7 @@ func newLimits(env *Env, referee *conflict.Referee) *throttle.Limits {
 		l.SetGroup(group, limit)
 	})
 	env.Topics.WatchLimits(func(topic string, limit metadata.SendLimit) {
-		// Consumers send there what they have failed to consume, and such a send must not be refused.
+		// Consumers send there what they have failed to consume, and such a send must not be rejected.
 		if !metadata.IsRetryTopic(topic) && !strings.HasPrefix(topic, message.DLQPrefix) {
 			l.SetTopic(topic, limit)
 		}

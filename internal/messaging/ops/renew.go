@@ -13,7 +13,7 @@ func (b *Broker) Renew(ctx context.Context, group, topic string, handles []popwi
 	if len(handles) == 0 {
 		return nil, nil
 	}
-	// checkHandles would refuse all messages if one handle were invalid.
+	// checkHandles would reject all messages if one handle were invalid.
 	if err := b.checkPoppedTopic(topic); err != nil {
 		return nil, err
 	}

@@ -68,7 +68,7 @@ func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
 	}
 	old, loan, err := b.lookup.OrArchived(req.At, req.Topic, b.lookup.NamedMessage)
 	defer loan.Return()
-	if errors.Is(err, store.ErrPurged) { // after a refusal the client would send its own copy
+	if errors.Is(err, store.ErrPurged) { // after a rejection the client would send its own copy
 		return nil
 	}
 	switch {
@@ -92,7 +92,7 @@ func (b *Broker) SendBack(ctx context.Context, req SendBackRequest) error {
 	if err != nil {
 		return err
 	}
-	// The consumer will go on past the original, so a failover or a power loss without the copy
+	// The consumer will continue past the original, so a failover or a power loss without the copy
 	// would lose the message. So the copy is awaited as a send is.
 	res, err := b.replicateSend(ctx, func() (store.PutResult, error) { return b.putAgain(ctx, m) })
 	if opserr.Unreplicated(err) != nil || errors.Is(err, ErrTooFewInSync) {
@@ -123,7 +123,7 @@ func (b *Broker) retryOf(ctx context.Context, req SendBackRequest, g *remoting.G
 	}
 	m := old.Message
 	level := req.DelayLevel
-	times := max(int64(old.ReconsumeTimes), 0) // a producer or damage may have made it negative
+	times := max(int64(old.ReconsumeTimes), 0) // a producer or corruption may have made it negative
 	var topic *remoting.TopicConfig
 	var err error
 	if times >= int64(retryLimit(g, req.MaxRetries)) || level < 0 {

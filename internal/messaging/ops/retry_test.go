@@ -192,7 +192,7 @@ func TestSendBackWaitsForTheSync(t *testing.T) {
 	})
 }
 
-// TestSendBack: special wishes and what is refused.
+// TestSendBack: special wishes and what is rejected.
 func TestSendBack(t *testing.T) {
 	r := startRig(t)
 	r.createTopic("T", 1)

@@ -487,7 +487,7 @@ func (r *rig) commit(group, topic string, queue int32, offset int64) {
 	r.want(errOf(r.CommitOffset(group, topic, queue, offset)), nil)
 }
 
-// wantOffset checks where a group goes on, as a consumer asks it.
+// wantOffset checks where a group continues, as a consumer asks it.
 func (r *rig) wantOffset(group, topic string, queue int32, want int64) {
 	r.t.Helper()
 	if got, err := r.ConsumerOffset(group, topic, queue, true); got != want || err != nil {

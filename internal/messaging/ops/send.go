@@ -230,7 +230,7 @@ func (b *Broker) admitMessage(m *message.Message, topic *remoting.TopicConfig) e
 	case len(m.Properties) > message.MaxPropertiesSize:
 		return errorf(NotStored(store.PropertiesSizeExceeded), "the properties have %d bytes", len(m.Properties))
 	}
-	// The store refuses nil. An empty body deletes a key of a compaction topic, bridges from MQTT
+	// The store rejects nil. An empty body deletes a key of a compaction topic, bridges from MQTT
 	// pass on empty messages, and client-go sends replies without a body.
 	if m.Body == nil {
 		m.Body = []byte{}

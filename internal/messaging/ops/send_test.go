@@ -13,7 +13,7 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// TestSendRefused: what a send is refused for, and that nothing is stored then.
+// TestSendRefused: what a send is rejected for, and that nothing is stored then.
 func TestSendRefused(t *testing.T) {
 	r := startRig(t, largeLog)
 	r.createTopic("T", 2)

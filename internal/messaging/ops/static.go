@@ -9,7 +9,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// putStatic stores a send to a static topic. It refuses delayed and transactional messages: they
+// putStatic stores a send to a static topic. It rejects delayed and transactional messages: they
 // reach their queue later, when its segment may be sealed, and consumers would never see them.
 func (r *sendRun) putStatic(ctx context.Context, req *SendRequest, o *SendOutcome) error {
 	b := r.b

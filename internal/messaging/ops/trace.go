@@ -7,7 +7,7 @@ import (
 )
 
 // maxTraced is the size up to which tracing may grow a message's properties. The rest is left for
-// the properties that the store adds, so tracing never causes a message to be refused.
+// the properties that the store adds, so tracing never causes a message to be rejected.
 const maxTraced = message.MaxPropertiesSize - 1024
 
 // addTraceProperties adds the region and the trace switch to the messages of a batch. Java

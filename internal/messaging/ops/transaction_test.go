@@ -90,7 +90,7 @@ func TestTransactionDisk(t *testing.T) {
 }
 
 // TestCommitIsReachable: a message whose topic has fewer queues when it is
-// committed, or is gone, goes where consumers find it, or is refused.
+// committed, or is gone, goes where consumers find it, or is rejected.
 func TestCommitIsReachable(t *testing.T) {
 	r := startRig(t)
 	r.createTopic("T", 8)
@@ -127,7 +127,7 @@ func TestCommitIsReachable(t *testing.T) {
 	}
 }
 
-// The refusals of the coordinator have the kinds that the edges know.
+// The rejections of the coordinator have the kinds that the edges know.
 func TestTransactionRefusals(t *testing.T) {
 	r := newRig(t)
 	r.want(errOf(r.Send(t.Context(), halfOf(0, "m", "k", strings.Repeat("v", message.MaxPropertiesSize-250)))), NotStored(store.PropertiesSizeExceeded))

@@ -20,7 +20,7 @@ func purgeAll(r *archiveRig)   { r.purgeT(archived.Purge{}) }
 func eraseAll(r *archiveRig)   { r.purgeT(archived.Purge{Erase: true}) }
 func eraseTopic(r *archiveRig) { r.want(r.EraseTopic(r.t.Context(), "T"), nil) }
 
-// wantErasedBefore makes a restore, which may refuse, and wants the numbers from first to end.
+// wantErasedBefore makes a restore, which may reject, and wants the numbers from first to end.
 func (r *archiveRig) wantErasedBefore(first, end int) {
 	r.t.Helper()
 	_, err := r.RestoreTopic(r.t.Context(), undo.Request{Topic: "T"})

@@ -22,15 +22,15 @@ var (
 	ErrForbidden     = errors.New("forbidden")
 	ErrGroupDisabled = fmt.Errorf("the group may not consume: %w", ErrForbidden)
 
-	// ErrUnreadable says that the disk or the archive has failed or a record is damaged, so a
+	// ErrUnreadable says that the disk or the archive has failed or a record is corrupt, so a
 	// message may exist although it was not read.
 	ErrUnreadable = errors.New("the log cannot be read")
 	// ErrCannotBegin rejects a request of a group whose first offset in the queue cannot be made as durable as a send.
 	ErrCannotBegin = errors.New(remark.CannotBegin)
-	// ErrCatchingUp refuses a read while this broker's log may still differ from that of its
+	// ErrCatchingUp rejects a read while this broker's log may still differ from that of its
 	// replica group.
 	ErrCatchingUp = errors.New("this broker has not compared its log with its replica group yet")
-	// ErrChangeAtMaster refuses an administrator's change at a slave.
+	// ErrChangeAtMaster rejects an administrator's change at a slave.
 	ErrChangeAtMaster = errors.New("Can't modify topic or subscription group from slave broker, please execute it from master broker.") //lint:ignore ST1005 RocketMQ's text
 )
 
@@ -85,7 +85,7 @@ func Unreplicated(err error) error {
 	return nil
 }
 
-// OwnOffsets refuses a client's use of a system group. The recovery of transactions and pops
+// OwnOffsets rejects a client's use of a system group. The recovery of transactions and pops
 // starts at the offsets of those groups, so only the broker may change them.
 func OwnOffsets(group string) error {
 	return Errorf(ErrForbidden, "the offsets of group %s are the broker's own", group)

@@ -233,7 +233,7 @@ func (t *Tracker) endTurn(req *Request, res *popwire.Result) {
 // roomFor returns how many messages with a number of losses the consumer may get now.
 //
 // A busy consumer would never have room for a suspect, because each ack is followed by a new message. So
-// the first one that meets a suspect gets nothing else until it has room. The others go on.
+// the first one that meets a suspect gets nothing else until it has room. The others continue.
 func (r *popCall) roomFor(losses int32) int {
 	al := &r.req.allowance
 	if al.account == nil {

@@ -85,7 +85,7 @@ func TestInvisibleTimeBounds(t *testing.T) {
 	})
 }
 
-// A pop or a change writes two revive records, and the store may refuse the second alone.
+// A pop or a change writes two revive records, and the store may reject the second alone.
 func TestAckIsFinalAfterARecordWasRefused(t *testing.T) {
 	for name, receive := range map[string]func(*rig) popwire.Handle{
 		"ack of the old checkpoint": func(r *rig) popwire.Handle {

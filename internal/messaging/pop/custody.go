@@ -36,7 +36,7 @@ const (
 	// returnTime is how long the messages of a push consumer are kept while it is no member of its group.
 	// After a restart it needs that time to connect again, and to send a heartbeat.
 	returnTime = 60_000
-	// keepRecheck is the interval at which the broker decides whether it goes on keeping them.
+	// keepRecheck is the interval at which the broker decides whether it continues keeping them.
 	keepRecheck = 2000
 	// suspectPatience is how long a suspect of an unordered group waits in place while the group makes no
 	// request. It then goes to the retry topic, where it can expire, and where pull consumers get it too.

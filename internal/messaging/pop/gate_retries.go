@@ -7,7 +7,7 @@ import "github.com/gantrymq/gantry/internal/rpc/popwire"
 // has a gate like any other. But its keys are also those of the topic's queues, so a key may have a line in both.
 //
 // Only one of those lines may move. A line whose first message a consumer holds, or has given back until a later
-// time, goes on. Otherwise the retry queue has the turn, because its messages are the older ones.
+// time, continues. Otherwise the retry queue has the turn, because its messages are the older ones.
 
 // arbitrate decides which lines of a key have to wait for another queue. It is called after each change of such a line.
 func (g *groupTopic) arbitrate(key keyHash) {

@@ -86,7 +86,7 @@ func (r *popCall) passesOffered(q *queue) bool {
 }
 
 // readOffered returns a message that is offered in place, with its deliveries counted. The record
-// is nil if the message has expired or is damaged.
+// is nil if the message has expired or is corrupt.
 func (g *groupTopic) readOffered(q *queue, off message.QueueOffset, room store.Room) ([]byte, error) {
 	record, err := g.readRecord(q, off, room)
 	if record == nil || q.inFlight[off].isAdmission() {
@@ -162,7 +162,7 @@ func (k *checkPoint) countAttempts(recorded int32) int32 {
 }
 
 // readOfferedBatch reads the first offered message of a queue, and those of the following ones that
-// can share a checkpoint with it. It stops at one that is expired or damaged, and acknowledges that.
+// can share a checkpoint with it. It stops at one that is expired or corrupt, and acknowledges that.
 func (r *popCall) readOfferedBatch(q *queue) (taken []store.Record, err error) {
 	defer func(before int) { r.bytes = before }(r.bytes) // Fits and remaining count the batch meanwhile
 	offsets := r.offeredBatch(q)

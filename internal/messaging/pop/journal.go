@@ -101,7 +101,7 @@ var directProperties = map[string]message.Properties{
 	tagShortened:  message.NewProperties(message.PropTags, tagShortened),
 }
 
-// isRejected reports whether the store refused a message because of its content, so that repeating
+// isRejected reports whether the store rejected a message because of its content, so that repeating
 // the same put cannot succeed.
 func isRejected(err error) bool {
 	_, ok := errors.AsType[*message.RejectError](err)

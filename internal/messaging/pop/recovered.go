@@ -93,7 +93,7 @@ func (t *Tracker) readRecoveredState(ctx context.Context, keepDone bool) (*recov
 	return s, nil
 }
 
-// readOrders reads orderFile. Damage is only logged.
+// readOrders reads orderFile. Corruption is only logged.
 func (s *recoveredState) readOrders() {
 	t := s.tracker
 	t.orderFile = statefile.PopOrders.In(t.env.FS, t.env.Dir)

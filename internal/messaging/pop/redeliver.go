@@ -135,7 +135,7 @@ func (g *groupTopic) endCopied(k *checkPoint, off message.QueueOffset) error {
 }
 
 // copyToRetry stores a copy of a message of k in the group's retry topic. The copy carries the
-// original's handle, for findLastCopy. A message that is expired or damaged is not copied, and that
+// original's handle, for findLastCopy. A message that is expired or corrupt is not copied, and that
 // is not an error.
 func (g *groupTopic) copyToRetry(k *checkPoint, off message.QueueOffset) error {
 	room := &copying{tracker: g.tracker}
@@ -188,7 +188,7 @@ func (g *groupTopic) retryQueue(of *queue) (*queue, error) {
 	return q, g.commit(q, 0)
 }
 
-// copyOf returns CopyOf a message of a queue. The result is nil if the message is expired or damaged.
+// copyOf returns CopyOf a message of a queue. The result is nil if the message is expired or corrupt.
 func (g *groupTopic) copyOf(q *queue, off message.QueueOffset, room store.Room) (*message.Ext, error) {
 	record, err := g.readRecord(q, off, room)
 	if record == nil {
@@ -215,14 +215,14 @@ func CopyOf(record []byte) (*message.Ext, error) {
 	return &m, nil
 }
 
-// NextAttempt returns reconsumeTimes with one more delivery counted. A producer or damage
+// NextAttempt returns reconsumeTimes with one more delivery counted. A producer or corruption
 // may have stored any number, so a negative one counts as 0 and the highest stays.
 func NextAttempt(reconsumeTimes int32) int32 { return min(max(reconsumeTimes, 0), math.MaxInt32-1) + 1 }
 
 // errNotYet is the usual result of the first attempt to read an archived message.
 var errNotYet = errors.New("not readable yet")
 
-// readRecord reads the record of one message. If the message is expired or damaged, it logs the
+// readRecord reads the record of one message. If the message is expired or corrupt, it logs the
 // loss and returns nil without an error.
 func (g *groupTopic) readRecord(q *queue, off message.QueueOffset, room store.Room) ([]byte, error) {
 	got, err := g.tracker.env.Store.Get(q.topic, q.id, off, store.GetOptions{Max: 1, Room: room})

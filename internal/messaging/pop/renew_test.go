@@ -75,7 +75,7 @@ func TestRenewOrdered(t *testing.T) {
 	})
 }
 
-// The store refuses the checkpoint, or only the ack of the old one. A kill may follow.
+// The store rejects the checkpoint, or only the ack of the old one. A kill may follow.
 func TestRenewThatIsCutShort(t *testing.T) {
 	for written := range int64(2) {
 		for _, kill := range []bool{false, true} {

@@ -35,7 +35,7 @@ func (c *Counts) countPut(kind PutKind, err error) {
 // A Backlog is the work that the tracker has before it.
 type Backlog struct {
 	CheckPoints   int // that have messages in flight
-	PendingWrites int // revive records that the store has refused so far
+	PendingWrites int // revive records that the store has rejected so far
 	// Overdue counts the checkpoints whose messages should have been copied to a retry topic, and
 	// LateBy is the time in ms since the first of them was due.
 	Overdue int

@@ -40,7 +40,7 @@ type rig struct {
 
 func (r *rig) now() int64 { return time.Now().UnixMilli() - r.clockBehind.Load() }
 
-// failingStore refuses the tracker's puts when left has run out.
+// failingStore rejects the tracker's puts when left has run out.
 type failingStore struct {
 	*store.Store
 	left      atomic.Int64

@@ -103,7 +103,7 @@ func (r *Registrar) identity(role replica.Role) remoting.BrokerIdentity {
 	return remoting.BrokerIdentity{BrokerName: r.env.BrokerName, BrokerAddr: r.env.Addr(), ClusterName: r.env.ClusterName, BrokerID: role.RouteID()}
 }
 
-// withAdvice says what to do about a name server whose access control refuses the broker.
+// withAdvice says what to do about a name server whose access control rejects the broker.
 func withAdvice(err error) error {
 	if call.Code(err) == remoting.CodeNoPermission {
 		return fmt.Errorf("%w; give the broker innerClientAuthenticationCredentials of an administrator of the name server", err)

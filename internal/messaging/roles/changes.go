@@ -19,7 +19,7 @@ import (
 
 // A ChangesRequest is the body of GANTRY_GET_TABLE_CHANGES.
 type ChangesRequest struct {
-	// OfMaster makes a broker refuse unless it is the master.
+	// OfMaster makes a broker reject unless it is the master.
 	OfMaster bool `json:"ofMaster,omitempty"`
 	// Topics is the count of an earlier response. It asks for the topics created since.
 	Topics uint64 `json:"topics,omitempty"`

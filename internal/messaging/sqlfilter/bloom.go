@@ -28,7 +28,7 @@ const maxBloomBits = (math.MaxInt16 - 20) * 8
 
 // NewBloom returns the filter that has errorRate per cent of false hits when
 // it holds expectedGroups groups. Other values give other positions: a store
-// must go on with the values it was written with.
+// must continue with the values it was written with.
 func NewBloom(errorRate, expectedGroups int) (Bloom, error) {
 	if errorRate < 1 || errorRate > 99 {
 		return Bloom{}, errors.New("error rate of the Bloom filter must be between 1 and 99 per cent")

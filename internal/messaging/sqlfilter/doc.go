@@ -15,7 +15,7 @@
 //	literal    = string | integer | decimal | TRUE | FALSE | NULL
 //
 // Keywords are case-insensitive, names of properties are not. A name begins
-// with a letter, _ or $, goes on with those and digits, and is no keyword;
+// with a letter, _ or $, continues with those and digits, and is no keyword;
 // letters are ASCII. A string stands in single quotes, a quote in it is
 // doubled. An integer has no leading zero, may end in L and fits 64 bits; a
 // decimal has a point or an exponent. There are comments /* … */ and -- to the
@@ -29,7 +29,7 @@
 //   - with a number, the text must be one, in the notation of Java's parsers;
 //   - with TRUE or FALSE, "true" in any case is true and all else is false;
 //   - <, <=, >, >= and BETWEEN are for numbers: strings, booleans and NULL as
-//     operands are refused at compile time, two properties are read as decimals.
+//     operands are rejected at compile time, two properties are read as decimals.
 //
 // A missing property is null. Comparisons with null are unknown, and AND, OR
 // and NOT follow the three-valued tables. The text operators (CONTAINS …)
@@ -47,15 +47,15 @@
 //
 // # Differences from upstream
 //
-//  1. Text behind the expression is refused. Upstream ignores it: it takes
+//  1. Text behind the expression is rejected. Upstream ignores it: it takes
 //     "a LIKE 'x'" for "a", "n = 007" for "n = 0" and "a = 1)" for "a = 1".
 //     A comment needs no line end when it is the last thing.
-//  2. NOT before a comparison without parentheses, "NOT a = 1", is refused.
-//     Upstream binds NOT tighter than any comparison: it refuses NOT before <,
+//  2. NOT before a comparison without parentheses, "NOT a = 1", is rejected.
+//     Upstream binds NOT tighter than any comparison: it rejects NOT before <,
 //     BETWEEN and IN, never matches "NOT a = 1", and takes "NOT a IS NULL" for
 //     "a IS NULL". "NOT (a = 1)" means the same everywhere.
 //  3. The literal 0.0 is accepted. Upstream takes the smallest positive number
-//     for the lowest one and refuses it.
+//     for the lowest one and rejects it.
 //  4. A number is compared as a number. For an integer literal upstream wants
 //     the text of a 32-bit integer (a 64-bit one if the literal needs it) and
 //     fails for 10.5 > 10 and 1700000000000 > 1000.

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// SyntaxError says why an expression was refused.
+// SyntaxError says why an expression was rejected.
 type SyntaxError struct {
 	Pos    int    // byte offset in the expression; its length when something is missing at the end
 	Reason string // one line: `unexpected "b", want AND, OR or end`
@@ -88,7 +88,7 @@ func unexpected(src string, t token, want tokenSet) *SyntaxError {
 	return &SyntaxError{Pos: t.pos, Reason: plain.String(), remark: remark.String()}
 }
 
-// lexical makes the error for a token that began at pos and cannot go on at
+// lexical makes the error for a token that began at pos and cannot continue at
 // byte at; at the end of src something is missing.
 func lexical(src string, pos, at int) *SyntaxError {
 	before := clip(src[pos:at])

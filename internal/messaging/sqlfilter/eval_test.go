@@ -90,7 +90,7 @@ func TestEval(t *testing.T) {
 	}
 }
 
-// TestDifferences: results of differences 3 to 5, where upstream refuses the
+// TestDifferences: results of differences 3 to 5, where upstream rejects the
 // expression or throws.
 func TestDifferences(t *testing.T) {
 	get := props("half", "10.5", "zero", "0", "negzero", "-0.0", "ms", "1700000000000", "huge", "99999999999999999999", "low", "-3000000000",

@@ -92,7 +92,7 @@ type Expr struct {
 func (e *Expr) String() string { return e.root.String() }
 
 // How tightly an operator binds, for print. NOT stands below the comparisons,
-// where upstream has it above them, because it is refused before one.
+// where upstream has it above them, because it is rejected before one.
 const (
 	levelOr = iota
 	levelAnd

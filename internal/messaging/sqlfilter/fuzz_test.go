@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// FuzzCompile: any text is compiled or refused at a place within it; what was
+// FuzzCompile: any text is compiled or rejected at a place within it; what was
 // compiled has a String that means the same, and is its own String.
 func FuzzCompile(f *testing.F) {
 	for _, tt := range expressions {

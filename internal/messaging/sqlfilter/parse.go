@@ -223,7 +223,7 @@ func (p *parser) order(o op, left *node, pos int) *node {
 	return newNode(o, pos, left, right)
 }
 
-// requireOrdered refuses an operand that cannot be a number.
+// requireOrdered rejects an operand that cannot be a number.
 func requireOrdered(n *node, pos int) {
 	if n.op == opText || n.op.isCondition() {
 		panic(refused(pos, runtimeError, fmt.Sprintf("Value '%s' cannot be compared.", clip(n.String()))))
@@ -390,7 +390,7 @@ func isZero(text string) bool {
 	return strings.Trim(mantissa, "0.") == ""
 }
 
-// requireCondition refuses an operand of AND, OR or NOT, or a whole expression, that
+// requireCondition rejects an operand of AND, OR or NOT, or a whole expression, that
 // is neither a condition nor a property. pos is where it begins.
 func requireCondition(n *node, pos int) {
 	if !n.op.isCondition() && n.op != opProperty {

@@ -177,7 +177,7 @@ func TestErrors(t *testing.T) {
 }
 
 // TestDamaged: an expression that breaks off anywhere in a character that
-// begins no token is refused there or before.
+// begins no token is rejected there or before.
 func TestDamaged(t *testing.T) {
 	for _, text := range []string{
 		"not (a = 5 or b <> .5) and c is not null",

@@ -93,7 +93,7 @@ func (q Queue) check() error {
 	return nil
 }
 
-// checkFollows refuses a queue that gives the offsets of old another meaning.
+// checkFollows rejects a queue that gives the offsets of old another meaning.
 func (q Queue) checkFollows(old Queue, sameEpoch bool) error {
 	if now, was := q.Leader().Gen, old.Leader().Gen; now < was || sameEpoch && now != was {
 		return errors.New("another leader needs a higher gen and a higher epoch")

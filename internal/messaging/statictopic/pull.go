@@ -39,7 +39,7 @@ func (p *Pull) Answer(resp *remoting.Command) *remoting.Command {
 		return resp
 	}
 	var h remoting.PullMessageResponse
-	if remoting.DecodeHeader(resp.Ext, &h) != nil { // a refusal
+	if remoting.DecodeHeader(resp.Ext, &h) != nil { // a rejection
 		return resp
 	}
 	readable, next := p.queue.readable(), p.Logical(h.NextBeginOffset)

@@ -208,7 +208,7 @@ func (a asker) committed(ctx context.Context, h *remoting.QueryOffsetRequest) (*
 	}
 }
 
-// commit stores the offset in its segment. An offset in a later segment would go on counting, so
+// commit stores the offset in its segment. An offset in a later segment would continue counting, so
 // those are removed. The newest is removed last: a failure then leaves the former offset in effect.
 func (a asker) commit(ctx context.Context, h *remoting.UpdateOffsetRequest) (*remoting.Command, error) {
 	if h.CommitOffset < 0 {

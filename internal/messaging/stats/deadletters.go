@@ -12,7 +12,7 @@ import (
 var descDeadLetters = prometheus.NewDesc("gantry_dead_letters", "Dead letters of a group that have not been resent or purged. Only a master reports them.", []string{"consumer_group"}, nil)
 
 // tallyPatience bounds the time that a scrape gives to dead letters which the broker has not examined yet.
-// The next scrape goes on with them.
+// The next scrape continues with them.
 const tallyPatience = 3 * time.Second
 
 func (c collector) deadLetters() {

@@ -171,7 +171,7 @@ func (c collector) traffic() {
 			c.counter(descCommitted, float64(n), name)
 			c.histogram(descFinish, &t.finish, finishBounds, name)
 		}
-		if t.delays.count.Load() > 0 && utf8.ValidString(name) { // a damaged record may name any topic
+		if t.delays.count.Load() > 0 && utf8.ValidString(name) { // a corrupt record may name any topic
 			c.histogram(descDelays, &t.delays, delayBounds, "local", "disk", name)
 		}
 		if n := t.duplicates.Load(); n > 0 {

@@ -59,7 +59,7 @@ func (c collector) idleGroups() {
 }
 
 // lag tells how far groups are behind, topic by topic. That includes a group that the broker lacks
-// while it refuses its members, since their messages wait here all the same.
+// while it rejects its members, since their messages wait here all the same.
 func (c collector) lag() {
 	type groupTopic struct{ group, topic string } // LMQs share a name
 	type lagSum struct{ given, retrying, ready, waiting, fullQueues, age, readyAge int64 }

@@ -95,7 +95,7 @@ func (c collector) timers() {
 		earlier = n
 	}
 	for _, t := range st.Topics {
-		if utf8.ValidString(t.Topic) { // a label must be, and a damaged record may name any topic
+		if utf8.ValidString(t.Topic) { // a label must be, and a corrupt record may name any topic
 			c.gauge(descTiming, float64(t.Pending), kind, medium, t.Topic)
 			c.counter(descEnqueued, float64(t.Scheduled), kind, medium, t.Topic)
 			c.counter(descDequeued, float64(t.Delivered), kind, medium, t.Topic)

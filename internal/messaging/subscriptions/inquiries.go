@@ -27,7 +27,7 @@ type OtherBrokers interface {
 	// Absent returns the brokers whose master is not registered. The name servers know nothing of
 	// one that has been down for longer than memory.
 	Absent(ctx context.Context) (absent []rosterwire.Broker, memory time.Duration, err error)
-	// VersionsAt returns the stored subscriptions of a broker. Its error matches ErrNotTold if the broker refuses.
+	// VersionsAt returns the stored subscriptions of a broker. Its error matches ErrNotTold if the broker rejects.
 	VersionsAt(ctx context.Context, addr string) (metadata.VersionTable, error)
 }
 
@@ -256,7 +256,7 @@ func (in *inquiries) attempt(ctx context.Context) (after time.Duration) {
 			in.finish(key, q, policy)
 			continue
 		}
-		// A refusal lasts, so it is only worth waiting for the members that run: they tell their subscriptions themselves.
+		// A rejection lasts, so it is only worth waiting for the members that run: they tell their subscriptions themselves.
 		if heard := q.began.Add(conflict.SpreadGrace); err == nil && heard.Before(q.waitsUntil) {
 			q.waitsUntil = heard
 		}

@@ -90,7 +90,7 @@ func (t *Tracker) listOf(group string) (versions []metadata.Version) {
 	return versions
 }
 
-// SaveGroup is called when a group may have got a new version. A failure must not refuse its member.
+// SaveGroup is called when a group may have got a new version. A failure must not reject its member.
 func (t *Tracker) SaveGroup(group string) {
 	t.report(group, errors.Join(t.Write(group), t.env.Stored.Save()))
 }

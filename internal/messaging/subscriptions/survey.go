@@ -74,7 +74,7 @@ func (s *survey) checkMemory(wait time.Duration) error {
 	return nil
 }
 
-// versionsOf returns what the brokers have that respond. refusal is for those with ErrNotTold.
+// versionsOf returns what the brokers have that respond. rejection is for those with ErrNotTold.
 func (s *survey) versionsOf(ctx context.Context, key groupTopic) (versions []metadata.Version, refusal, err error) {
 	i, _ := slices.BinarySearch(s.topics, key.topic)
 	err = cmp.Or(s.routes[i].err, s.absentErr)

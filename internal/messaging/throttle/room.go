@@ -14,7 +14,7 @@ const (
 	sendOverhead = 8 << 10
 
 	// The sends of one connection take connectionRoom, since a proxy keeps them in memory too.
-	// The room is generous: a producer that is refused at once sends ever faster.
+	// The room is generous: a producer that is rejected at once sends ever faster.
 	connectionRoom = 12 << 20
 	// A relay, or an old master that forwards, stops reading its client at 1024 open requests or
 	// at 8 MiB. So an indirect send counts twice, and at least indirectCost, which allows 768.

@@ -6,8 +6,8 @@
 // larger than the bucket passes too; those after it wait until the debt is paid.
 //
 // A pull or pop asks its [Group] for a [Turn], reads no more messages than that grants, and
-// returns the rest. It is never refused. A send enters its [Topic], where it passes, waits in line
-// for [Patience] at most, or is refused.
+// returns the rest. It is never rejected. A send enters its [Topic], where it passes, waits in line
+// for [Patience] at most, or is rejected.
 //
 // All methods may be called concurrently. The lock order is Limits.mu, then Group.mu or Topic.mu,
 // then room.mu. None is held while a request is woken or a send is stored.
@@ -91,7 +91,7 @@ func (l *Limits) dropIfUnusedLocked(t *Topic) {
 }
 
 // Stop ends the limits of topics for good, and returns when the sends that waited have passed.
-// Remoting clients would not repeat a send that a shutdown has refused for its rate.
+// Remoting clients would not repeat a send that a shutdown has rejected for its rate.
 func (l *Limits) Stop() {
 	l.mu.Lock()
 	l.stopped = true

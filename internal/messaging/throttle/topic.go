@@ -19,11 +19,11 @@ const (
 	// followTime bounds how long after the first message of a request the others may follow it.
 	// Without a bound, a producer that marks all its sends as followers would never be slowed.
 	followTime = 3 * time.Second
-	// floodLength is the number of waiting sends from which refusals are spread; see Topic.isFloodedLocked.
+	// floodLength is the number of waiting sends from which rejections are spread; see Topic.isFloodedLocked.
 	floodLength = 64
 )
 
-// ErrOverLimit refuses a send that has waited in vain, or for which there is no room to wait.
+// ErrOverLimit rejects a send that has waited in vain, or for which there is no room to wait.
 var ErrOverLimit = errors.New("the send limit is exceeded")
 
 // A Send is a message or a batch, as far as a limit is concerned.
@@ -72,7 +72,7 @@ func (t *Topic) set(limit metadata.SendLimit) {
 	base.Signal(t.changed)
 }
 
-// Enter lets a send pass or refuses it, and never blocks. If the send has to wait instead, Enter
+// Enter lets a send pass or rejects it, and never blocks. If the send has to wait instead, Enter
 // calls hold, which makes the send independent of its caller's memory. Another goroutine later
 // calls the result of hold, with nil or ErrOverLimit. The next send passes when that call has returned,
 // so sends that are stored in it keep their order.
@@ -103,7 +103,7 @@ func (t *Topic) Enter(s Send, hold func() (then func(error))) (waits bool, err e
 }
 
 // isFloodedLocked reports whether more sends like s wait than can pass within the Patience. Further
-// ones are refused at random times in its second half. Otherwise a burst would be refused in one
+// ones are rejected at random times in its second half. Otherwise a burst would be rejected in one
 // moment and be sent again in the next, and hold up its connection once in every second.
 func (t *Topic) isFloodedLocked(s Send) bool {
 	exceeds := func(each int, limit int64) bool { return limit > 0 && int64(t.waiting)*int64(each) > limit }
@@ -176,7 +176,7 @@ func (t *Topic) passLocked(s Send) {
 	t.passedAt = t.filledAt
 }
 
-// refuseLocked counts a refusal, and returns an error that names the limit which is further off.
+// refuseLocked counts a rejection, and returns an error that names the limit which is further off.
 func (t *Topic) refuseLocked() error {
 	t.refused++
 	name, value := metadata.AttrSendRate, t.limit.Messages

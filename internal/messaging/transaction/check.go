@@ -131,7 +131,7 @@ func (t *table) messageAt(at message.PhysicalOffset) (message.Ext, error) {
 	return t.env.Store.Replication().RestoredMessageAt(at)
 }
 
-// isLost reports whether err says that a half message was removed or damaged before its outcome was known.
+// isLost reports whether err says that a half message was removed or corrupted before its outcome was known.
 func isLost(err error) bool {
 	return errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrCorrupt)
 }
@@ -209,7 +209,7 @@ func (t *table) check(ctx context.Context, h *half, givesUp bool, beforeRead fun
 // It gives m the properties that the check shows, and returns the copy that the check names.
 //
 // As in RocketMQ, that is a new copy with a higher check count. The saved offset can then pass the old copy,
-// and the count survives a crash. Slow checks may go on for weeks, and their copies would fill the disk, so they name m.
+// and the count survives a crash. Slow checks may continue for weeks, and their copies would fill the disk, so they name m.
 func (t *table) countCheck(h *half, m *message.Ext) (store.PutResult, error) {
 	m.Properties = withCheckTimes(m.Properties, h.checks+1)
 	if !t.checksSlowly(h.checks) {

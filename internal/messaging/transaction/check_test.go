@@ -276,7 +276,7 @@ func TestCheckFetchesACorruptHalfMessageFromAReplica(t *testing.T) {
 }
 
 // TestTransactionBounds: what is over behind an open half message does not grow
-// without end, and more open ones than there may be are refused.
+// without end, and more open ones than there may be are rejected.
 func TestTransactionBounds(t *testing.T) {
 	r := newRig(t)
 	tr := r.table

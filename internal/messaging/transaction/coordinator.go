@@ -7,7 +7,7 @@
 // message has waited too long, it is copied to the end of its queue, and its producer gets a Check
 // that names the copy. A half message that holds the offsets or the log far back is copied too.
 //
-// The checks go on until there is an outcome, unless the user has set TransactionCheckMax. An
+// The checks continue until there is an outcome, unless the user has set TransactionCheckMax. An
 // administrator can give the outcome in place of the producer; see [Coordinator.EndByHand].
 //
 // All copies of a half message are one transaction, identified by the queue offset of the original;

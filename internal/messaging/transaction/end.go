@@ -54,7 +54,7 @@ func (c *Coordinator) End(ctx context.Context, req EndRequest) (wasOver bool, er
 	ended := false
 	defer func() { t.release(h, ended) }()
 	age := c.env.Now() - m.BornTimestamp
-	// A late commit is not refused, because no check would follow.
+	// A late commit is not rejected, because no check would follow.
 	if limit, ok := immunity(m.Properties, settings.TransactionTimeout.Of(c.env.Settings())); ok && !h.late && !req.FromCheck && age > limit {
 		return false, fmt.Errorf("%w: its immunity of %d ms is over", ErrBeingChecked, limit)
 	}

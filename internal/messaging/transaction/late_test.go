@@ -170,7 +170,7 @@ func TestLateCommitAfterJava(t *testing.T) {
 }
 
 // TestLateCommitOfLostMessage: when the log no longer has the half message, its
-// commit is refused.
+// commit is rejected.
 func TestLateCommitOfLostMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t, askedOnce, smallLog, forDays, func(o *options) { o.Reserved = time.Hour })

@@ -50,7 +50,7 @@ func (c *Coordinator) Restore() error {
 	if t.skipsOpen(halves) {
 		c.env.Log.Warn("the offset in consumerOffset.json passes an open transaction: all half messages are read",
 			"group", metadata.TransactionGroup, "topic", message.HalfTopic, "offset", halves)
-		// Read all op messages too. opsSince finds them by store time, and a damaged time may be
+		// Read all op messages too. opsSince finds them by store time, and a corrupt time may be
 		// what made the transaction look open.
 		halves, ops = 0, 0
 	}

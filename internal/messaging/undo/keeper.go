@@ -40,7 +40,7 @@ type Keeper struct {
 func New(env Env) *Keeper {
 	k := &Keeper{env: env, file: env.File, records: make(map[string]record)}
 	k.purging = make(base.Semaphore, 1)
-	_ = statefile.Load(k.file, env.Log, func(c content) { maps.Copy(k.records, c.Topics) }) // it logs damage
+	_ = statefile.Load(k.file, env.Log, func(c content) { maps.Copy(k.records, c.Topics) }) // it logs corruption
 	k.share(encode(k.records))
 	return k
 }

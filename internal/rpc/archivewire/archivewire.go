@@ -42,7 +42,7 @@ type Skipped struct {
 // missing object that has no messages.
 type Lacking struct {
 	Ranges []Part `json:"ranges"`
-	// Complete is false while the broker has not looked at every segment. The next request goes on.
+	// Complete is false while the broker has not looked at every segment. The next request continues.
 	Complete bool `json:"complete"`
 }
 

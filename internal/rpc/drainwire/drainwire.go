@@ -13,7 +13,7 @@ import (
 )
 
 // Grace is how long a draining broker still takes sends, from the beginning of the drain and from each
-// send. Clients fetch their routes every 30 s. Java's asynchronous sends are not repeated after a refusal,
+// send. Clients fetch their routes every 30 s. Java's asynchronous sends are not repeated after a rejection,
 // and a one-way sender never learns of it.
 const Grace = 35 * time.Second
 

@@ -114,7 +114,7 @@ func (b *Book) identify(ctx context.Context, other, addr string) error {
 	defer client.Close()
 	resp, err := call.Via(client).Call(ctx, addr, remoting.NewRequest(remoting.ReqGetBrokerConfig, nil), nil)
 	if err != nil {
-		return fmt.Errorf("at %s: %v", other, err) // a refusal there is no response of the member
+		return fmt.Errorf("at %s: %v", other, err) // a rejection there is no response of the member
 	}
 	if found := AddrOf(Settings(resp)); found != addr {
 		return fmt.Errorf("at %s is another broker, %.300s", other, found)

@@ -23,7 +23,7 @@ const LosslessSince = "gantryLosslessSince"
 const Master, MasterEpoch = "gantryMaster", "gantryMasterEpoch"
 
 // Direct is Gantry's addition to the requests of a caller that finds the master by itself.
-// With the value "true" another member refuses the request instead of forwarding it.
+// With the value "true" another member rejects the request instead of forwarding it.
 const Direct = "gantryDirect"
 
 // OnlyLook is Gantry's addition to PULL_MESSAGE. With the value "true" a tool reads under a group's

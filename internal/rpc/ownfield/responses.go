@@ -106,12 +106,12 @@ const (
 	SubscriptionWaits = "gantrySubscriptionWaits"
 )
 
-// Malformed has the requests that a server has lately refused for their form, as malformed.Encode
+// Malformed has the requests that a server has lately rejected for their form, as malformed.Encode
 // writes them. It is an entry in the table of 28, and a field of the response to 106
 // GET_BROKER_CLUSTER_INFO.
 const Malformed = "gantryMalformed"
 
-// Refused has a server's series of refused clients, as refused.Encode writes them. It is an entry in
+// Refused has a server's series of rejected clients, as refused.Encode writes them. It is an entry in
 // the table of 28, and a field of the response to 106, of a proxy's report, and of a heartbeat from
 // which access control has taken consumers.
 const Refused = "gantryRefused"
@@ -120,6 +120,6 @@ const Refused = "gantryRefused"
 // summarywire.Queue for each queue in which messages wait, and is empty if there are too many.
 const Lags = "gantryLags"
 
-// NotMaster marks the refusal of a request that came through a tunnel. It tells the member
+// NotMaster marks the rejection of a request that came through a tunnel. It tells the member
 // that nothing was done and that there is another master.
 const NotMaster = "gantryNotMaster"

@@ -14,7 +14,7 @@ type None struct{}
 // Bytes is a body that the table does not interpret.
 type Bytes []byte
 
-// Refusals are what a proxy has refused, as malformed.Encode and refused.Encode write it.
+// Refusals are what a proxy has rejected, as malformed.Encode and refused.Encode write it.
 type Refusals struct{ Malformed, Clients string }
 
 // Encode puts r into a command.

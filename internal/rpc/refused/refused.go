@@ -2,7 +2,7 @@
 // well-formed, whatever the reason and the port. A client's own error seldom names the cause, so the
 // doctor asks the servers. The record also has the brokers that cannot keep their place in the routes.
 //
-// A server only records. Whether a series of refusals is a fault is for the doctor to judge.
+// A server only records. Whether a series of rejections is a fault is for the doctor to judge.
 package refused
 
 import (
@@ -46,9 +46,9 @@ const (
 )
 
 const (
-	// Memory is how long a series is kept after its last refusal.
+	// Memory is how long a series is kept after its last rejection.
 	Memory = 5 * time.Minute
-	// pause ends a series of refusals that may have a passing cause, such as a switch of masters.
+	// pause ends a series of rejections that may have a passing cause, such as a switch of masters.
 	pause = 30 * time.Second
 	// longPause is that for requests which clients repeat only every 30 s.
 	longPause = 45 * time.Second
@@ -73,7 +73,7 @@ type Refusal struct {
 	Login     bool   `json:"login,omitempty"` // for Denied: the credentials are refused, and not a right
 	Reason    string `json:"reason,omitempty"`
 	Namespace string `json:"namespace,omitempty"` // for Namespaced
-	// AtProxy says that a proxy has refused the client, and has reported that to this server.
+	// AtProxy says that a proxy has rejected the client, and has reported that to this server.
 	AtProxy bool `json:"atProxy,omitempty"`
 	// OfProxy is for Denied: the client is a server that forwards gRPC calls under its own credentials.
 	OfProxy bool `json:"ofProxy,omitempty"`
@@ -82,12 +82,12 @@ type Refusal struct {
 	Addr   string `json:"brokerAddr,omitempty"`
 }
 
-// A Series is the refusals of one kind, topic, group and host. It describes the last of them.
+// A Series is the rejections of one kind, topic, group and host. It describes the last of them.
 // Requests for routes name no group, so they have a series for each connection.
 type Series struct {
 	Refusal
 	Count int64 `json:"count"`
-	// Age is the time since the last refusal, and Lasted that from the first to the last.
+	// Age is the time since the last rejection, and Lasted that from the first to the last.
 	Age    time.Duration `json:"ageNanos"`
 	Lasted time.Duration `json:"lastedNanos"`
 
@@ -125,14 +125,14 @@ func (n *Refusal) clean() {
 	n.Remote = netip.AddrPortFrom(n.Remote.Addr().WithZone("").Unmap(), n.Remote.Port())
 }
 
-// ConsumerLeftOut returns an element for the ownfield.Refused of a heartbeat. topic is "" if the group is refused.
+// ConsumerLeftOut returns an element for the ownfield.Refused of a heartbeat. topic is "" if the group is rejected.
 func ConsumerLeftOut(group, topic, reason string) Series {
 	n := Refusal{Kind: LeftOut, Group: group, Topic: topic, Reason: reason}
 	n.clean()
 	return Series{Refusal: n}
 }
 
-// A Record has the refusals of one server. The zero value is ready for concurrent use.
+// A Record has the rejections of one server. The zero value is ready for concurrent use.
 type Record struct {
 	namespaces base.RefusalLog
 
@@ -141,7 +141,7 @@ type Record struct {
 	series map[key]*Series
 }
 
-// Note records a refusal.
+// Note records a rejection.
 func (r *Record) Note(n Refusal) {
 	n.clean()
 	s := &Series{Refusal: n, Count: 1, last: time.Now()}
@@ -233,14 +233,14 @@ func (r *Record) Adopt(reported []Series) {
 	}
 }
 
-// Total returns the number of refusals that were noted since the start.
+// Total returns the number of rejections that were noted since the start.
 func (r *Record) Total() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.total
 }
 
-// Recent returns the series with a refusal within Memory, the newest first.
+// Recent returns the series with a rejection within Memory, the newest first.
 func (r *Record) Recent() (recent []Series) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

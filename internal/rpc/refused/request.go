@@ -10,7 +10,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// This file turns what a remoting server has refused into a Refusal.
+// This file turns what a remoting server has rejected into a Refusal.
 
 // Connection is the Request of a client that was turned away before its first request.
 const Connection = "connection"
@@ -18,12 +18,12 @@ const Connection = "connection"
 // A Denial is an error of access control.
 type Denial interface {
 	error
-	// Explain returns the text for others than the client, and whether the credentials were refused
+	// Explain returns the text for others than the client, and whether the credentials were rejected
 	// and not a right.
 	Explain() (reason string, login bool)
 }
 
-// Deny makes n a refusal by access control if err is one, and reports whether it is.
+// Deny makes n a rejection by access control if err is one, and reports whether it is.
 func (n *Refusal) Deny(err error) bool {
 	d, ok := errors.AsType[Denial](err)
 	if ok {
@@ -60,7 +60,7 @@ func roleOf(code int32) role {
 }
 
 // IsOfApplications reports whether producers and consumers send a request to brokers. Tools send the
-// others, and show their user why one is refused, so such a slip is no matter for the doctor.
+// others, and show their user why one is rejected, so such a slip is no matter for the doctor.
 func IsOfApplications(code int32) bool { return roleOf(code) != tools }
 
 // IsSend reports whether a request stores a producer's messages.
@@ -112,7 +112,7 @@ func (r *Record) NoteConnection(remote netip.AddrPort, err error) {
 	r.Note(Refusal{Kind: Barred, Request: Connection, Remote: remote, Reason: err.Error()})
 }
 
-// kindOf returns the kind of refusal that a response is, or "" for an ordinary outcome.
+// kindOf returns the kind of rejection that a response is, or "" for an ordinary outcome.
 func kindOf(request, response int32) Kind {
 	switch response {
 	case remoting.CodeQueryNotFound, remoting.CodeNoMessage, remoting.CodeIllegalOperation, remoting.CodeNotLeaderForQueue,

@@ -56,13 +56,13 @@ func MaxDelay(remark string) (time.Duration, bool) {
 	return time.Duration(ms) * time.Millisecond, true
 }
 
-// These remarks refuse a request that has no credentials.
+// These remarks reject a request that has no credentials.
 const (
 	NoAccessKey = "No accessKey is configured" // with an ACL file; a Java broker adds text around it
 	NoUserName  = "username cannot be null."   // with users and policies
 )
 
-// These remarks refuse a request that is signed with a wrong password.
+// These remarks reject a request that is signed with a wrong password.
 const (
 	BadSecretKey = "Check signature failed for accessKey=" // with an ACL file; the key follows
 	BadPassword  = "check signature failed."               // with users and policies

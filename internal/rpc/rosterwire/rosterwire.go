@@ -106,7 +106,7 @@ func Decode(text string) (*Roster, error) {
 const ShrinkTime = 15 * time.Minute
 
 // A Retirement is a request GANTRY_RETIRE_BROKER. It takes the member at Addr off the roster, or
-// the whole broker if Addr is "". What is still registered is refused. A broker without a controller
+// the whole broker if Addr is "". What is still registered is rejected. A broker without a controller
 // takes it too, and forgets the member of its group at Addr.
 //
 // With Shrink, it says that the broker is to have Members members. Those beyond that number are

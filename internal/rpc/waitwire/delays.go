@@ -78,7 +78,7 @@ func (q Query) Delayed(broker string, m *message.Ext, due int64) (Delayed, bool)
 		return Delayed{}, false
 	}
 	text, _ := m.Properties.Get(message.PropRealQueueID)
-	id, _ := strconv.ParseInt(text, 10, 32) // delivery reports a damaged one
+	id, _ := strconv.ParseInt(text, 10, 32) // delivery reports a corrupt one
 	d := Delayed{BrokerName: broker, Topic: strings.Clone(topic), QueueID: int32(id), Stored: m.StoreTimestamp, Due: due, Label: q.Label(m)}
 	if m.Topic == message.ScheduleTopic {
 		d.Level = int(m.QueueID) + 1

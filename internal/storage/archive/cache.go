@@ -224,7 +224,7 @@ func (c *Cache) Forget(queue Queue) {
 	c.dropLocked(queue.folder)
 }
 
-// ForgetOlder drops the blocks of a queue that were loaded more than age ago. Loads go on, and
+// ForgetOlder drops the blocks of a queue that were loaded more than age ago. Loads continue, and
 // their readers get the result.
 func (c *Cache) ForgetOlder(queue Queue, age time.Duration) {
 	c.mu.Lock()

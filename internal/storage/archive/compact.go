@@ -44,7 +44,7 @@ const (
 
 // Compact drops the records of a queue that have the key of a later one.
 func (q Queue) Compact(ctx context.Context, state State, c Compaction) (result Compacted, err error) {
-	// Messages that have ended may be brought back, so they count like the others, unless they are damaged.
+	// Messages that have ended may be brought back, so they count like the others, unless they are corrupt.
 	first := max(state.Kept, state.Began)
 	segments, err := q.segmentsInUse(ctx, state.WithEnded())
 	if IsDamage(err) && state.First > first {

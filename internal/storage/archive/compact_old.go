@@ -17,7 +17,7 @@ type OldQueue struct {
 // CompactOld drops the records of old queues that have the key of a later record in h. It returns the
 // size of their segments. No failover may lose a record of h.
 //
-// An old queue may go on with the records of a lost log. Those are not in h, so they replace
+// An old queue may continue with the records of a lost log. Those are not in h, so they replace
 // nothing, and they stay. An interrupted call leaves nothing that the next one would not drop.
 func (h History) CompactOld(ctx context.Context, old []OldQueue, c Compaction) (size int64, err error) {
 	for rest := h; len(rest) > 0; {

@@ -22,7 +22,7 @@ func (s State) compactedTo() (to message.QueueOffset) {
 }
 
 // NewGivenUp returns the note for a hole that an operator gives up. Its Before is one more than the offset up to which
-// the queue is known to be compacted. An interrupted run counts as 0, because it would go on without a new note.
+// the queue is known to be compacted. An interrupted run counts as 0, because it would continue without a new note.
 func (q Queue) NewGivenUp(ctx context.Context, hole Gap) (Note, error) {
 	n := Note{Kind: Lost, From: hole.From, To: hole.To, Before: 1}
 	notes, err := q.notes(ctx)
@@ -47,7 +47,7 @@ func (s State) HasCompactedWithout(givenUp Note) bool {
 }
 
 // FindCovered returns the offsets of up to limit listed segments, the newest first. Unlike FindHoles, it counts a
-// segment with a damaged head as absent.
+// segment with a corrupt head as absent.
 func (h History) FindCovered(ctx context.Context, limit int) (covered []Gap, _ error) {
 	for _, p := range slices.Backward(h.WithoutGaps(h.Absences())) {
 		for name, err := range p.Queue.namesFrom(ctx, p.To-1) {

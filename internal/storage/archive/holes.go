@@ -49,7 +49,7 @@ func (h History) Absences() (gaps []Gap) {
 
 // FindHoles returns the ranges of offsets that no segment covers, the newest first. It begins at the
 // end, reads the heads of about limit segments, and returns the history that it has not examined.
-// A damaged segment is no hole: most of its messages may be readable.
+// A corrupt segment is no hole: most of its messages may be readable.
 func (h History) FindHoles(ctx context.Context, limit int) (holes []Gap, rest History, err error) {
 	for len(h) > 0 && limit > 0 {
 		p := h[len(h)-1]

@@ -10,7 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/objects"
 )
 
-// A restored broker may read the generations of its original, which goes on making claims. If it counted
+// A restored broker may read the generations of its original, which continues making claims. If it counted
 // all notes there, the purge of a stray copy would hide messages that the original still has. So it asks
 // the register: a note hides messages only if it does so for every master whose claim stands.
 //
@@ -99,5 +99,5 @@ func (r Register) commonClaims(ctx context.Context) (claimSet, error) {
 	return common, nil
 }
 
-// errClaimsChange is no damage: a new master has withdrawn a claim between two requests.
+// errClaimsChange is no corruption: a new master has withdrawn a claim between two requests.
 var errClaimsChange = errors.New("the original broker is renewing its claim on the archive; try again")

@@ -69,7 +69,7 @@ const (
 	keySize       = 8
 	keysPerPage   = 512
 
-	// These bound what a damaged segment can make a reader allocate.
+	// These bound what a corrupt segment can make a reader allocate.
 	maxTableEntries = 1 << 16
 	maxBlockSize    = 1<<30 + 1<<20
 
@@ -133,11 +133,11 @@ func (s *Segment) damaged(at int64, format string, args ...any) error {
 	return base.Corruptf(s.queue.describe(s.name), at, format, args...)
 }
 
-// readAttempts is how often bytes are read before they count as damaged. They may have been
-// damaged on the way.
+// readAttempts is how often bytes are read before they count as corrupt. They may have been
+// corrupt on the way.
 const readAttempts = 3
 
-// reread calls read until it reports no damage.
+// reread calls read until it reports no corruption.
 func reread[T any](read func() (T, error)) (result T, err error) {
 	for range readAttempts {
 		if result, err = read(); !errors.Is(err, base.ErrCorrupt) {
@@ -241,7 +241,7 @@ func (s *Segment) ReadBlocks(ctx context.Context, i int, limit int64) ([]Block, 
 			var b Block
 			if b, err = s.parseBlock(decoder, j, data[:s.Blocks[j].Size]); err == nil {
 				blocks, data = append(blocks, b), data[s.Blocks[j].Size:]
-			} else if j > i { // the next read begins with the damaged block, and reports it
+			} else if j > i { // the next read begins with the corrupt block, and reports it
 				return blocks, nil
 			}
 		}

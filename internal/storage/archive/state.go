@@ -333,7 +333,7 @@ func (q Queue) Sweep(ctx context.Context, first message.QueueOffset) error {
 	if err != nil {
 		return err
 	}
-	_ = q.noteIndex().Shrink(ctx) // it only saves requests, and a full bucket refuses it
+	_ = q.noteIndex().Shrink(ctx) // it only saves requests, and a full bucket rejects it
 	return q.deleteAfter(ctx, markFolder, offsetName(first-1))
 }
 

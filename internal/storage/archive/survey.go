@@ -24,7 +24,7 @@ type Selection struct {
 	IDs           []string
 }
 
-// A Surveyed is a generation as the offline tools see it, which go on after damage.
+// A Surveyed is a generation as the offline tools see it, which continue after corruption.
 type Surveyed struct {
 	Generation
 	Created int64
@@ -232,7 +232,7 @@ func (e *Extent) survey(ctx context.Context) error {
 	return nil
 }
 
-// Times returns the store times of the first and the last message, or 0. It notes damage in e.
+// Times returns the store times of the first and the last message, or 0. It notes corruption in e.
 // If a segment has vanished, it surveys the queue again.
 func (e *Extent) Times(ctx context.Context) (first, last int64, err error) {
 	timeOf := func(r Record, found bool, failure error) int64 {
@@ -267,7 +267,7 @@ type Gap struct {
 type visitor func(s *Segment, from message.QueueOffset) (message.QueueOffset, error)
 
 // walk visits the segments that a reader of the offsets from one to before another would use.
-// It tells gap of those that are missing or cannot be opened, and goes on after them.
+// It tells gap of those that are missing or cannot be opened, and continues after them.
 //
 // A broker may expire and compact the queue meanwhile. So a segment that has vanished is looked for
 // again, and is not missed if the mark has passed it.
@@ -336,7 +336,7 @@ type Reading struct {
 }
 
 // Read passes the intact records of a range of offsets to r.Take, and the rest to r.Gap. Any of
-// their errors that is not damage ends it.
+// their errors that is not corruption ends it.
 func (e *Extent) Read(ctx context.Context, r Reading) error {
 	return e.walk(ctx, r.From, r.To, func(s *Segment, from message.QueueOffset) (message.QueueOffset, error) {
 		if e.Damage != nil && r.To == e.End && s.End > e.End {
@@ -356,7 +356,7 @@ func (e *Extent) Read(ctx context.Context, r Reading) error {
 	}, r.Gap)
 }
 
-// eachBlock passes the wanted blocks from an offset on to take, and those that are damaged to gap.
+// eachBlock passes the wanted blocks from an offset on to take, and those that are corrupt to gap.
 // It returns the offset that it has reached.
 func (s *Segment) eachBlock(ctx context.Context, from message.QueueOffset, span int64, wants func(BlockInfo) bool, gap func(Gap) error,
 	take func(i int, b Block) error) (message.QueueOffset, error) {

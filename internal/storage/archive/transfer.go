@@ -57,7 +57,7 @@ func (l Lineage) Listing(ctx context.Context, queueID int32) (names []string, er
 	return names, nil
 }
 
-// Read passes the records of a range of offsets to take, and what is damaged or missing to gap, in their order.
+// Read passes the records of a range of offsets to take, and what is corrupt or missing to gap, in their order.
 func (s Source) Read(ctx context.Context, from, to message.QueueOffset, take func(Record) error, gap func(Gap) error) error {
 	for _, p := range s.history.Within(from, to) {
 		if err := p.Read(ctx, take, gap); err != nil {
@@ -83,7 +83,7 @@ func (p Part) Read(ctx context.Context, take func(Record) error, gap func(Gap) e
 		}
 	}
 	slices.Reverse(e.listed)
-	// Extent.Read would take an error of the receiver's own objects for damage of these.
+	// Extent.Read would take an error of the receiver's own objects for corruption of these.
 	var failure error
 	stopAt := func(err error) error {
 		failure = err

@@ -15,7 +15,7 @@ import (
 // A bucket may list late: a listing then lacks the newest objects of other processes, and has some that they have
 // deleted. Notes, marks and claims are therefore in an objects.Index. Segments are too many for that, and this file
 // finds them by name. A segment starts at the end of the one before it, or at an offset that the mark or a note gives
-// (restarts). So a writer deletes segments only when a listing has shown the one from which readers go on:
+// (restarts). So a writer deletes segments only when a listing has shown the one from which readers continue:
 //
 //   - the compacted segment that replaces them;
 //   - the segment that has the offset of the mark.

@@ -15,12 +15,12 @@ import (
 // A Rule names a kind of Problem.
 type Rule string
 
-// The rules. All but the last two mean damage.
+// The rules. All but the last two mean corruption.
 const (
-	RuleUnreadable Rule = "archive.unreadable" // a segment or a block is missing or damaged
-	RuleRecord     Rule = "archive.record"     // a record is damaged, or belongs elsewhere
+	RuleUnreadable Rule = "archive.unreadable" // a segment or a block is missing or corrupt
+	RuleRecord     Rule = "archive.record"     // a record is corrupt, or belongs elsewhere
 	RuleTables     Rule = "archive.tables"     // the head or the table of blocks contradicts the records
-	RuleIndex      Rule = "archive.index"      // the index of keys is damaged, or contradicts the records
+	RuleIndex      Rule = "archive.index"      // the index of keys is corrupt, or contradicts the records
 	RuleSkipped    Rule = "archive.skipped"    // offsets had no message when they were copied
 	RuleLeftover   Rule = "archive.leftover"   // a segment waits to be deleted
 )

@@ -129,7 +129,7 @@ type Summary struct {
 	Bytes        int64 // bytes read
 	Messages     int64 // valid records in the log
 	Damaged      int64 // records that are there but not valid
-	Lost         int64 // messages: damaged ones, and those that only a queue still knows of
+	Lost         int64 // messages: corrupt ones, and those that only a queue still knows of
 	Units        int64 // consume queue units, fill units excepted
 	Queues       int64
 	Topics       int64

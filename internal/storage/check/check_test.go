@@ -380,7 +380,7 @@ func TestNoteOfReplica(t *testing.T) {
 	}
 }
 
-// A broker keeps a damaged file under another name, which is not foreign.
+// A broker keeps a corrupt file under another name, which is not foreign.
 func TestFileThatWasSetAside(t *testing.T) {
 	for _, name := range []string{"config/delayOffset.json.damaged", "epochFileCheckpoint.damaged"} {
 		d := smallStore(t)

@@ -101,9 +101,9 @@ func (c *checker) readConfig() error {
 	defer s.flush()
 	c.config.topics = map[string]topicConfig{}
 	c.config.haveTopics = c.loadJSON(s, topicsFile, c.config.topicValue)
-	c.config.ends, _ = queueends.Load(statefile.QueueEnds.In(c.fs, c.dir)) // checkConfig reports a damaged file
+	c.config.ends, _ = queueends.Load(statefile.QueueEnds.In(c.fs, c.dir)) // checkConfig reports a corrupt file
 	slices.SortFunc(c.config.ends, queueends.Compare)
-	removed, _ := removals.Load(c.fs, c.dir, c.commitLogDirs()) // checkConfig reports a damaged file
+	removed, _ := removals.Load(c.fs, c.dir, c.commitLogDirs()) // checkConfig reports a corrupt file
 	c.config.removed = removed.Table
 	purged, _ := removals.LoadPurged(c.fs, c.dir, c.commitLogDirs())
 	report := func(file string, foreign []string) {

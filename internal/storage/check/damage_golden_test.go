@@ -16,7 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/overlayfs"
 )
 
-// goldenDamages are damages of what the small store does not have.
+// goldenDamages are corruptions of what the small store does not have.
 var goldenDamages = []struct {
 	name, store string
 	damage      func(d *damager)
@@ -154,7 +154,7 @@ func (d *damager) batch(n int) string {
 }
 
 func TestDamageGolden(t *testing.T) {
-	bases := map[string]vfs.FS{} // unpacked stores; each case damages a view of one
+	bases := map[string]vfs.FS{} // unpacked stores; each case corrupts a view of one
 	manifests := map[string]*golden.Manifest{}
 	for _, tt := range tier.Sample(4, goldenDamages) {
 		t.Run(tt.store+" "+tt.name, func(t *testing.T) {
@@ -220,7 +220,7 @@ func TestReadErrors(t *testing.T) {
 	})
 }
 
-// TestEveryRuleIsTested checks that each rule has a damage that leads to it.
+// TestEveryRuleIsTested checks that each rule has a corruption that leads to it.
 func TestEveryRuleIsTested(t *testing.T) {
 	tested := map[string]bool{"io.read": true, "log.propcrc": true}
 	for _, d := range damages {

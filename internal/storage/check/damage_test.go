@@ -17,7 +17,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// damager damages a store in memory.
+// damager corrupts a store in memory.
 type damager struct {
 	*builder
 }
@@ -129,7 +129,7 @@ func (d *damager) record(i int) (rel string, off int64) {
 	return "commitlog/" + segmentName(start), at - start
 }
 
-// in damages the record i at an offset within it.
+// in corrupts the record i at an offset within it.
 func (d *damager) in(i int, within int64, p ...byte) {
 	d.tb.Helper()
 	rel, off := d.record(i)

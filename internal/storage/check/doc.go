@@ -4,7 +4,7 @@
 // every store test ends in (package checktest).
 //
 // It works on any directory, of Java or of Gantry, also on one that
-// store.Open refuses. It only opens files for reading and reads with ReadAt:
+// store.Open rejects. It only opens files for reading and reads with ReadAt:
 // no mapping, no lock, nothing created. Nothing in the directory is believed
 // before it was checked: no allocation is made by a length that a file states,
 // and all work is bounded by the size of the files.
@@ -22,9 +22,9 @@
 // each unit's record is read. Memory does not depend on the number of messages: some
 // 16 MiB for each worker, and some 400 bytes for each queue.
 //
-// Damage and a torn end are told apart: a range without valid records is damage
+// Damage and a torn end are told apart: a range without valid records is corruption
 // when valid records follow that are no older than those before it, and the end
-// of the log otherwise. Records behind damage are live; they are compared with
+// of the log otherwise. Records behind corruption are live; they are compared with
 // queues and index like all others.
 //
 // Unflushed data may be missing after a crash. Where the file abort exists, rules
@@ -95,7 +95,7 @@
 //	-    store.empty         error    a store with queues or an index has a commit log
 //	-    store.foreign       info     the store keeps its data in files that this program knows
 //
-// Some findings are milder than their rule because undamaged stores of Java have
+// Some findings are milder than their rule because intact stores of Java have
 // unknown system flag bits (11), properties that no reader sees (10), retry topics
 // with characters outside the legal set (9), commit records that point at a prepared
 // record of an ordinary topic (12), and an abort file (40); of a queue with only

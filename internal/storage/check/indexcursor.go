@@ -36,7 +36,7 @@ func (ic *indexCursor) reach(r *logFile, phy int64) {
 	}
 	for _, fc := range ic.active {
 		for ; int64(fc.Phy) < phy; fc.advance() {
-			// In a damaged range the index is right and the log is not.
+			// In a corrupt range the index is right and the log is not.
 			if !inSpans(r.damaged, int64(fc.Phy)) && len(r.damaged) < maxDamaged {
 				ic.s.add(ruleIndexKey, fc.f.file, fc.pos(), "entry %d: no record begins at %d", fc.number, fc.Phy)
 			}

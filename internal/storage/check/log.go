@@ -31,7 +31,7 @@ type logSet struct {
 	traces  traces
 }
 
-// maxDamaged bounds the damaged ranges that are remembered.
+// maxDamaged bounds the corrupt ranges that are remembered.
 const maxDamaged = 100_000
 
 // logFile is the outcome of walking one file.
@@ -42,13 +42,13 @@ type logFile struct {
 	sink *sink
 
 	records int64 // valid ones
-	broken  int64 // damaged ones
+	broken  int64 // corrupt ones
 	full    bool  // the walk reached the file's end
 	end     int64 // position in the file behind the last record or blank
 	first   int64 // position in the file of the first valid record
 	stop    stop  // why the walk ended, unless full
 
-	validEnd int64 // in the log: end without the damaged records that precede it
+	validEnd int64 // in the log: end without the corrupt records that precede it
 
 	firstTime, lastTime int64 // store times
 	staleBefore         int64 // see logwalk.History
@@ -79,7 +79,7 @@ type opItem struct {
 type stop struct {
 	why            string // empty: eight zero bytes stand there
 	rule           *rule
-	complete       bool // the record's fields add up: only its content is damaged
+	complete       bool // the record's fields add up: only its content is corrupt
 	looksTorn      bool // see commitlog.LooksTorn; it is only set for a complete record
 	logwalk.Passed      // what follows
 }
@@ -427,7 +427,7 @@ func fieldRule(err error) *rule {
 	return ruleLogProperties
 }
 
-// isDamaged reports whether a position lies in a damaged range.
+// isDamaged reports whether a position lies in a corrupt range.
 func (l *logSet) isDamaged(phy int64) bool { return inSpans(l.damaged, phy) }
 
 // inSpans reports whether one of the sorted spans holds pos.

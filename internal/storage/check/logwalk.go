@@ -113,7 +113,7 @@ func (w *logWorker) endFile(it logwalk.Item) {
 	r.end, r.full = r.seg.Size, true
 }
 
-// damagedRecords reports the records at the start of a damaged range whose
+// damagedRecords reports the records at the start of a corrupt range whose
 // header and topic are intact, and expects their units. It returns the item
 // that follows them.
 func (w *logWorker) damagedRecords(damage logwalk.Item) logwalk.Item {

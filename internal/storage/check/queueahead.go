@@ -21,7 +21,7 @@ func (n *queueNotes) noteOvershot(e *expectation, u consumequeue.Slot) {
 }
 
 // judgeAhead reports the units of one queue that point beyond the end of the log. Either the log was
-// cut, and their messages are lost. Or their positions are damaged, and the log still has the records.
+// cut, and their messages are lost. Or their positions are corrupt, and the log still has the records.
 func (c *checker) judgeAhead(q *queue) {
 	if q.notes == nil || q.notes.ahead.n == 0 {
 		return
@@ -85,7 +85,7 @@ func (c *checker) logEndsAsStopped() bool {
 	return !c.abort && ext != nil && ext.Clean && int64(ext.FlushedTo) == c.log.end
 }
 
-// isIntact reports whether the record that the walk has found at a position is live and undamaged.
+// isIntact reports whether the record that the walk has found at a position is live and intact.
 func (l *logSet) isIntact(phy int64) bool {
 	i := logwalk.Find(l.files, phy)
 	return i >= 0 && phy < l.end && !inSpans(l.results[i].damaged, phy)

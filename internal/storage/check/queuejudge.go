@@ -37,7 +37,7 @@ func (c *checker) judgeMissing(q *queue) {
 		}
 		tail := m.kind == missEmpty && m.from >= q.max
 		// Records before the queue's first unit are from before the queue was deleted and
-		// created again. A first unit with a damaged position proves nothing of the kind.
+		// created again. A first unit with a corrupt position proves nothing of the kind.
 		older := m.phy.To-1 < q.firstPhy && m.from >= q.start && !c.isFirstUnitDamaged(q)
 		switch {
 		case tail && m.phy.From >= c.queues.end:

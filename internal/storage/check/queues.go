@@ -28,7 +28,7 @@ type catalog struct {
 	lost     ghosts
 	units    atomic.Int64
 	inLogGap atomic.Int64 // units that point where no file of the log is
-	// lostUnits are these, those that lead into damage, and those that point beyond
+	// lostUnits are these, those that lead into corruption, and those that point beyond
 	// the end of the log and whose record is not in it.
 	lostUnits atomic.Int64
 }

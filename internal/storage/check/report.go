@@ -14,13 +14,13 @@ const (
 	// are counted, and reported as one finding for each rule.
 	maxFindings = 1000
 	// perFile is how many findings of one rule in one file are reported one by
-	// one; a damaged range of a million units is a few lines.
+	// one; a corrupt range of a million units is a few lines.
 	perFile = 10
 	// perRule is the same for the whole run, so that one rule does not use up
 	// maxFindings.
 	perRule = 200
 	// maxKept is how many findings of one rule wait in sinks; what comes
-	// later is only counted, so that a store of 100 000 damaged queues does
+	// later is only counted, so that a store of 100 000 corrupt queues does
 	// not fill the memory with texts.
 	maxKept = 1000
 )
@@ -186,7 +186,7 @@ func (s *sink) put(r *rule, f Finding, format string, args ...any) {
 	}
 	g.n++
 	f.Rule = r.name
-	f.Offset = max(f.Offset, 0) // a damaged queue offset may be negative
+	f.Offset = max(f.Offset, 0) // a corrupt queue offset may be negative
 	f.Detail = printable(fmt.Sprintf(format, args...))
 	if f.Meaning == "" {
 		f.Meaning = r.meaning

@@ -31,7 +31,7 @@ func NewScrubber(ctx context.Context, fsys vfs.FS, verify message.CheckOptions) 
 	return s
 }
 
-// IndexFile checks an index file in itself and returns the first damage in it.
+// IndexFile checks an index file in itself and returns the first corruption in it.
 // If the index is complete, LogFile looks for the keys of records in the file.
 func (s *Scrubber) IndexFile(path string, geo indexfile.Geometry, complete bool) error {
 	c, f := s.w.c, &indexFile{path: path, file: path, sink: discard()}

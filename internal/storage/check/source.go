@@ -78,7 +78,7 @@ func (in *input) nonZero(off int64) (span, bool) {
 }
 
 // tolerant gives package indexfile and others a file system to read from that
-// has no read errors: like input it reports them and goes on with zeros.
+// has no read errors: like input it reports them and continues with zeros.
 type tolerant struct {
 	vfs.FS
 	c *checker
@@ -134,7 +134,7 @@ func (c *checker) list(s *sink, dir string) []vfs.Entry {
 }
 
 // slurp reads a whole small file. ok is false when it does not exist or cannot
-// be opened; a file above limit is reported under r and refused.
+// be opened; a file above limit is reported under r and rejected.
 func (c *checker) slurp(s *sink, path string, limit int64, r *rule) (data []byte, ok bool) {
 	e, err := c.fs.Stat(path)
 	if err != nil {

@@ -189,7 +189,7 @@ func TestSaveLoad(t *testing.T) {
 	same(t, mustOpen(t, fs), v, nil)
 }
 
-// A Java broker that went on with the store makes our part void, whichever
+// A Java broker that continued with the store makes our part void, whichever
 // fields its version writes; one that changed nothing does not.
 func TestOtherWriter(t *testing.T) {
 	for name, change := range map[string]struct {
@@ -328,7 +328,7 @@ func TestCrashDuringSave(t *testing.T) {
 				if !ok {
 					t.Fatalf("crash at change %d, %v, seed %d, after save %d: values %+v, ext %+v", k, policy, seed, done, v, ext)
 				}
-				// And the store goes on.
+				// And the store continues.
 				v, ext = pair(50)
 				if err := g.Save(v, ext); err != nil {
 					t.Fatal(err)

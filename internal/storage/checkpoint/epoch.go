@@ -23,11 +23,11 @@ type EpochLine struct {
 	Damage string
 }
 
-// EpochLines decodes an epoch file, past any damage.
+// EpochLines decodes an epoch file, past any corruption.
 func EpochLines(data []byte) iter.Seq[EpochLine] {
 	return func(yield func(EpochLine) bool) {
 		rest := string(data)
-		// next reads a line. It has the given damage unless its numbers parse.
+		// next reads a line. It has the given corruption unless its numbers parse.
 		next := func(kind, damage string) EpochLine {
 			l := EpochLine{Offset: int64(len(data) - len(rest)), Kind: kind, Start: -1, Damage: damage}
 			l.Text, rest, _ = strings.Cut(rest, "\n")

@@ -65,7 +65,7 @@ func changeTime(fsys vfs.FS, dir string) int64 {
 
 func noteEnd(fsys vfs.FS, dir string, e RecoveredEnd) error {
 	noted, ok := ReadRecoveredEnd(fsys, dir, nil)
-	isCrashNoted := !noted.IsClean && statefile.RecoveredEnd.In(fsys, dir).Exists() // a damaged note may be of a crash
+	isCrashNoted := !noted.IsClean && statefile.RecoveredEnd.In(fsys, dir).Exists() // a corrupt note may be of a crash
 	// Neither a clean stop nor a later end may replace the note of a crash. Consumers that are ahead of
 	// that end would not be set back, and would skip messages.
 	notedIsEarlier := ok && noted.At <= e.At
@@ -110,7 +110,7 @@ func KeepRecoveredEnd(fsys vfs.FS, dir string, change func() error) error {
 	return noted.save(fsys, dir)
 }
 
-// ReadRecoveredEnd returns the end that is noted in dir. It logs damage.
+// ReadRecoveredEnd returns the end that is noted in dir. It logs corruption.
 func ReadRecoveredEnd(fsys vfs.FS, dir string, log *slog.Logger) (e RecoveredEnd, ok bool) {
 	file := statefile.RecoveredEnd.In(fsys, dir)
 	_ = file.Read(log, func(data []byte) error { return json.Unmarshal(data, &e) })

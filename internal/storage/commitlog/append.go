@@ -15,12 +15,12 @@ import (
 // known under the append lock. The methods must be quick. Of the Log they call only NoteWithoutCRC,
 // which Fill must do for each record without a property CRC.
 type Appender interface {
-	// Refusal returns the error with which Fill would refuse the append, or nil. The log asks
-	// before it begins a file, so that an append that is refused does not move the end.
+	// Refusal returns the error with which Fill would reject the append, or nil. The log asks
+	// before it begins a file, so that an append that is rejected does not move the end.
 	Refusal() error
 	// Fill returns the bytes of records for position phy and store time storeTime (ms),
 	// in any number of parts. They are at least as many as Append was told, and at most
-	// room, which is what the file can take. An error refuses the append. Fill may be
+	// room, which is what the file can take. An error rejects the append. Fill may be
 	// called again for another position when an append is repeated after an error.
 	Fill(phy message.PhysicalOffset, storeTime, room int64) ([][]byte, error)
 	// Appended is called after the bytes are in the log and before readers can see
@@ -49,13 +49,13 @@ func (l *Log) AppendQuietly(size int, a Appender) (message.PhysicalOffset, int64
 }
 
 // AppendAtClock is Append with the clock's time, even if the last record has a later one. The store
-// times then go on from there.
+// times then continue from there.
 func (l *Log) AppendAtClock(size int, a Appender) (message.PhysicalOffset, int64, error) {
 	return l.append(size, a, atClock)
 }
 
 // LockAppends waits for the append that is at work, and keeps all others waiting until
-// UnlockAppends. Meanwhile the caller may change what makes an Appender refuse. Of the
+// UnlockAppends. Meanwhile the caller may change what makes an Appender reject. Of the
 // Log it may only ask for positions.
 func (l *Log) LockAppends() { l.mu.Lock() }
 

@@ -201,7 +201,7 @@ func TestRecordLargerThanFile(t *testing.T) {
 	}
 }
 
-// failing is an Appender that refuses or panics.
+// failing is an Appender that rejects or panics.
 type failing struct {
 	put
 	err   error

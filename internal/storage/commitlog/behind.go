@@ -19,7 +19,7 @@ const maxBehind = 1 << 16
 func (l *Log) lookBehind(ctx context.Context, opts ScanOptions, history logwalk.History, t *Tail) error {
 	r := l.reader(t.End, math.MaxInt64, l.openFile)
 	defer r.Close()
-	opts.Check.BodyCRC = true // behind damage nothing else proves a record
+	opts.Check.BodyCRC = true // behind corruption nothing else proves a record
 	r.Check, r.KeepStale, r.History = opts.Check, opts.KeepStale, history
 	dataEnd := int64(t.End)
 	for done := false; !done && !t.Partial; {
@@ -69,7 +69,7 @@ func LooksTorn(in *logwalk.File, pos, size int64) bool {
 	return looksLost(in, pos, extent(in.Window(pos, message.BlankSize, 0), size-pos), size)
 }
 
-// extent estimates the length of the damaged record or blank that begins with
+// extent estimates the length of the corrupt record or blank that begins with
 // head. rest bytes are left in its file.
 func extent(head []byte, rest int64) int64 {
 	claimed, magic := int64(message.Size(head)), head[4:]

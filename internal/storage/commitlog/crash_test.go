@@ -65,7 +65,7 @@ func (w *workload) run(fsys vfs.FS, set func(*Options), n, flushEvery int) {
 }
 
 // verify checks what is left after a crash: all that was acknowledged, nothing
-// that was not sent, in order; and that nothing of it looks like damage.
+// that was not sent, in order; and that nothing of it looks like corruption.
 func (w *workload) verify(t *testing.T, fsys vfs.FS) (recovered int) {
 	t.Helper()
 	l, _, err := Open(testOptions(fsys, crashFileSize))
@@ -159,7 +159,7 @@ func TestCrashDuringRecovery(t *testing.T) {
 			t.Parallel()
 			cuts := 0
 			// What a crash leaves also depends on the goroutine that prepares files, so a few
-			// seeds may leave nothing to cut. Go on until one does.
+			// seeds may leave nothing to cut. Continue until one does.
 			for seed := int64(0); seed < tier.Pick[int64](4, 25) || cuts == 0 && seed < 500; seed++ {
 				mem := memfs.NewCrashable(seed)
 				first := faultfs.New(mem)

@@ -20,7 +20,7 @@
 //     cleanly or lost nothing.
 //   - Reason is set and ValidBehind is 0: a torn tail. What was being written
 //     when the machine stopped, and had not been confirmed, goes.
-//   - ValidBehind is above 0: damage in the middle. Unless all of it lies in
+//   - ValidBehind is above 0: corruption in the middle. Unless all of it lies in
 //     the part that was never confirmed to be on disk (PowerLoss), nothing may
 //     be cut off without a copy: see Quarantine.
 //
@@ -71,5 +71,5 @@
 // (mappedfile.ErrCreateTimeout) leave the log as it was; the append can be
 // repeated. After a failed sync the log is finished: every append and every
 // wait for a flush answers with an error that wraps base.ErrReadOnly and the
-// cause. Damage is a *base.CorruptError.
+// cause. Corruption is a *base.CorruptError.
 package commitlog

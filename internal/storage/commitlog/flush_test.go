@@ -636,7 +636,7 @@ func TestWaitingAllocatesNothing(t *testing.T) {
 	}
 }
 
-// TestRollWaitsForOneFileOnly: an append that needs the older file flushed goes on
+// TestRollWaitsForOneFileOnly: an append that needs the older file flushed continues
 // while the same round of the flusher is still syncing the newer one.
 func TestRollWaitsForOneFileOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -79,7 +79,7 @@ func (c copied) Appended(message.PhysicalOffset, int64)                      {}
 // appendGolden appends the records of a golden log to a new one. It must put
 // them at the same places, and blanks between the files, so that the files are
 // equal to the byte. That cannot be for a log in which a whole file was used up
-// for a record that fits into none: we refuse it, see TestRecordLargerThanFile.
+// for a record that fits into none: we reject it, see TestRecordLargerThanFile.
 func appendGolden(t *testing.T, java *Log, end message.PhysicalOffset, m *golden.Manifest, recs [][]byte) {
 	t.Helper()
 	l, _ := openLog(t, testOptions(memfs.New(), java.FileSize()))

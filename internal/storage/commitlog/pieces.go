@@ -139,7 +139,7 @@ func (l *Log) checkAhead(ctx context.Context, jobs []pieceJob, opts ScanOptions)
 	}
 }
 
-// extendTail adds a piece of f to t and reports whether the log goes on behind it.
+// extendTail adds a piece of f to t and reports whether the log continues behind it.
 func (l *Log) extendTail(t *Tail, f *mappedfile.File, r *pieceResult) bool {
 	if r.Records > 0 {
 		t.Records += r.Records

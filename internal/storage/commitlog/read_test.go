@@ -169,7 +169,7 @@ func TestScan(t *testing.T) {
 	tests := []struct {
 		name     string
 		from, to message.PhysicalOffset
-		stopAt   message.PhysicalOffset // fn refuses this one; -1: none
+		stopAt   message.PhysicalOffset // fn rejects this one; -1: none
 		want     int
 		end      message.PhysicalOffset
 		err      error
@@ -308,7 +308,7 @@ func TestScanProgress(t *testing.T) {
 	}
 }
 
-// TestScanGoesOn: the caller skips one damaged record by searching from its
+// TestScanGoesOn: the caller skips one corrupt record by searching from its
 // end, which FindTail or the queue knows; Scan says where it is.
 //
 // Upstream fault D1.
@@ -425,7 +425,7 @@ func TestStartFile(t *testing.T) {
 	}
 }
 
-// TestStartFileSkipsDamage: a file whose first record is damaged is no start.
+// TestStartFileSkipsDamage: a file whose first record is corrupt is no start.
 func TestStartFileSkipsDamage(t *testing.T) {
 	mem, l := makeTimedLog(t, 1000, 2000, 3000)
 	patchFile(t, mem, 2048, 150, []byte{'!'})
@@ -597,7 +597,7 @@ func TestScanReadsLittle(t *testing.T) {
 
 func asStored(_ message.PhysicalOffset, stored int64) int64 { return stored }
 
-// Another file may take the place of a removed one, so a pass must not go on in the one that it has pinned.
+// Another file may take the place of a removed one, so a pass must not continue in the one that it has pinned.
 func TestPassLeavesRemovedFile(t *testing.T) {
 	mem, at := makeLog(t, 1024, repeat(5, 300)...)
 	l, _ := startLog(t, testOptions(mem, 1024))

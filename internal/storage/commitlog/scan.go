@@ -48,7 +48,7 @@ var scanWalkers = sync.Pool{New: func() any { return new(logwalk.Walker) }}
 //
 //   - fn returned an error for, which Scan returns unchanged,
 //   - reaches across to, or across Confirmed: the error is nil,
-//   - is damaged, or missing with its file: a *base.CorruptError,
+//   - is corrupt, or missing with its file: a *base.CorruptError,
 //   - could not be read, was not read because ctx ended, or was removed from
 //     the front of the log meanwhile (base.ErrNotFound).
 //

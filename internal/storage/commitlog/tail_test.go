@@ -291,7 +291,7 @@ func TestMissingFile(t *testing.T) {
 	wantCorrupt(t, err, fmt.Sprintf("%020d", 12288), 0)
 }
 
-// TestOldRecordsDoNotReturn: A, B, C of equal size; B is damaged, the log is
+// TestOldRecordsDoNotReturn: A, B, C of equal size; B is corrupt, the log is
 // cut there, one record of that size is appended. C must not follow it.
 func TestOldRecordsDoNotReturn(t *testing.T) {
 	mem, at := makeLog(t, 4096, 200, 200, 200)
@@ -346,7 +346,7 @@ func TestStaleRecords(t *testing.T) {
 	})
 }
 
-// TestPowerLoss tells lost sectors from damage.
+// TestPowerLoss tells lost sectors from corruption.
 func TestPowerLoss(t *testing.T) {
 	tests := []struct {
 		name   string
@@ -502,7 +502,7 @@ func TestSearchIsLinear(t *testing.T) {
 	}
 }
 
-// TestSearchStopsCounting: very many records behind damage.
+// TestSearchStopsCounting: very many records behind corruption.
 func TestSearchStopsCounting(t *testing.T) {
 	n := maxBehind + 1000
 	mem, _ := makeLog(t, 16<<20, repeat(n, 100)...)
@@ -662,7 +662,7 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-// TestPropertyCRC: with it, damage in the properties is seen.
+// TestPropertyCRC: with it, corruption in the properties is seen.
 func TestPropertyCRC(t *testing.T) {
 	mem := memfs.New()
 	l, _ := startLog(t, testOptions(mem, 4096))

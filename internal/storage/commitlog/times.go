@@ -84,7 +84,7 @@ func (l *Log) firstRecord(f *mappedfile.File, check message.CheckOptions) (messa
 
 // StoreTimeOfFile returns the store time of the first record of the file that
 // begins at start, 0 when the file begins with a blank record or nothing was
-// written to it. When its first record is damaged the error is a
+// written to it. When its first record is corrupt the error is a
 // *base.CorruptError, without such a file it wraps base.ErrNotFound.
 func (l *Log) StoreTimeOfFile(start message.PhysicalOffset) (int64, error) {
 	f := l.files.Find(int64(start))
@@ -161,7 +161,7 @@ func (l *Log) gone(f *mappedfile.File, err error) error {
 // valid and was stored at or before ts, a time in ms other than 0. ok is false
 // when there is none: reading has to begin at Min, which is returned (RocketMQ:
 // CommitLog.isMappedFileMatchedRecover). A file that begins with a blank, or
-// with damage, does not count.
+// with corruption, does not count.
 func (l *Log) StartFileByTime(ts int64, check message.CheckOptions) (start message.PhysicalOffset, ok bool, err error) {
 	// No binary search: store times in a log of another program may fall.
 	files := l.files.Files()

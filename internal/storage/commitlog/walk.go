@@ -88,7 +88,7 @@ func itemReason(it logwalk.Item) string {
 	return "zeros where a record should begin"
 }
 
-// NextRecord returns the position of the first valid record behind the damaged
+// NextRecord returns the position of the first valid record behind the corrupt
 // one at at, or limit. It also passes over pages that cannot be read, but not over a
 // file that cannot be opened for now: it then fails with base.IsShortage, and returns at.
 func (l *Log) NextRecord(at, limit message.PhysicalOffset) (message.PhysicalOffset, error) {

@@ -7,7 +7,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 )
 
-// A file that cannot be opened for now is no damage, so its records must not be skipped.
+// A file that cannot be opened for now is no corruption, so its records must not be skipped.
 func TestSearchSkipsNoFileForLackOfDescriptors(t *testing.T) {
 	mem, at := makeLog(t, 4096, repeat(12, 1000)...)
 	fsys := faultfs.New(mem)

@@ -156,7 +156,7 @@ func TestBatchPut(t *testing.T) {
 	must(t, table.Close())
 }
 
-// TestKindsDoNotMix: calls for the other kind are refused.
+// TestKindsDoNotMix: calls for the other kind are rejected.
 func TestKindsDoNotMix(t *testing.T) {
 	simple, _ := openTable(t, small(memfs.New()), all)
 	batch, _ := openTable(t, smallBatch(memfs.New()), all)

@@ -95,7 +95,7 @@ func (c cache) unchanged(ctx context.Context, opt *Options) ([]listedTopic, erro
 
 // SaveCache writes the CacheFile of a synced table of simple queues, for an opening with
 // key as Options.CacheKey. It reads the changed topics from the disk and not from memory,
-// so that the next opening notices damage that happened while the table was open.
+// so that the next opening notices corruption that happened while the table was open.
 //
 // It reads at most 10 000 light queues. The next opening takes no longer to read the others, and
 // has no time limit, whereas a container that stops slowly is killed.
@@ -134,7 +134,7 @@ func (t *Table) SaveCache(ctx context.Context, key uint64) (err error) {
 }
 
 // readBounds fills in the bounds of a topic's queues. It reports false for a topic with
-// anything that opening would report or mend.
+// anything that opening would report or fix.
 func (t *Table) readBounds(topic *listedTopic) bool {
 	size := t.opt.FileSize
 	for i := range topic.queues {

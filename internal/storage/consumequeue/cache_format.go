@@ -48,7 +48,7 @@ func encodeCache(key uint64, topics []listedTopic) []byte {
 	return be.AppendUint32(b, crc32.ChecksumIEEE(b))
 }
 
-// decodeCache returns nil for a file that is damaged or has another key.
+// decodeCache returns nil for a file that is corrupt or has another key.
 func decodeCache(data []byte, key uint64) cache {
 	be, end := binary.BigEndian, len(data)-crc32.Size
 	b, ok := bytes.CutPrefix(data[:max(end, 0)], cacheHead(key))

@@ -65,7 +65,7 @@ func (r crashRecord) ext() ExtUnit {
 	return ExtUnit{Tags: r.unit.Tags, StoreTime: int64(r.unit.Physical), Bitmap: []byte{byte(r.slot), 1, 2}}
 }
 
-// crashWorkload goes on until the file system crashes.
+// crashWorkload continues until the file system crashes.
 func crashWorkload(fsys vfs.FS, l *crashLog) error {
 	ctx := context.Background()
 	t, _, err := OpenTable(ctx, crashOptions(fsys), all)

@@ -15,7 +15,7 @@ import (
 
 // extension is the packed units that a queue's addresses lead to (RocketMQ:
 // ConsumeQueueExt). It is loaded when it is first used. It can be rebuilt from the
-// log, so damage in it is never an error of the queue: units without an extension
+// log, so corruption in it is never an error of the queue: units without an extension
 // then hold the plain tags code.
 //
 // All fields are guarded by the mutex of the queue.

@@ -206,7 +206,7 @@ func TestExtensionDamage(t *testing.T) {
 			if x, err := q.GetExt(us[1].Tags); err == nil || !errors.Is(err, base.ErrNotFound) && !errors.Is(err, base.ErrCorrupt) {
 				t.Errorf("damaged unit: %+v, %v", x, err)
 			}
-			for k := range int64(8) { // replay, and go on
+			for k := range int64(8) { // replay, and continue
 				_, err := q.EnsureExt(message.QueueOffset(k), unit(k), extUnit(k))
 				must(t, err)
 			}

@@ -10,7 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
-// noMkdirAll refuses the call that syncs folders by itself.
+// noMkdirAll rejects the call that syncs folders by itself.
 type noMkdirAll struct{ vfs.FS }
 
 func (noMkdirAll) MkdirAll(string) error { return errors.ErrUnsupported }

@@ -73,7 +73,7 @@ const (
 	MaxExtUnitSize  = math.MaxInt16 // its size field is signed
 	extEndSize      = 2             // bytes of an end marker
 	extSpare        = 4             // bytes that must stay free behind a unit of a file
-	extEndOfFile    = int16(-1)     // marker: go on with the next file
+	extEndOfFile    = int16(-1)     // marker: continue with the next file
 	fillSize        = math.MaxInt32 // size field of a fill unit
 	extAddressBase  = math.MinInt64 // address of offset 0
 	maxExtAddress   = math.MinInt32 - 1

@@ -13,7 +13,7 @@ import (
 )
 
 // maxMissing bounds the files that may be missing in one place of a queue. A
-// larger gap is reported as damage.
+// larger gap is reported as corruption.
 const maxMissing = 1000
 
 // OpenTable opens the queues below opt.Dir, which need not exist. It reads

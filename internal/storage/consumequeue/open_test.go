@@ -202,8 +202,8 @@ func TestStaleTailIsZeroed(t *testing.T) {
 	}
 }
 
-// TestFileSizes: existing files decide, contradictions are refused with both
-// numbers, and a refusal changes nothing.
+// TestFileSizes: existing files decide, contradictions are rejected with both
+// numbers, and a rejection changes nothing.
 //
 // Upstream fault CF1.
 func TestFileSizes(t *testing.T) {
@@ -217,7 +217,7 @@ func TestFileSizes(t *testing.T) {
 		name       string
 		configured int64
 		files      []file
-		size       int64 // expected file size, 0: refused
+		size       int64 // expected file size, 0: rejected
 		in         []string
 		short      int
 		long       int
@@ -305,7 +305,7 @@ func TestFileSizesOfNamesOnly(t *testing.T) {
 		name       string
 		configured int64
 		starts     []int64
-		size       int64 // 0: refused
+		size       int64 // 0: rejected
 	}{
 		{"all names", 100, []int64{0, 100}, 100},
 		{"some names", 100, []int64{200, 500, 800}, 100},

@@ -72,7 +72,7 @@ var ErrRocksDB = errors.New("consume queues are in a RocksDB database, which is 
 // ErrName is returned for a topic that cannot be the name of a folder.
 var ErrName = errors.New("not usable as a folder name")
 
-// GapError refuses a unit that would leave more slots empty than
+// GapError rejects a unit that would leave more slots empty than
 // Options.MaxGap. Nothing was changed.
 type GapError struct {
 	Topic    string
@@ -119,7 +119,7 @@ type Options struct {
 	// the oldest. 0 is defaultBufferBytes. Each light queue adds lightBuffer.
 	bufferBytes int64
 	// MaxGap is the largest number of slots that one Put may leave empty; more
-	// is a *GapError, because the queue offset in a record may be damaged.
+	// is a *GapError, because the queue offset in a record may be corrupted.
 	// 0 is DefaultMaxGap.
 	MaxGap int64
 	// workers is the number of goroutines for opening, syncing and trimming.

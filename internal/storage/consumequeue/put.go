@@ -14,7 +14,7 @@ import (
 // equal unit is a duplicate and nil; a fill unit or an unwritten slot is
 // replaced; anything else is a conflict, which is a *base.CorruptError. A unit
 // below Min whose record has expired is dropped. A record that lies before the
-// last unit's shows that the last unit is damaged; the unit is stored and the
+// last unit's shows that the last unit is corrupt; the unit is stored and the
 // logger warned, and a replay puts the queue right.
 //
 // The unit is in memory and visible when Put returns; Sync writes it to its
@@ -28,8 +28,8 @@ func (q *Queue) Put(off message.QueueOffset, u Unit) error {
 	return err
 }
 
-// ErrOffset refuses a queue offset that no queue can have. A record that holds
-// one is damaged.
+// ErrOffset rejects a queue offset that no queue can have. A record that holds
+// one is corrupt.
 var ErrOffset = errors.New("queue offset is out of range")
 
 // Ensure is Put for replaying the log: afterwards the slot holds u, whatever

@@ -162,7 +162,7 @@ func TestOneBadQueueHoldsUpNoOther(t *testing.T) {
 }
 
 // TestFailedSyncIsFinal: after a failed sync nothing is written any more,
-// although the disk works again. Reads go on.
+// although the disk works again. Reads continue.
 //
 // Upstream fault F1.
 func TestFailedSyncIsFinal(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 )
 
 // RawQueue is the directory of a queue as it lies on the disk, sound or not.
-// Tools read it with a RawReader where OpenTable would refuse or mend it.
+// Tools read it with a RawReader where OpenTable would reject or fix it.
 type RawQueue struct {
 	Kind  Kind
 	Topic string

@@ -15,7 +15,7 @@ var readBuffers = sync.Pool{New: func() any { return new([16 << 10]byte) }}
 // returns how many: as many as dst holds and as there are below Max. At or
 // above Max that is 0 without an error; below Min it is an error that wraps
 // base.ErrNotFound. dst[i] is the slot of off+i, which may be a fill unit or,
-// in a damaged queue, an unwritten one: see Unit.Valid. After another error
+// in a corrupt queue, an unwritten one: see Unit.Valid. After another error
 // the units counted are good.
 func (q *Queue) Read(off message.QueueOffset, dst []Unit) (n int, err error) {
 	if q.batch != nil {
@@ -161,7 +161,7 @@ func (q *Queue) lowerBound(read reader, lo, hi, phy int64) (int64, []byte, error
 		}
 		r, ok := q.rank(one)
 		at := mid
-		if !ok { // damage: use the next written slot
+		if !ok { // corruption: use the next written slot
 			if at, r, err = q.nextRanked(read, mid+1, hi, buf[:]); err != nil {
 				return 0, nil, err
 			}

@@ -114,7 +114,7 @@ func (t *Table) endRemoval(topics []string) {
 	}
 }
 
-// kill makes q refuse writes and drops its buffered units.
+// kill makes q reject writes and drops its buffered units.
 func (q *Queue) kill() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

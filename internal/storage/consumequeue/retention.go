@@ -43,7 +43,7 @@ func (q *Queue) CorrectMin(minPhy message.PhysicalOffset) error {
 	return nil
 }
 
-// firstLive is lowerBound for the minimum. A unit whose position is damaged may look
+// firstLive is lowerBound for the minimum. A unit whose position is corrupt may look
 // expired, and the search then ends right behind it. A live unit in front of it shows
 // that, and the search is repeated there. The result has no bytes if it is a lost slot.
 func (q *Queue) firstLive(lo, hi, minPhy int64) (int64, []byte, error) {
@@ -256,7 +256,7 @@ func (q *Queue) expire(minPhy message.PhysicalOffset) (removed []RemovedFile, er
 }
 
 // endsLiveLocked reports whether the last slot of file n belongs to a message at
-// or behind minPhy. Then the search for the minimum was misdirected by damage, and
+// or behind minPhy. Then the search for the minimum was misdirected by corruption, and
 // the file stays.
 func (q *Queue) endsLiveLocked(n int64, minPhy message.PhysicalOffset) (bool, error) {
 	raw := make([]byte, q.t.unitSize)

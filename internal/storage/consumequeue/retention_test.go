@@ -67,7 +67,7 @@ func TestDeleteBefore(t *testing.T) {
 }
 
 // TestExpiredQueueKeepsItsOffset: when all messages of a queue are gone its
-// offsets go on, after any kind of reopening.
+// offsets continue, after any kind of reopening.
 //
 // Upstream faults C10, R5.
 func TestExpiredQueueKeepsItsOffset(t *testing.T) {
@@ -131,7 +131,7 @@ func TestDeleteRetries(t *testing.T) {
 	must(t, table.Close())
 }
 
-// TestDeleteDespiteDamage: a damaged unit that leads the search astray does not
+// TestDeleteDespiteDamage: a corrupt unit that leads the search astray does not
 // cost a file whose last message is live.
 func TestDeleteDespiteDamage(t *testing.T) {
 	mem := memfs.New()

@@ -147,7 +147,7 @@ func (r *run) createLocked(n int64) (*handle, error) {
 }
 
 // prependLocked makes the file before the first. It appears whole or not at all,
-// because opening takes a short file in front of others for damage.
+// because opening takes a short file in front of others for corruption.
 func (r *run) prependLocked(content []byte) error {
 	if err := vfs.WriteFileAtomic(r.q.t.opt.FS, r.path(r.first-1), content); err != nil {
 		return err

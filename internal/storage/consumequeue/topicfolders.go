@@ -15,7 +15,7 @@ import (
 // TopicFolders says which folder holds the queues of each topic of a store. As in
 // RocketMQ, that is the folder with the topic's name.
 //
-// Where names ignore case, Orders and orders would share one. Claim refuses the second,
+// Where names ignore case, Orders and orders would share one. Claim rejects the second,
 // but the log can still have both: from a master, from a copied store, or from before that check.
 // The second then gets a folder with an escaped name, which it keeps on any file system.
 type TopicFolders struct {

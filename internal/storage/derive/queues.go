@@ -48,7 +48,7 @@ func OpenQueues(ctx context.Context, dir string, form Form, o consumequeue.Optio
 	o.Dir, o.Kind, o.FileSize, o.ExtDir = filepath.Join(dir, BatchQueueDir), consumequeue.Batch, form.BatchFileSize, ""
 	batch, batchReport, err := consumequeue.OpenTable(ctx, o, discardFrom)
 	if err != nil {
-		simple.Discard() // a refused opening writes nothing
+		simple.Discard() // a rejected opening writes nothing
 		return nil, nil, err
 	}
 	return &Queues{simple, batch, o.Folders}, []consumequeue.Report{simpleReport, batchReport}, nil

@@ -26,7 +26,7 @@ type Env struct {
 	// Removed reports whether a record belongs to a topic that was removed since.
 	// It must not keep topic.
 	Removed func(topic string, at message.PhysicalOffset) bool
-	// FormerEnd returns the offset at which an empty queue goes on after a removal, or 0. It may be nil.
+	// FormerEnd returns the offset at which an empty queue continues after a removal, or 0. It may be nil.
 	FormerEnd func(topic string, id int32) message.QueueOffset
 	Following func() bool // the log is a copy of another
 

@@ -68,7 +68,7 @@ func (d *Dispatcher) Puts() (records, bytes int64) {
 // To returns the position before which every record is in its queues; see CatchUpIndex.
 func (d *Dispatcher) To() message.PhysicalOffset { return message.PhysicalOffset(d.to.Load()) }
 
-// SkippedBytes counts the damaged bytes that were passed over.
+// SkippedBytes counts the corrupt bytes that were passed over.
 func (d *Dispatcher) SkippedBytes() int64 { return d.skipped.Load() }
 
 // Confirm stops dispatching at a position until the next call.
@@ -210,7 +210,7 @@ func (d *Dispatcher) readLog(ctx context.Context, limit message.PhysicalOffset) 
 	case scanErr != nil:
 		return n, scanErr
 	}
-	d.MoveTo(Position{max(end, w.at.To), w.at.Last, w.at.StoreTime}) // past blanks and damage
+	d.MoveTo(Position{max(end, w.at.To), w.at.Last, w.at.StoreTime}) // past blanks and corruption
 	return n, nil
 }
 
@@ -220,7 +220,7 @@ type live struct {
 	restarted func(topic string, id int32)
 }
 
-// place replaces another unit only in a plain queue, and reports that as damage.
+// place replaces another unit only in a plain queue, and reports that as corruption.
 func (l *live) place(q *Queue, u *derive.Unit, _ bool) error {
 	// A follower may get the first record of a topic that was created again before it learns of the removal.
 	leaderHasBegunAgain := u.Base == 0 && q.units.Max() > 0 && l.Following()

@@ -16,7 +16,7 @@ import (
 
 // ReplayOptions say how Replay reads the log.
 type ReplayOptions struct {
-	PassDamage bool   // go on at the next valid record
+	PassDamage bool   // continue at the next valid record
 	Notes      *Notes // may be nil
 	Progress   func(done, total int64)
 }
@@ -152,7 +152,7 @@ func (r replay) place(q *Queue, u *derive.Unit, light bool) error {
 		return nil // the usual case: the unit survived the crash
 	}
 	q.ahead.drop() // what follows may change the queue
-	// A new record whose offset is not the next one may be damaged, or may begin the queue again.
+	// A new record whose offset is not the next one may be corrupted, or may begin the queue again.
 	// Writing it at once could overwrite valid units, so it waits for the queue's next record.
 	end := q.units.Max()
 	isPlain := !light && q.units.Kind() == consumequeue.Simple
@@ -220,7 +220,7 @@ func (r replay) settle(q *Queue, next message.QueueOffset) error {
 }
 
 // putHeld is put for a record whose offset is not the queue's next one. No checksum
-// covers offsets, so the following record decides which one is damaged.
+// covers offsets, so the following record decides which one is corrupt.
 func (r replay) putHeld(q *Queue, u derive.Unit, next message.QueueOffset) error {
 	end := q.units.Max()
 	if next == end+message.QueueOffset(u.Count) { // its neighbours leave just its place
@@ -232,7 +232,7 @@ func (r replay) putHeld(q *Queue, u derive.Unit, next message.QueueOffset) error
 		}
 	}
 	fits := u.Base > end && u.Base-end <= consumequeue.DefaultMaxGap
-	// If two records agree with each other, and not with the only one before them, that one is damaged.
+	// If two records agree with each other, and not with the only one before them, that one is corrupt.
 	// Keeping its unit would keep all later messages out of the queue.
 	agreesWithNext := u.Base > 0 && next == u.Next()
 	hasOneUnit := q.units.Min() == end-1
@@ -242,7 +242,7 @@ func (r replay) putHeld(q *Queue, u derive.Unit, next message.QueueOffset) error
 				return err
 			}
 			why := base.Corruptf(derive.QueueDir, int64(end-1)*consumequeue.UnitSize, "the next records have the offsets %d and %d", u.Base, next)
-			_ = r.reportMisplaced(q, &derive.Unit{Physical: p.Physical, Base: end - 1}, why) // nil for damage
+			_ = r.reportMisplaced(q, &derive.Unit{Physical: p.Physical, Base: end - 1}, why) // nil for corruption
 		}
 	}
 	return r.put(q.units, u)
@@ -272,7 +272,7 @@ func (r replay) settleRestart(q *consumequeue.Queue, u derive.Unit) (bool, error
 	}
 	if u.Base != 0 {
 		// Offsets only ever begin again at 0. No checksum covers this field:
-		// the record's own is damaged, and the other one keeps its place.
+		// the record's own is corrupt, and the other one keeps its place.
 		return false, base.Corruptf(derive.QueueDir, int64(u.Base)*consumequeue.UnitSize, "the records at %d and %d both have offset %d of %s/%d", p.Physical, u.Physical, u.Base, q.Topic(), q.ID())
 	}
 	// Records with this offset and later positions: from here on the queue is

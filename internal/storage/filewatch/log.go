@@ -97,7 +97,7 @@ func (w *Watcher) checkOlderLog(ctx context.Context, isSlow bool) {
 			"stop the broker, put the directory back, and start it; without it consumers skip its messages")
 		return
 	}
-	// After a crash the queues would be derived from records that are gone. A full disk may refuse this.
+	// After a crash the queues would be derived from records that are gone. A full disk may reject this.
 	w.noteFailure("checkpoint", w.env.Checkpoint(ctx))
 
 	var front, middle []*mappedfile.File

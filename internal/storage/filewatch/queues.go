@@ -57,7 +57,7 @@ func (w *Watcher) checkQueues(ctx context.Context, isSlow bool) {
 	})
 }
 
-// rebuildQueues completes the incomplete queues from the commit log. Other queues, and sends, go on meanwhile.
+// rebuildQueues completes the incomplete queues from the commit log. Other queues, and sends, continue meanwhile.
 func (w *Watcher) rebuildQueues(ctx context.Context, reports bool) error {
 	incomplete := make(map[base.Queue]*consumequeue.Queue)
 	var dirs []string

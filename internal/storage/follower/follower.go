@@ -91,7 +91,7 @@ type Env struct {
 	CheckRemovable, CheckPurgeable func(topic string) error
 
 	WriteCheckpoint func(context.Context) error // takes CheckpointLock
-	// CutLog is Log.Cut, at a moment when no damaged record is being replaced.
+	// CutLog is Log.Cut, at a moment when no corrupt record is being replaced.
 	CutLog func(end message.PhysicalOffset, storeTime int64, asideDir string) error
 	// CutIndex and CutTimes drop what the index and the corrected store times have from a position on.
 	CutIndex, CutTimes func(end message.PhysicalOffset) error

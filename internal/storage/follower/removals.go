@@ -248,7 +248,7 @@ func (f *Follower) applyRemovalsLocked(apply func() error) error {
 	return f.env.Topics.Ends.Save()
 }
 
-// checkpointAfter writes a checkpoint if the queues of any topics have changed. Appends go on meanwhile.
+// checkpointAfter writes a checkpoint if the queues of any topics have changed. Appends continue meanwhile.
 func (f *Follower) checkpointAfter(ctx context.Context, changed []string) error {
 	if len(changed) == 0 {
 		return nil

@@ -12,7 +12,7 @@ import (
 // descriptors, has stopped half way.
 //
 // Log, queues and files disagree meanwhile. So the dispatcher stands, no checkpoint is written and
-// every other change is refused. The files are then as after a crash in that change.
+// every other change is rejected. The files are then as after a crash in that change.
 type interruption struct {
 	cause error
 	// repeat does the change again from its beginning, under Follower.mu.

@@ -18,7 +18,7 @@ var errEnough = errors.New("enough")
 
 // topicsWithRecords returns the topics and light queues in starts that have a record from their
 // start to their end, sorted. It reads the log once, between from and until. If that part is
-// damaged, it returns them all.
+// corrupt, it returns them all.
 func topicsWithRecords(ctx context.Context, log *commitlog.Log, starts, ends removals.Table, from, until message.PhysicalOffset) ([]string, error) {
 	if len(starts) == 0 {
 		return nil, nil

@@ -205,7 +205,7 @@ func TestCrashRandom(t *testing.T) {
 }
 
 // A crash during the repair itself, at any moment, loses nothing: the next
-// Open finds the same damage or a sound index.
+// Open finds the same corruption or a sound index.
 func TestCrashDuringOpen(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(2, 2))
 	ps := randomPuts(rnd, 60)
@@ -243,7 +243,7 @@ func TestCrashDuringOpen(t *testing.T) {
 	}
 }
 
-// The same for a file of which a part was damaged, with more files behind it.
+// The same for a file of which a part was corrupted, with more files behind it.
 func TestCrashDuringRepairOfDamage(t *testing.T) {
 	ps := sequence(0, 40)
 	for i, d := range damages {

@@ -124,7 +124,7 @@ const jumpAfter = 64
 // jump moves down the chain of a frequent key to where the limit or the window
 // begins. Positions never decrease within a file, times do not if isMonotone
 // says so: the place is found by bisection. The next member of the chain below
-// it is near, since the key is frequent; else the walk goes on as it was.
+// it is near, since the key is frequent; else the walk continues as it was.
 func (c *cursor) jump(q *query, beginTime int64) error {
 	sorted := q.x.isMonotone(c.f)
 	lo, hi := int32(firstEntry), c.at+1 // lo … hi-1 may hold the first entry that is too new

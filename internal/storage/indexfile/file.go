@@ -24,7 +24,7 @@ type file struct {
 	endPhy    atomic.Int64
 
 	sealed   atomic.Bool // full, and a newer file exists: slots do not change
-	reported atomic.Bool // damage was reported
+	reported atomic.Bool // corruption was reported
 
 	// Under Index.mu; readers do not need them.
 	slotCount int32

@@ -54,7 +54,7 @@ type Index struct {
 	flusher sync.WaitGroup
 }
 
-// damaged reports damage of a file that was found after Open, once.
+// damaged reports corruption of a file that was found after Open, once.
 func (x *Index) damaged(f *file, reason string) {
 	if f.reported.Swap(true) {
 		return

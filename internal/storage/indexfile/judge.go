@@ -118,7 +118,7 @@ func (o *opener) judgeAll() error {
 }
 
 // followsMissingAnchor reports whether the file that was the newest at the last sync is gone, and c comes
-// after it. If c were kept, indexing would go on after c, and the keys of the missing file would never be found.
+// after it. If c were kept, indexing would continue after c, and the keys of the missing file would never be found.
 func (o *opener) followsMissingAnchor(c *candidate) bool {
 	t := o.st.Trusted
 	if o.anchor >= 0 || t == nil {
@@ -273,7 +273,7 @@ func (o *opener) scan(c *candidate) (missing bool, err error) {
 	}
 	limit := h.Count
 	if c.ex.wrong != "" {
-		limit = c.geo.Entries // the header's count may be damaged too
+		limit = c.geo.Entries // the header's count may be corrupted too
 	}
 	err = c.with(func(f vfs.File) error {
 		var reason string

@@ -230,7 +230,7 @@ func TestModel(t *testing.T) {
 }
 
 // Lookups run beside puts, rolls, syncs and deletions: what was put before a
-// lookup began and is not deleted is found, nothing wrong is, and no damage is
+// lookup began and is not deleted is found, nothing wrong is, and no corruption is
 // reported.
 func TestConcurrentLookups(t *testing.T) {
 	for _, fs := range []struct {

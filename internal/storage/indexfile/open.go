@@ -23,7 +23,7 @@ const damagedSuffix = ".damaged"
 // as they are consistent. Entries at or past LogEnd are dropped. Whatever is
 // dropped lies behind what is kept, in the order of the log, so that putting all
 // messages from replayFrom on again makes the index complete; messages that are
-// still in are skipped. Damage that is found in the middle therefore costs
+// still in are skipped. Corruption that is found in the middle therefore costs
 // everything behind it, unless the messages that are missing are no longer in the
 // log.
 //
@@ -158,7 +158,7 @@ func (o *opener) list() error {
 	for _, c := range o.all {
 		c.note("%s", c.ex.wrong)
 		if !c.ex.lost && !slices.Contains(told, c.geo) {
-			// Once for each: a changed setting is no damage.
+			// Once for each: a changed setting is no corruption.
 			told = appendHint(told, c.geo)
 			c.note("made with %d slots and %d entries and used like that, new files get %d and %d",
 				c.geo.Slots, c.geo.Entries, x.opt.Slots, x.opt.Entries)
@@ -430,7 +430,7 @@ func (o *opener) checkNewest() error {
 }
 
 // apply makes the changes. Files go newest first, durably one by one, and
-// before others are cut: whenever it is interrupted, the damage that made it
+// before others are cut: whenever it is interrupted, the corruption that made it
 // necessary can still be seen.
 func (o *opener) apply() error {
 	for _, c := range slices.Backward(o.drop) {

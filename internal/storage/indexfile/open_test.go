@@ -193,7 +193,7 @@ func mapsEqual(a, b map[string]string) bool {
 }
 
 // An index with a gap says so, and Open has everything from the gap on put
-// again, also when the file of the state is damaged, also after a crash.
+// again, also when the file of the state is corrupt, also after a crash.
 func TestGapIsClosedByOpen(t *testing.T) {
 	for _, early := range []bool{true, false} {
 		for _, damage := range []bool{true, false} {

@@ -43,7 +43,7 @@ type Options struct {
 	Location       *time.Location // zone of file names; nil: time.Local
 	Logger         *slog.Logger   // nil: discard
 
-	// OnDamage is called once per file for damage found after Open. nil: only
+	// OnDamage is called once per file for corruption found after Open. nil: only
 	// logged.
 	OnDamage func(file, reason string)
 	// OnFull receives the end time of a full file when it and all before it are on
@@ -57,7 +57,7 @@ type Options struct {
 	OnDegraded func(cause error)
 	// Refill reads the records in [from, to) again, in order, and calls put for
 	// each that has keys; it stops at put's first error and returns it. Records
-	// that are damaged or no longer in the log it skips by itself. Put
+	// that are corrupt or no longer in the log it skips by itself. Put
 	// calls it after an outage, with the writer's lock held and in portions of
 	// some hundred messages, until the gap is closed. It must not call the
 	// index. nil: new messages are indexed at once and the gap stays until the

@@ -85,7 +85,7 @@ func (x *Index) putInOutageLocked(r *Record) error {
 	}
 	switch {
 	case errors.Is(err, errEnough):
-		return nil // the next Put goes on
+		return nil // the next Put continues
 	case err != nil:
 		x.tryLaterLocked(err)
 		return x.mu.broken

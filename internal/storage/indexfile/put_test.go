@@ -47,7 +47,7 @@ func TestPutAllEqualsPut(t *testing.T) {
 	verify(t, y, ps)
 }
 
-// A damaged slot keeps its chain, also when it names an entry of the same run.
+// A corrupt slot keeps its chain, also when it names an entry of the same run.
 func TestPutAllMendsSlot(t *testing.T) {
 	ps := []put{{0, start, []int32{1}}, {100, start, []int32{2}}, {200, start, []int32{1, 1}}}
 	for _, v := range []int32{math.MinInt32, -1, 2, 3, 4, math.MaxInt32} {

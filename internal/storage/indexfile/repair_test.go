@@ -9,7 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
-// damages are ways to damage a file of 20 messages.
+// damages are ways to corrupt a file of 20 messages.
 var damages = []struct {
 	name   string
 	atOpen bool // visible without reading all entries
@@ -54,7 +54,7 @@ func TestOpenDamagedFile(t *testing.T) {
 		{"only", Geometry{500, 2000}, 0}, {"newest", Geometry{5, 12}, 3}, {"middle", Geometry{5, 12}, 1}, {"oldest", Geometry{5, 12}, 0},
 	} {
 		for j, d := range damages {
-			if !tier.RunsSlow() && j%4 != i { // each damage in one of the four places
+			if !tier.RunsSlow() && j%4 != i { // each corruption in one of the four places
 				continue
 			}
 			for _, clean := range []bool{true, false} {

@@ -10,7 +10,7 @@ import (
 )
 
 // Sync makes everything durable that was put before the call and returns that
-// state. Puts may go on meanwhile; they wait only while the state is taken. A
+// state. Puts may continue meanwhile; they wait only while the state is taken. A
 // failed sync is final, see PutAll.
 func (x *Index) Sync() (State, error) { return x.sync(nil) }
 

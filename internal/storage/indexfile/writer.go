@@ -14,7 +14,7 @@ import (
 type writer struct {
 	*file
 	h  vfs.File         // for Allocate and Sync
-	m  vfs.Mapping      // nil: the system refused one, h is used instead
+	m  vfs.Mapping      // nil: the system rejected one, h is used instead
 	rw vfs.ReadWriterAt // m or h
 
 	reserved int64      // end of the bytes that are known to have blocks
@@ -83,7 +83,7 @@ func putEntries(b []byte, hashes []int32, phy message.PhysicalOffset, secs int32
 }
 
 // store writes the collected entries and their slots; readers ignore them until
-// publish. A slot that is out of range is reported to damaged and its chain is
+// publish. A slot that is out of range is reported to corrupt and its chain is
 // kept, where upstream would lose it. An error leaves slots that may point at
 // uncounted entries: the file needs withdraw or a repair before it is written again.
 func (w *writer) store(damaged func(f *file, reason string)) (err error) {

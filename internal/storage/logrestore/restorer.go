@@ -1,8 +1,8 @@
 // Package logrestore replaces damaged records of a commit log with the same records of another
-// replica. Readers, deliveries and the scrub report the damage that they meet, and so does recovery.
+// replica. Readers, deliveries and the scrub report the corruption that they meet, and so does recovery.
 //
 // Another replica may have another history, so a record is only taken if it is provably the one that
-// was damaged. The order of the writes is explained in docs/internals/crash-safety.md, "A replica's log".
+// was corrupted. The order of the writes is explained in docs/internals/crash-safety.md, "A replica's log".
 package logrestore
 
 import (
@@ -33,8 +33,8 @@ type Unanswered = func() (count uint64, addr string)
 // intact. It does not wrap base.ErrCorrupt, so readers repeat the read and skip nothing.
 var ErrAwaitsReplica = errors.New("a replica may have this message intact")
 
-// suspectAgain is how long a position that reads by position have found damaged is left alone.
-// Two replicas with the same damage would otherwise ask each other for ever.
+// suspectAgain is how long a position that reads by position have found corrupt is left alone.
+// Two replicas with the same corruption would otherwise ask each other for ever.
 const suspectAgain = 10 * time.Second
 
 // MaxTries ends the attempts to restore on a disk that does not keep what is written.
@@ -52,10 +52,10 @@ type Env struct {
 	Log       *commitlog.Log
 	Logger    *slog.Logger
 	MayChange func() error // returns the reason for which the store rejects every change, or nil
-	Restored  func()       // is called after each write that has replaced damage
+	Restored  func()       // is called after each write that has replaced corruption
 }
 
-// A Restorer replaces damaged records. All methods but RestoreAtOpen may be called concurrently.
+// A Restorer replaces corrupt records. All methods but RestoreAtOpen may be called concurrently.
 type Restorer struct {
 	env      Env
 	sources  atomic.Pointer[func(context.Context) []Source]
@@ -68,7 +68,7 @@ type Restorer struct {
 
 	opening bool // the log has not been started; see RestoreAtOpen
 
-	one sync.Mutex // one damaged place at a time; held across requests
+	one sync.Mutex // one corrupt place at a time; held across requests
 	// cutMu is held while a record is replaced or the log is cut. cuts counts the cuts.
 	cutMu sync.Mutex
 	cuts  atomic.Int64
@@ -87,7 +87,7 @@ func (r *Restorer) SetSources(sources func(context.Context) []Source) { r.source
 // SetUnanswered sets the function that tells a replica that is offline from one that lacks the record.
 func (r *Restorer) SetUnanswered(f Unanswered) { r.unanswered.Store(&f) }
 
-// RestoreAt replaces the damaged records that begin at a position, as far as a source has them.
+// RestoreAt replaces the corrupt records that begin at a position, as far as a source has them.
 // It does nothing unless a valid record or a file ends there.
 func (r *Restorer) RestoreAt(ctx context.Context, at message.PhysicalOffset) {
 	if r.followsRecord(ctx, at) {
@@ -103,7 +103,7 @@ func (r *Restorer) Sources(ctx context.Context) []Source {
 	return nil
 }
 
-// followsRecord reports whether a position that is not trusted holds damage, and is one at which
+// followsRecord reports whether a position that is not trusted holds corruption, and is one at which
 // a record must begin.
 func (r *Restorer) followsRecord(ctx context.Context, at message.PhysicalOffset) bool {
 	if !r.isDamaged(at) {
@@ -121,7 +121,7 @@ func (r *Restorer) isDamaged(at message.PhysicalOffset) bool {
 	return errors.Is(err, base.ErrCorrupt)
 }
 
-// restore replaces the record at a position and those after it, as long as they are damaged. It
+// restore replaces the record at a position and those after it, as long as they are corrupt. It
 // reports whether the first one is valid afterwards.
 func (r *Restorer) restore(ctx context.Context, at message.PhysicalOffset) bool {
 	sources := r.Sources(ctx)
@@ -177,14 +177,14 @@ func (r *Restorer) fitsAt(v *message.View, at message.PhysicalOffset, record []b
 		return false
 	}
 	// A source with larger files or a longer log may have a record that reaches past this log's
-	// file, or past its end. Writing it would overwrite what is not damaged.
+	// file, or past its end. Writing it would overwrite what is not corrupted.
 	end := at + message.PhysicalOffset(len(record))
 	fileSize := message.PhysicalOffset(r.env.Log.FileSize())
 	isInOneFile := at/fileSize == (end-1)/fileSize
 	return isInOneFile && end <= r.env.Log.Confirmed()
 }
 
-// isCopy reports whether theirs is valid and the very record that was damaged at a position.
+// isCopy reports whether theirs is valid and the very record that was corrupted at a position.
 //
 // A source with another history may have a valid record there too. The histories are the same if
 // the two records have the same header, with its times and checksum, or are the same from the born
@@ -240,7 +240,7 @@ func (r *Restorer) CutLog(end message.PhysicalOffset, storeTime int64, dir strin
 }
 
 // Restored takes the error of reading a position at which a record must begin. It reports whether
-// the error was damage that is gone now, so that the read can be repeated.
+// the error was corruption that is gone now, so that the read can be repeated.
 func (r *Restorer) Restored(at message.PhysicalOffset, err error) bool {
 	ctx := context.Background()
 	if errors.Is(err, base.ErrCorrupt) && r.restore(ctx, at) {
@@ -284,7 +284,7 @@ func (r *Restorer) isUnwritableReplica() bool {
 	return list != nil && r.env.MayChange() != nil && len((*list)(context.Background())) > 0
 }
 
-// RestoreRange restores all damaged records between two record boundaries.
+// RestoreRange restores all corrupt records between two record boundaries.
 func (r *Restorer) RestoreRange(ctx context.Context, from, to message.PhysicalOffset) {
 	for tries := 0; from < to && len(r.Sources(ctx)) > 0; {
 		at, err := r.env.Log.Scan(ctx, from, to, commitlog.ScanOptions{Check: Check}, func(*message.View) error { return nil })

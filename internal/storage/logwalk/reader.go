@@ -47,7 +47,7 @@ func (r *Reader) Enter(pos int64) error {
 	return nil
 }
 
-// Next is Walker.Next for the whole log: the walk goes on after Blank, Damage
+// Next is Walker.Next for the whole log: the walk continues after Blank, Damage
 // may span files, missing ones too, and End is the end of the log.
 func (r *Reader) Next(ctx context.Context) Item {
 	it := Item{Kind: End, From: r.Pos, To: r.Pos}

@@ -15,7 +15,7 @@ const searchCredit = 64 << 20
 
 // History is what the records read so far say about the following ones.
 type History struct {
-	// StaleBefore is the store time below which a record behind damage is a
+	// StaleBefore is the store time below which a record behind corruption is a
 	// leftover of a log that was cut and not zeroed. No checksum covers times, so
 	// the last record's store time counts only as far as its birth or the store
 	// time of the record before it reaches.
@@ -40,7 +40,7 @@ type Passed struct {
 
 // searchBehind returns the position of the first valid record behind what At
 // found, or -1. A body can hold bytes that look like a record, so the inside of
-// a damaged record is skipped when its end is known.
+// a corrupt record is skipped when its end is known.
 func (w *Walker) searchBehind(ctx context.Context, it Item) int64 {
 	if it.Whole {
 		extend(&w.Passed.Data, it.From, it.To)
@@ -51,7 +51,7 @@ func (w *Walker) searchBehind(ctx context.Context, it Item) int64 {
 	if found < 0 || found >= claimed || claimed >= w.Limit || w.Frame(claimed).Kind != Record {
 		return found
 	}
-	// The size field leads to a record too. It is the damaged field only if the
+	// The size field leads to a record too. It is the corrupt field only if the
 	// records from found on lead to the same place.
 	link := w.Frame(found)
 	for link.Kind == Record && link.To < claimed {

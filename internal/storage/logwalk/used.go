@@ -12,7 +12,7 @@ const usedStep = 256 << 10
 
 // Used estimates how many of the size bytes of a log file hold records, by a
 // binary search for the zeros behind them. It serves progress reports only:
-// damage and large bodies of zeros mislead it.
+// corruption and large bodies of zeros mislead it.
 func Used(fsys vfs.FS, path string, size int64) int64 {
 	if size <= usedStep {
 		return size

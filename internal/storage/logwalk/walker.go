@@ -1,5 +1,5 @@
 // Package logwalk reads a commit log that may be damaged. It decides what a
-// valid record is, where damage ends and where the log ends; recovery, the
+// valid record is, where corruption ends and where the log ends; recovery, the
 // checker, repair and the search tools only decide what to do about it. The
 // rules are in docs/internals/format/commitlog.md.
 //
@@ -7,7 +7,7 @@
 // those of a whole log. Each is for one goroutine. Offsets of a File count from
 // its first byte; all others are positions in the log.
 //
-// Memory does not depend on a size that a damaged record claims, and the work
+// Memory does not depend on a size that a corrupt record claims, and the work
 // of a search is linear in the size of the file.
 package logwalk
 
@@ -28,7 +28,7 @@ type Kind int
 // The kinds of Item.
 const (
 	Record Kind = iota // a valid record; Walker.View is its view
-	Blank              // the file is complete, the log goes on at To
+	Blank              // the file is complete, the log continues at To
 	Damage             // no valid record; from Next: the next valid one is at To
 	End                // from At: eight zero bytes; from Next: no valid record follows
 	Limit              // the item reaches across Walker.Limit
@@ -43,7 +43,7 @@ type Item struct {
 	// stand. A Record has one when its property CRC is wrong because its
 	// writer has copied the property from another record.
 	Reason error
-	// Whole is set for a damaged record whose lengths and position are right.
+	// Whole is set for a corrupt record whose lengths and position are right.
 	// After At, To is its end and Walker.View shows it without its body.
 	Whole bool
 }
@@ -69,9 +69,9 @@ type Options struct {
 	Protected base.Range[int64]
 	// Bodies loads the bodies of valid records above LargeRecord too.
 	Bodies bool
-	// KeepStale lets a search accept records older than those before the damage.
+	// KeepStale lets a search accept records older than those before the corruption.
 	KeepStale bool
-	// MinDamage is the least distance from the start of damage to the record
+	// MinDamage is the least distance from the start of corruption to the record
 	// that a search accepts.
 	MinDamage int64
 }
@@ -83,10 +83,10 @@ var Checksums = message.CheckOptions{BodyCRC: true, PropertyCRC: true, AllowMiss
 type Walker struct {
 	Options
 	File  *File
-	Pos   int64 // where Next and Run go on
+	Pos   int64 // where Next and Run continue
 	Limit int64 // nothing behind it is judged; Reset sets it to the file's end
 	// View is the last record read, valid until the next call. When At finds
-	// damage that is not Whole, View has at most a Header.
+	// corruption that is not Whole, View has at most a Header.
 	View    message.View
 	History History
 	Passed  Passed // what the search behind the last Damage or End passed over
@@ -166,7 +166,7 @@ func (w *Walker) stepBuffered() bool {
 }
 
 // Next is Step that searches for the next valid record where none begins. The
-// walk of a file goes on after Record and Damage and is over after any other
+// walk of a file continues after Record and Damage and is over after any other
 // kind. Only a search looks at ctx.
 func (w *Walker) Next(ctx context.Context) Item {
 	if from := w.Pos; w.stepBuffered() {

@@ -121,7 +121,7 @@ func TestRunLeavesTheLastRecordToNext(t *testing.T) {
 }
 
 // FuzzNext checks that items cover a file without gap or overlap, and that a
-// valid record follows each damaged range.
+// valid record follows each corrupt range.
 func FuzzNext(f *testing.F) {
 	for _, at := range []int{0, 3, 404, 435, 487, 600, 1599} {
 		log := fourRecords(f, message.Encoder{PropertyCRC: at%2 == 0})

@@ -304,7 +304,7 @@ func TestWarmUpAndLock(t *testing.T) {
 	}
 }
 
-// TestLockingIsOptional: the queue works on a system that refuses mlock.
+// TestLockingIsOptional: the queue works on a system that rejects mlock.
 func TestLockingIsOptional(t *testing.T) {
 	f := faultfs.New(newMem())
 	f.Fail(faultfs.OpMapLockMemory|faultfs.OpMapAdvise|faultfs.OpMapPopulate, "", faultfs.ErrIO)

@@ -174,7 +174,7 @@ func (pr *promise) verify(fsys vfs.FS) error {
 			}
 		}
 	}
-	// And it goes on from there.
+	// And it continues from there.
 	if len(files) == 0 {
 		end = 0
 	}

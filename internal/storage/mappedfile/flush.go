@@ -110,7 +110,7 @@ func (f *File) Flush(leastPages int) (int64, error) {
 
 // syncInSteps brings [from, end) to stable storage. It leaves Flushed alone, because
 // a step may end within a record, and recovery takes a torn record that begins
-// before Flushed for damage.
+// before Flushed for corruption.
 func (f *File) syncInSteps(v *view, from, end int64) error {
 	for {
 		to := min(end, from-from%flushStep+flushStep)

@@ -63,7 +63,7 @@ type segmentEntry struct {
 // Every file counts as full: wrote, committed and flushed are its size. The
 // caller finds the end of the content and calls TruncateTo before it writes.
 //
-// What cannot be one queue is refused with a *base.CorruptError that names the
+// What cannot be one queue is rejected with a *base.CorruptError that names the
 // path: a file of another length than FileSize that is not the last one, a
 // start that is no multiple of the file size, one name in two directories.
 func OpenQueue(opt Options) (*Queue, Report, error) {
@@ -228,7 +228,7 @@ func inferFileSize(entries []segmentEntry) int64 {
 	return best
 }
 
-// checkSegments refuses files that cannot form one queue, and reports lesser
+// checkSegments rejects files that cannot form one queue, and reports lesser
 // irregularities.
 func checkSegments(fsys vfs.FS, entries []segmentEntry, size int64, rep *Report) error {
 	for i, e := range entries {

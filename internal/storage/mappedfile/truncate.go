@@ -195,7 +195,7 @@ func adoptable(f *File, start int64) (*File, error) {
 // everything in front of pos, and behind it any mixture of old bytes and zeros:
 // the next search for the end of the content then ends at pos or behind it, as
 // before, and the file is truncated again. The file is not cut and extended: a
-// crash in between would leave a length that Java refuses, and, with only one
+// crash in between would leave a length that Java rejects, and, with only one
 // file, that length would be inferred as the file size.
 func (f *File) truncate(pos int64, dirty bool) error {
 	f.flushMu.Lock()

@@ -11,7 +11,7 @@ import (
 const (
 	// maxCalls bounds the threads that one directory can block.
 	maxCalls = 64
-	// blockedAfter is how long a call may outlast its context before its caller goes on.
+	// blockedAfter is how long a call may outlast its context before its caller continues.
 	blockedAfter = time.Second
 )
 
@@ -22,7 +22,7 @@ func UnlessBlocked(ctx context.Context, op func() error) error {
 
 // unlessBlocked returns the result of op, or an error soon after ctx has ended. A hard-mounted share
 // whose server is away blocks system calls without a limit, which would keep a broker from stopping.
-// op then goes on alone, like a request to a bucket that arrives late.
+// op then continues alone, like a request to a bucket that arrives late.
 func unlessBlocked(ctx context.Context, calls base.Semaphore, op func() error) error {
 	if calls.Acquire(ctx.Done()) {
 		result := make(chan error, 1)

@@ -103,7 +103,7 @@ func (c *corrected) changesAfter(folder, after string) map[string]change {
 func (c *corrected) List(ctx context.Context, folder, after string) iter.Seq2[Info, error] {
 	return func(yield func(Info, error) bool) {
 		changes := c.changesAfter(folder, after)
-		// offer yields an entry if it exists, and reports whether the listing goes on.
+		// offer yields an entry if it exists, and reports whether the listing continues.
 		offer := func(info Info, isListed bool) bool {
 			made, isChanged := changes[info.Name]
 			if !isChanged {

@@ -222,7 +222,7 @@ func (x Index) successor(ctx context.Context, s folderState) (table, error) {
 	return next, err
 }
 
-// write creates a version. One without names would count as damaged.
+// write creates a version. One without names would count as corrupt.
 func (x Index) write(ctx context.Context, next table) error {
 	next.CRC = next.checksum()
 	data, _ := json.Marshal(next) // it has only numbers and text
@@ -294,7 +294,7 @@ func (x Index) lastFrom(ctx context.Context, number int64) (_ table, found bool,
 	if number == 0 {
 		return table{}, false, nil
 	}
-	for range tableAttempts { // the bytes may be damaged on their way
+	for range tableAttempts { // the bytes may be corrupted on their way
 		t := table{number: number}
 		data, err := x.Store.Read(ctx, x.tableName(number), 0, -1)
 		if errors.Is(err, ErrNotFound) {

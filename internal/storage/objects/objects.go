@@ -16,7 +16,7 @@ import (
 var (
 	ErrNotFound = errors.New("the object does not exist")
 	ErrExists   = errors.New("the object exists already")
-	// ErrOverwrites says that a store cannot be written, because it does not refuse a name that is taken.
+	// ErrOverwrites says that a store cannot be written, because it does not reject a name that is taken.
 	ErrOverwrites = errors.New("two writers could overwrite each other's objects")
 )
 
@@ -32,7 +32,7 @@ type Store interface {
 	// whose response was lost can be repeated. After another error the object may exist, now or later.
 	Create(ctx context.Context, name string, data []byte) error
 	// Read returns n bytes of an object from off on, fewer only at its end. A negative n reads all.
-	// The bytes may be damaged; callers have checksums.
+	// The bytes may be corrupted; callers have checksums.
 	Read(ctx context.Context, name string, off, n int64) ([]byte, error)
 	// List yields the objects directly in a folder, in the order of their names' bytes, beginning
 	// after the base name after. folder is "" or ends with "/"; a missing one is empty. Subfolders

@@ -15,7 +15,7 @@ import (
 //   - Queues and index lose what they have of the records after the checkpoint, and replay writes it anew.
 //
 // A kill leaves the page cache intact, so the log keeps every record that was appended. A power loss may
-// keep any pages. The functions below name the findings that a crash explains. Any other is damage.
+// keep any pages. The functions below name the findings that a crash explains. Any other is corruption.
 
 // planAbnormalRecovery plans the steps that differ from those of normal recovery.
 func (p *Plan) planAbnormalRecovery() {
@@ -69,10 +69,10 @@ func (p *Plan) crashMayHaveInterruptedRemoval(at message.PhysicalOffset) bool {
 // says which units had reached the disk, so a later queue file may have while an earlier one is still empty.
 func (p *Plan) crashMayExplainCorruptQueues() bool { return p.isAbnormal && !p.hasTrustedCheckpoint() }
 
-// openQueuesWithoutLoggedUnits answers such damage. The log has the records of all units that can
+// openQueuesWithoutLoggedUnits answers such corruption. The log has the records of all units that can
 // be missing, and replay writes them again.
 //
-// It returns the damage where replay would give other queues: it would bring back the lite topics that
+// It returns the corruption where replay would give other queues: it would bring back the lite topics that
 // a Java broker has let expire, and it writes light queues only if they are switched on.
 func (p *Plan) openQueuesWithoutLoggedUnits(ctx context.Context, damage error) error {
 	if _, javaWroteLast := p.javaCheckpoint(); javaWroteLast {

@@ -10,8 +10,8 @@ import (
 )
 
 // CheckBack is how far before the checkpoint's position the log is checked
-// again, in bytes. That is quick, and finds recent damage while opening can
-// still refuse. Older damage is reported when it is read.
+// again, in bytes. That is quick, and finds recent corruption while opening can
+// still reject. Older corruption is reported when it is read.
 const CheckBack = 64 << 20
 
 // A checkpointState says what Inspect has found after RocketMQ's times in the checkpoint file, where
@@ -19,7 +19,7 @@ const CheckBack = 64 << 20
 type checkpointState int
 
 const (
-	// checkpointAbsent: there are no positions. The store is new, a Java broker has written the file last, or it is damaged.
+	// checkpointAbsent: there are no positions. The store is new, a Java broker has written the file last, or it is corrupt.
 	checkpointAbsent checkpointState = iota
 	// checkpointMisfits: the positions are of another or a longer log. Only the flushed position is used, to notice a loss.
 	checkpointMisfits

@@ -15,7 +15,7 @@ import (
 )
 
 // inspectLog finds where the log ends, which is at the first record that is not valid. It decides whether
-// that is a torn tail, or damage in the middle.
+// that is a torn tail, or corruption in the middle.
 func (p *Plan) inspectLog(ctx context.Context) error {
 	if err := p.findTail(ctx); err != nil {
 		return &LogError{From: p.checkFrom, To: -1, Err: err}
@@ -97,10 +97,10 @@ func (p *Plan) rejectOlderRecord() error {
 // hasRecordsAfter reports whether valid records follow the end of a log, or may follow it.
 func hasRecordsAfter(tail commitlog.Tail) bool { return tail.ValidBehind > 0 || tail.Partial }
 
-// settleTail checks again what looks damaged beside a running broker. The broker
+// settleTail checks again what looks corrupt beside a running broker. The broker
 // appends while the log is read, so zeros that were seen may lie before
 // records that came a moment later. Everything before a visible record was
-// written before it: only damage that stays is real.
+// written before it: only corruption that stays is real.
 func (p *Plan) settleTail(ctx context.Context) error {
 	tail := &p.tail
 	for hasRecordsAfter(*tail) {
@@ -130,7 +130,7 @@ func (p *Plan) settleTail(ctx context.Context) error {
 }
 
 // judgeTail decides what the end of the valid records is: the ordinary end of a log, possibly torn
-// by a crash, or damage with records after it. It plans to quarantine those, or refuses the store.
+// by a crash, or corruption with records after it. It plans to quarantine those, or rejects the store.
 func (p *Plan) judgeTail() error {
 	tail := p.tail
 	if !hasRecordsAfter(tail) {
@@ -146,7 +146,7 @@ func (p *Plan) judgeTail() error {
 		return nil
 	}
 
-	// This is damage in the middle. The records after it may have been acknowledged.
+	// This is corruption in the middle. The records after it may have been acknowledged.
 	records := base.Plural(tail.ValidBehind, "valid record")
 	if p.env.QuarantineDamage {
 		p.repaired("corruption at %d; it was quarantined with %s after it", tail.End, records)
@@ -173,7 +173,7 @@ func (p *Plan) endsInCorruptRecord() bool {
 }
 
 // endAfterDamage moves the end of a read-only log after its last valid record, so that the intact
-// records after damage can be read. A read that meets the damage reports it.
+// records after corruption can be read. A read that meets the corruption reports it.
 func (p *Plan) endAfterDamage() error {
 	tail := &p.tail
 	h, err := p.env.Log.ReadHeader(tail.LastBehind)

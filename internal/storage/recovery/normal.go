@@ -8,8 +8,8 @@ import (
 // log, queues and index were synced, and as a rule there is nothing to repair and nothing to replay.
 //
 // The log's end is still checked, and the queues are compared with the checkpoint, because files can be
-// damaged or removed while a store is closed. No crash can explain such a finding: valid records after a
-// hole, an empty log under queues, and corrupt queues each refuse the store.
+// corrupt or removed while a store is closed. No crash can explain such a finding: valid records after a
+// hole, an empty log under queues, and corrupt queues each reject the store.
 
 // planNormalRecovery plans the steps that differ from those of abnormal recovery.
 func (p *Plan) planNormalRecovery() {

@@ -16,7 +16,7 @@ import (
 )
 
 // preflight finds what would stop recovery halfway, while opening can still
-// refuse without having changed a byte. The costly checks run only for a store
+// reject without having changed a byte. The costly checks run only for a store
 // that is out of the ordinary.
 func (p *Plan) preflight(ctx context.Context) error {
 	if p.env.Lock == nil { // read-only, or a dry run: changes go to an overlay

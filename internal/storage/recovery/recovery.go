@@ -3,7 +3,7 @@
 // three phases, each in the file of its name:
 //
 //  1. [Inspect] only reads. It finds where the log ends and where replay begins, and returns a [Plan].
-//     A store that it refuses has not changed by a byte. The later phases do not change where replay begins.
+//     A store that it rejects has not changed by a byte. The later phases do not change where replay begins.
 //  2. [Plan.Repair] creates the abort file, and then removes what must not stay: the log's torn tail,
 //     and the units, queues and index entries that the log does not confirm.
 //  3. [Plan.Replay] gives each record from the starting point on its unit and its index entries.
@@ -142,10 +142,10 @@ type Plan struct {
 	syncsAllQueues   bool                  // the next checkpoint syncs every queue file
 }
 
-// ErrQueuesWithoutLog refuses a store that has consume queues with messages but no commit log.
+// ErrQueuesWithoutLog rejects a store that has consume queues with messages but no commit log.
 var ErrQueuesWithoutLog = errors.New("consume queues exist but the commit log is empty")
 
-// A LogError says that Inspect has refused the store for what it has met in a part of the log. Another
+// A LogError says that Inspect has rejected the store for what it has met in a part of the log. Another
 // replica may have those records.
 type LogError struct {
 	From message.PhysicalOffset // a record begins here

@@ -57,7 +57,7 @@ func (p *Plan) noteEnd() {
 	// Consumers may have read past the end that recovery has found. Note that end, so that they are set back.
 	mayHaveLostItsEnd := hasLostFlushedRecords || p.crashMayHaveLostLogEnd() || checkpoint.IsCopy(fsys, dir)
 	if !mayHaveLostItsEnd {
-		_ = checkpoint.NoteCleanEnd(fsys, dir, p.tail.End) // a disk that refuses this also refuses a tool's messages
+		_ = checkpoint.NoteCleanEnd(fsys, dir, p.tail.End) // a disk that rejects this also rejects a tool's messages
 		return
 	}
 	if err := checkpoint.NoteRecoveredEnd(fsys, dir, p.tail.End); err != nil {
@@ -114,7 +114,7 @@ func (p *Plan) removeEmptyLogFiles() error {
 	return nil
 }
 
-// lastStoreTime returns the store time of the log's last record, from which new store times go on. It
+// lastStoreTime returns the store time of the log's last record, from which new store times continue. It
 // prefers the checkpoint's, which has a checksum. The one in the record has none.
 func (p *Plan) lastStoreTime() int64 {
 	tail := p.tail

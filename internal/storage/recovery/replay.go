@@ -7,7 +7,7 @@ import (
 )
 
 // Replay is the third phase. Every record from the starting point on goes to its queue slot and into the
-// index, unless it is there already. Replay returns the position from which the dispatcher goes on.
+// index, unless it is there already. Replay returns the position from which the dispatcher continues.
 //
 // Little of this is synced yet. The caller writes a checkpoint; see CheckpointMayWait.
 func (p *Plan) Replay(ctx context.Context) (dispatch.Position, error) {

@@ -30,7 +30,7 @@ type Former struct {
 	Ends map[int32]message.QueueOffset `json:"ends,omitempty"`
 	// HadConsumers says that a consumer of the topic was connected at the removal.
 	HadConsumers bool `json:"hadConsumers,omitempty"`
-	// Continued says that a new topic goes on from Ends, with batch queues if Batch is set.
+	// Continued says that a new topic continues from Ends, with batch queues if Batch is set.
 	Continued bool `json:"continued,omitempty"`
 	Batch     bool `json:"batch,omitempty"`
 	// Restored says that the removal was taken back, wholly or in part. Ends then serves only the

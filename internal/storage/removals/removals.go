@@ -136,7 +136,7 @@ func load[F Content | purgedContent](file *statefile.File, logDirs []string) (c 
 // up to the positions in t.
 func Save(fsys vfs.FS, dir string, logDirs []string, t Table) error {
 	var old Content
-	_ = statefile.Load(statefile.Removals.In(fsys, dir), nil, func(c Content) { old = c }) // a damaged file is replaced
+	_ = statefile.Load(statefile.Removals.In(fsys, dir), nil, func(c Content) { old = c }) // a corrupt file is replaced
 	return SaveWithFormers(fsys, dir, logDirs, t, old.Formers)
 }
 
@@ -148,7 +148,7 @@ func SaveWithFormers(fsys vfs.FS, dir string, logDirs []string, t Table, formers
 // SavePurged is Save for the purged topics.
 //
 // It saves twice, so that the .bak has the same table. If the previous one had to stand in for a
-// damaged file, it would bring messages back, or after a cut of the log hide new ones.
+// corrupt file, it would bring messages back, or after a cut of the log hide new ones.
 func SavePurged(fsys vfs.FS, dir string, logDirs []string, t Table) (err error) {
 	for i := 0; i < 2 && err == nil; i++ {
 		err = save[purgedContent](statefile.Purges.In(fsys, dir), logDirs, t, nil)
@@ -221,7 +221,7 @@ func (l *logFiles) read(g logwalk.Segment, pos, n int64) []byte {
 }
 
 // head returns the beginning of a segment's first record, or nil if that record
-// is damaged.
+// is corrupt.
 func (l *logFiles) head(g logwalk.Segment) []byte {
 	f, err := logwalk.Open(l.fsys, g.Path(l.dirs...), nil)
 	if err != nil {

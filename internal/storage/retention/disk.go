@@ -56,7 +56,7 @@ func VolumeSize(fs vfs.FS, dirs []string) int64 {
 	return smallest
 }
 
-// CheckDisk decides anew whether puts are refused for want of space. When
+// CheckDisk decides anew whether puts are rejected for want of space. When
 // disk use is unknown the decision stands, and the next Clean reports the error.
 func (c *Cleaner) CheckDisk() {
 	if use, err := c.DiskUse(); err == nil {

@@ -80,7 +80,7 @@ func Open(fsys vfs.FS, dir string) (*DB, error) {
 	return db, nil
 }
 
-// findLogs lists the write-ahead logs, and refuses a directory that would otherwise pass
+// findLogs lists the write-ahead logs, and rejects a directory that would otherwise pass
 // for an older state of the database.
 //
 // A table that is newer than the manifest is normal after a kill during a flush. But
@@ -113,7 +113,7 @@ func (db *DB) lostEnd() error {
 }
 
 // CheckClosed fails if the manifest ends within the description of a table. Only a crash
-// leaves that, so a caller that knows of a clean stop has found damage. Open cannot tell if
+// leaves that, so a caller that knows of a clean stop has found corruption. Open cannot tell if
 // the database was written without its write-ahead log.
 func (db *DB) CheckClosed() error {
 	if db.torn && db.unlisted != "" {

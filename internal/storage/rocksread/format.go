@@ -102,7 +102,7 @@ func unsupported(format string, args ...any) error {
 	return fmt.Errorf("RocksDB's %s is %w", fmt.Sprintf(format, args...), base.ErrUnsupported)
 }
 
-// unknown refuses one value of an enumeration, with its name if names has it.
+// unknown rejects one value of an enumeration, with its name if names has it.
 func unknown[N byte | uint32 | uint64](what string, n N, names map[N]string) error {
 	if name, ok := names[n]; ok {
 		return unsupported("%s %d (%s)", what, n, name)
@@ -121,7 +121,7 @@ func locate(file string, offset int64, err error) error {
 	return base.Corruptf(file, offset, "%v", err)
 }
 
-// missing turns the error for a file that does not exist into damage. role says why it should.
+// missing turns the error for a file that does not exist into corruption. role says why it should.
 func missing(file, role string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return base.Corruptf(file, 0, "the file is missing, and %s", role)

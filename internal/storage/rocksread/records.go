@@ -120,7 +120,7 @@ func (r *recordReader) fragment() (typ byte, data []byte, err error) {
 // tornOrDamaged judges an invalid fragment at the start of p, which is the rest of its
 // block. A kill leaves a file that ends within the fragment, and a power loss may leave
 // zeros from the start of the fragment or of a sector on. Both are the end of the file.
-// Anything else is damage, also in the last record, which may have been acknowledged.
+// Anything else is corruption, also in the last record, which may have been acknowledged.
 func (r *recordReader) tornOrDamaged(p []byte, size, room int) error {
 	if size > room || fitsOtherLength(p) {
 		return locate(r.name, r.pos, fmt.Errorf("a record has the wrong length %d", size-headerSize))

@@ -64,7 +64,7 @@ func save(fsys vfs.FS, dir string, s state) error {
 }
 
 // MayFall reports whether the store times may fall in the log of the store in dir. A record after
-// damage is then no leftover of an older log just because its time is earlier.
+// corruption is then no leftover of an older log just because its time is earlier.
 func MayFall(fsys vfs.FS, dir string) bool {
 	// A slave or a restored store has the queue of the corrections before it has written the file.
 	return slices.ContainsFunc([]string{statefile.StoreTimes.Rel(), "consumequeue/" + Topic}, func(name string) bool {

@@ -62,7 +62,7 @@ type known struct {
 	readAt message.PhysicalOffset
 }
 
-// Open reads the file of a store, and fits it to the log. A damaged file is reported to warn and left out.
+// Open reads the file of a store, and fits it to the log. A corrupt file is reported to warn and left out.
 func Open(env Env, warn func(format string, args ...any)) (*Keeper, error) {
 	s, err := load(env.FS, env.Dir)
 	if err != nil {

@@ -51,7 +51,7 @@ func boundsIn(m *message.Ext) (Bounds, error) {
 	}
 	switch m.Body[0] {
 	case kindCorrection:
-		// The clock was read for both times, and no checksum covers either. Damage must not make records old.
+		// The clock was read for both times, and no checksum covers either. Corruption must not make records old.
 		bounds = append(bounds, Bound{m.PhysicalOffset, max(m.StoreTimestamp, m.BornTimestamp), true})
 	case kindRepetition:
 	default:

@@ -88,7 +88,7 @@ func (c *scout) noteAdded(u Unit) {
 	}
 }
 
-// scoutBatch names the next records of the coming slots, and reports whether it could go on at once.
+// scoutBatch names the next records of the coming slots, and reports whether it could continue at once.
 func (s *schedule) scoutBatch() (more bool) {
 	c, step := &s.scout, s.env.Precision
 	limit := max(s.clock(), s.wheel.readTime) + readahead.Lead.Milliseconds()

@@ -101,7 +101,7 @@ func (s *schedule) finish(ctx context.Context, o *openSlot) (finished bool, err 
 }
 
 // deliverOrRoll appends the delivery or roll record of an entry to the commit log. A
-// timer that is unreadable or can never be stored is reported as damage and skipped.
+// timer that is unreadable or can never be stored is reported as corruption and skipped.
 func (s *schedule) deliverOrRoll(ctx context.Context, e entry) error {
 	r, ok, err := s.read(e.at)
 	if !ok {

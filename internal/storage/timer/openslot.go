@@ -67,7 +67,7 @@ type openSlot struct {
 	named     int  // how many of the first entries have been named to Env.Ahead
 	begun     bool // at least one entry has been finished
 	// unseen is the sum of the CRCs of the units that the first walk has not reached yet.
-	// If it is not 0 after the walk, the timer log has been damaged since it was loaded.
+	// If it is not 0 after the walk, the timer log has been corrupted since it was loaded.
 	unseen int64
 }
 
@@ -197,7 +197,7 @@ func (s *schedule) makeEntry(o *openSlot, u Unit) error {
 	if e.rolls {
 		e.due = o.time + 1 + r.stored%s.env.Precision
 	}
-	// The record's time lies far after its slot, so it is damaged. Waiting for it would
+	// The record's time lies far after its slot, so it is corrupt. Waiting for it would
 	// block all later timers.
 	if latest := o.time + s.env.Precision + maxPrecision; e.due > latest {
 		s.env.Damage(fmt.Errorf("timer at %d was scheduled for %d, but its %s is %d; it is delivered as scheduled: %w", e.at, o.time, propSlot, r.slot, base.ErrCorrupt))

@@ -169,7 +169,7 @@ type reader struct {
 }
 
 // read returns the timer or cancellation at a position. If the record is deleted or
-// damaged, read reports the loss to Env and returns false without an error, so
+// corrupt, read reports the loss to Env and returns false without an error, so
 // that one bad record does not block the other timers.
 func (d *reader) read(at message.PhysicalOffset) (r record, ok bool, err error) {
 	d.view, d.buf, err = d.env.Log.Read(at, d.buf)
@@ -201,7 +201,7 @@ func (d *reader) parse(at message.PhysicalOffset, err error) (r record, ok bool,
 	return r, false, nil
 }
 
-// isLost reports whether err says that a record is deleted or damaged.
+// isLost reports whether err says that a record is deleted or corrupt.
 func isLost(err error) bool {
 	return errors.Is(err, base.ErrCorrupt) || errors.Is(err, base.ErrNotFound)
 }

@@ -76,7 +76,7 @@ func (s *schedule) putReplacement(ctx context.Context, x entry) error {
 }
 
 // cancelReplaced cancels the timer that r replaces, if there is one. Both may be overdue, so the
-// cancellation takes effect before delivery goes on.
+// cancellation takes effect before delivery continues.
 func (s *schedule) cancelReplaced(ctx context.Context, r *record) error {
 	if r.replacesSlot <= 0 {
 		return nil

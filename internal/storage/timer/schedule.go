@@ -68,7 +68,7 @@ func (s *schedule) enqueue(ctx context.Context, limit message.PhysicalOffset) (m
 		// restart it at the record's store time.
 		if s.wheel.empty() {
 			// Go back at most one turn of the wheel: delivery advances slot by slot, and
-			// would take very long to return from a damaged store time.
+			// would take very long to return from a corrupt store time.
 			s.moveTo(s.env.floor(max(min(r.stored, s.env.Now()), s.clock()-Slots*s.env.Precision)))
 		}
 		s.addNew(r)

@@ -36,7 +36,7 @@ type Ends struct {
 	logMin  message.PhysicalOffset // where the log began when content was last compared with the queues
 }
 
-// Load gives the queues that replay has left without units their ends. warn is told of a damaged file.
+// Load gives the queues that replay has left without units their ends. warn is told of a corrupt file.
 func (e *Ends) Load(warn func(format string, args ...any)) error {
 	e.file = statefile.QueueEnds.In(e.env.FS, e.env.Dir)
 	saved, err := queueends.Load(e.file)
@@ -151,7 +151,7 @@ func (e *Ends) noteContinued() {
 func (e *Ends) Continued() uint64 { return e.continued.Load() }
 
 // Differing returns the ends that differ from those of the queues without units. With complete, it adds
-// the end 0 for each such queue that is not named. An end that no queue can have is reported as damage.
+// the end 0 for each such queue that is not named. An end that no queue can have is reported as corruption.
 func (e *Ends) Differing(ends []queueends.End, complete bool) (changes []queueends.End) {
 	named := make(map[base.Queue]bool, len(ends))
 	for _, end := range ends {

@@ -34,7 +34,7 @@ func (r *Removals) FormerEnds() (_ removals.Formers, changes uint64) {
 	return nil, 0
 }
 
-// FormerEnd returns the offset at which an empty queue goes on after a removal, or 0.
+// FormerEnd returns the offset at which an empty queue continues after a removal, or 0.
 func (r *Removals) FormerEnd(topic string, id int32) message.QueueOffset {
 	return r.formers()[topic].Ends[id]
 }

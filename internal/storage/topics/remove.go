@@ -19,7 +19,7 @@ const RemovalBatch = 4096
 
 // expiredRemovalsKept is the number of removals that outlast their records. A follower may have the
 // log past a removal before it has asked for the table. If the entry were gone by then, the follower
-// would keep the old topic's queues, and as a leader go on from their ends.
+// would keep the old topic's queues, and as a leader continue from their ends.
 const expiredRemovalsKept = 256
 
 // Removals removes topics (RocketMQ: DefaultMessageStore.deleteTopics), and keeps Env.Removed, the
@@ -44,7 +44,7 @@ type RemoveOptions struct {
 	Keep func(topic string) bool
 	// Forget gets the names of each batch when their queues are gone, and while puts to them still wait.
 	Forget func(removed []string) error
-	// KeepEnds records the former ends, so that the offsets of the queues go on. Consumed then has the
+	// KeepEnds records the former ends, so that the offsets of the queues continue. Consumed then has the
 	// topics with a connected consumer.
 	KeepEnds bool
 	Consumed map[string]bool

@@ -186,7 +186,7 @@ func (p *RestorePlan) describe() error {
 	return nil
 }
 
-// Prepare makes the queues go on from their former ends, and gives them the removed units. Readers
+// Prepare makes the queues continue from their former ends, and gives them the removed units. Readers
 // get none of those yet. It fails with ErrOffsetsTaken, and changes nothing, if a put has come between.
 func (p *RestorePlan) Prepare(ctx context.Context) error {
 	if err := p.continueQueues(ctx); err != nil {

@@ -88,7 +88,7 @@ func (f *survey) leaveOut(earlier unitRun) {
 }
 
 // scanTopic calls f with the unit of each record of a topic in a part of the log. It skips what
-// is damaged or expires meanwhile.
+// is corrupt or expires meanwhile.
 func (e *Env) scanTopic(ctx context.Context, topic string, part base.Range[message.PhysicalOffset], f func(id int32, u derive.Unit) error) (isDamaged bool, err error) {
 	for from := max(part.From, e.Log.Min()); from < part.To; from = max(from, e.Log.Min()) {
 		end, err := e.Log.Scan(ctx, from, part.To, commitlog.ForUnits, func(v *message.View) error {

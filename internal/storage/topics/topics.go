@@ -3,7 +3,7 @@
 //   - A removal ([Removals]) is a position in the log. The topic's records before it belong to no queue.
 //   - A purge ([Purges]) is such a position too. The records keep their units, but no reader gets them.
 //   - An end ([Ends]) is the next offset of a queue that has no record in the log.
-//   - A former end is where a removed queue ended, so that a new topic of that name can go on from there.
+//   - A former end is where a removed queue ended, so that a new topic of that name can continue from there.
 //   - A restore ([RestorePlan]) moves a removal and a purge back.
 //
 // Packages removals and queueends have the formats of the files. Package follower copies all of this from

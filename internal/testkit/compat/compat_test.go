@@ -26,7 +26,7 @@ import (
 // 12eddb56 is 0.3.0, and 2b162693 is 0.4.0.
 var releases = []string{"d561750", "03bff58", "a6646012", "6ee19cd3", "12eddb56", "2b162693"}
 
-// The recorded programs and settings have the default limits, which refuse messages on a crowded disk.
+// The recorded programs and settings have the default limits, which reject messages on a crowded disk.
 func init() { retention.IgnoreDiskUse.Store(true) }
 
 // since runs a test in virtual time with the directories of a release, and of each later one.

@@ -33,7 +33,7 @@ func archive(tb testing.TB, entries ...entry) []byte {
 			tb.Fatal(err)
 		}
 	}
-	// Not tw.Close: it refuses an archive that is shorter than it claims.
+	// Not tw.Close: it rejects an archive that is shorter than it claims.
 	if err := zw.Close(); err != nil {
 		tb.Fatal(err)
 	}
@@ -215,7 +215,7 @@ func FuzzExtract(f *testing.F) {
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		outside := t.TempDir()
-		// What is refused may leave a part behind, but never outside.
+		// What is rejected may leave a part behind, but never outside.
 		_ = extract(vfs.OS(), filepath.Join(outside, "store"), "s", bytes.NewReader(b), false)
 		entries, err := os.ReadDir(outside)
 		if err != nil {

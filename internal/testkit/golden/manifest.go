@@ -27,7 +27,7 @@ type Kind string
 // recovery, except PackedFiles and Checkpoint, which describe the archive.
 const (
 	Clean  Kind = "clean"  // closed by the harness
-	Crash  Kind = "crash"  // copied while running, perhaps damaged afterwards
+	Crash  Kind = "crash"  // copied while running, perhaps corrupted afterwards
 	Broker Kind = "broker" // closed by a real broker
 )
 
@@ -342,7 +342,7 @@ type Lookup struct {
 }
 
 // Put is one put and its result. The fields from AppendStatus on are zero when
-// the message was refused before the log; a put without Status is a remark.
+// the message was rejected before the log; a put without Status is a remark.
 type Put struct {
 	Number         int                    `json:"i"`
 	Topic          string                 `json:"topic"`

@@ -70,7 +70,7 @@ func (b *backlog) sendUnwanted(count int) {
 	req := sendRequest(remoting.SendMessageRequest{ProducerGroup: producerGroup, Topic: b.topic, Batch: true})
 	item := message.BatchItem{Body: []byte("skipped"), Properties: message.Properties(property(message.PropTags, "other"))}
 	for range count/batches + 1 {
-		req.Body, _ = message.AppendBatchItem(req.Body, item) // it refuses only what is too large
+		req.Body, _ = message.AppendBatchItem(req.Body, item) // it rejects only what is too large
 	}
 	for range batches {
 		b.eventually(healing, func() error { return b.operator.exchange(b.operator.master(), req, nil) })

@@ -197,7 +197,7 @@ func idAt(s *store.Store, queue int, offset int64) (id string, beforeEnd bool) {
 	return idOf(m), true
 }
 
-// backUpStopped takes a backup from the directory of a stopped master. The tool may refuse, but
+// backUpStopped takes a backup from the directory of a stopped master. The tool may reject, but
 // it must not copy a message that the group has not confirmed.
 func (n *nemesis) backUpStopped(h *host) {
 	n.bounce(h, func() {

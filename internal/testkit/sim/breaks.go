@@ -34,7 +34,7 @@ func (g *group) noteLostEnd(from int64) {
 }
 
 // mayHaveLostEndOf reports whether an accepted loss may have taken records that a copy in the present location has.
-// A master that is cut off goes on copying until its successor has made the next copy.
+// A master that is cut off continues copying until its successor has made the next copy.
 func (g *group) mayHaveLostEndOf(c, next *backup.Point) bool {
 	return slices.ContainsFunc(g.lostEnds, func(l lostEnd) bool {
 		isOfDeposed := c.Epoch == l.epoch && next.Epoch > l.epoch

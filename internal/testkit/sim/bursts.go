@@ -103,7 +103,7 @@ func (g *group) sendLastBursts() {
 }
 
 // sendBurst makes some requests at once: sends and batches for any of the topics and queues, one-way
-// sends, and sends that must be refused.
+// sends, and sends that must be rejected.
 func (g *group) sendBurst(c *client, sources ...source) {
 	addr := c.master()
 	var sending sync.WaitGroup
@@ -151,7 +151,7 @@ func (g *group) sendInvalid(c *client, addr string) {
 	if rand.IntN(2) == 0 {
 		h.QueueID, h.Batch, body = rand.Int32N(queues), true, nil
 		for _, properties := range []string{"", property(message.PropTimerDelaySec, 1)} {
-			body, _ = message.AppendBatchItem(body, message.BatchItem{Body: []byte(id), Properties: message.Properties(properties)}) // it refuses only what is too large
+			body, _ = message.AppendBatchItem(body, message.BatchItem{Body: []byte(id), Properties: message.Properties(properties)}) // it rejects only what is too large
 		}
 	}
 	req := sendRequest(h)

@@ -213,7 +213,7 @@ func property(name string, value any) string { return fmt.Sprintf("%s\x01%v\x02"
 // idOf returns the id that a message has as its body.
 func idOf(m message.Ext) string { return strings.TrimSpace(string(plainBody(m))) }
 
-// pull reads from an offset. Like a client, the caller goes on where the broker says.
+// pull reads from an offset. Like a client, the caller continues where the broker says.
 func (c *client) pull(addr string, r reader, offset int64) (found []message.Ext, next int64, err error) {
 	return c.pullBy(addr, c.newPull(addr, r, offset))
 }

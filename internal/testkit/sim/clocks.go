@@ -71,7 +71,7 @@ func (n *nemesis) passTime(d time.Duration) {
 	n.world.(VirtualWorld).PassTime(d)
 }
 
-// correctStoreTimes is the manual's remedy for store times that a wrong clock has left ahead.
+// correctStoreTimes is the manual's fix for store times that a wrong clock has left ahead.
 func (g *group) correctStoreTimes() {
 	if g.ledger.ClockError() < time.Minute {
 		return

@@ -26,7 +26,7 @@ func (n *nemesis) copyOf(h *host) *host {
 
 // startCopy runs a copy of a broker beside it for a while. The copy may refuse to run.
 func (n *nemesis) startCopy(h *host) {
-	if n.backup != "" && n.plan.isLone() { // of two that start together, either may go on with the backup
+	if n.backup != "" && n.plan.isLone() { // of two that start together, either may continue with the backup
 		n.awaitBackup()
 	}
 	n.count(h)

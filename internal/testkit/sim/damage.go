@@ -11,11 +11,11 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// checkedBytes are places in a record at which a reader notices damage: in its size, its magic,
+// checkedBytes are places in a record at which a reader notices corruption: in its size, its magic,
 // its position and its body.
 var checkedBytes = []int64{2, 3, 5, 34, 35, 88, 92}
 
-// A damage is an inverted byte in one broker's copy of a message.
+// A corruption is an inverted byte in one broker's copy of a message.
 type damage struct {
 	*model.Message
 	broker *host
@@ -23,7 +23,7 @@ type damage struct {
 	place  int64
 }
 
-// damageRecord damages a record of a healthy cluster, and waits until the broker has it back.
+// damageRecord corrupts a record of a healthy cluster, and waits until the broker has it back.
 // No other fault that destroys data comes between, so a valid copy always exists.
 func (n *nemesis) damageRecord(h *host) {
 	from, release := n.holdRetention()
@@ -37,7 +37,7 @@ func (n *nemesis) damageRecord(h *host) {
 	}
 	d := &damage{Message: pick(n.random, candidates...), broker: h}
 	d.place = d.At + pick(n.random, checkedBytes...)
-	for _, b := range n.brokers { // the broker to be damaged has dispatched the record, and the others have it
+	for _, b := range n.brokers { // the broker to be corrupted has dispatched the record, and the others have it
 		n.eventually(model.Keeping, func() error { return n.readDamaged(b, d) })
 	}
 	n.count(h, "at", d.place, "in", d.Message)
@@ -47,7 +47,7 @@ func (n *nemesis) damageRecord(h *host) {
 	case then == 1 && h != n.master && n.plan.isControlled():
 		n.must(tools, h.flip(d.place))
 		n.elect(h)
-	case then == 1 && h == n.master && len(n.electable()) > 2: // a member that copies the whole log meets the damage
+	case then == 1 && h == n.master && len(n.electable()) > 2: // a member that copies the whole log meets the corruption
 		n.must(tools, h.flip(d.place))
 		n.loseDisk(n.slavesOf(h)[0])
 	default:
@@ -56,7 +56,7 @@ func (n *nemesis) damageRecord(h *host) {
 	n.eventually(model.Keeping, func() error { return n.readDamaged(h, d) })
 }
 
-// damageStopped damages the log of a stopped broker. If the record is among those that a start
+// damageStopped corrupts the log of a stopped broker. If the record is among those that a start
 // checks, the broker may refuse to start, and gets an empty store as the manual says.
 func (n *nemesis) damageStopped(d *damage) {
 	h := d.broker

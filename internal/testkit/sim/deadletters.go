@@ -16,7 +16,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// poison begins the id of a message that every listener refuses. It counts as received when its
+// poison begins the id of a message that every listener rejects. It counts as received when its
 // dead letter is read.
 const poison = "poison:"
 

@@ -10,7 +10,7 @@ import (
 // long one, and no other fault repairs or excuses what its faults have done.
 const shortPercent = 93
 
-// commonFaults make a master refuse writes, or make it or its successor rebuild its state, so they disturb every workload.
+// commonFaults make a master reject writes, or make it or its successor rebuild its state, so they disturb every workload.
 const commonFaults = `killed killed terminated stopped isolated killed-at-write switched-off-at-write crashed crashed-at-write crashed-at-write
 	crashed-in-start crashed-in-stop restarted elected promoted promoted power-cut power-cut-at-write switched-by-election switched-by-signal drained
 	killed-at-write crashed-at-write drained slaves-killed slaves-killed disk-nearly-full power-cut-alone replaced-while-cut-off replaced-while-cut-off

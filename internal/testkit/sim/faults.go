@@ -85,7 +85,7 @@ var faults = []fault{
 	{name: "partitioned", class: outage, weight: 3, targets: anyServer, cause: (*nemesis).partition},
 	{name: "slowed", class: outage, weight: 2, targets: anyServer, cause: (*nemesis).slow},
 	{name: "disk-full", class: outage, weight: 2, targets: anyStore, cause: fill(100)},
-	{name: "disk-nearly-full", class: outage, weight: 1, targets: anyStore, cause: fill(93)}, // a broker refuses sends above 90 %
+	{name: "disk-nearly-full", class: outage, weight: 1, targets: anyStore, cause: fill(93)}, // a broker rejects sends above 90 %
 	{name: "disk-slow", class: outage, weight: 2, targets: anyStore, cause: (*nemesis).slowDisk, virtual: true},
 	{name: "descriptors-short", class: outage, targets: anyStore, cause: (*nemesis).refuseOpens, virtual: true}, // see drawBeside
 	{name: "clock-wrong", class: outage, weight: 2, targets: anyServer, cause: (*nemesis).wrongClock, virtual: true},

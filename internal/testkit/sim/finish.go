@@ -92,7 +92,7 @@ func (g *group) awaitDelivery() {
 	g.eventually(model.Delivery, func() error { return cmp.Or(g.giveUpLeftOut(), g.ledger.CheckDelivered()) })
 }
 
-// deleteUnknownTopics is the remedy for topics whose deletion a snapshot or a restore may have
+// deleteUnknownTopics is the fix for topics whose deletion a snapshot or a restore may have
 // undone. Their archives are gone. A failover must undo a deletion wholly or not at all.
 func (g *group) deleteUnknownTopics() {
 	for _, s := range g.subjects {

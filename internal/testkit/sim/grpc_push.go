@@ -95,7 +95,7 @@ func (c *pushConsumer) dispatch(found []*pb.Message) {
 	}
 }
 
-// consume refuses a message by making it invisible for the time of the back-off.
+// consume rejects a message by making it invisible for the time of the back-off.
 func (c *pushConsumer) consume(m *pb.Message) {
 	if c.listener(m) {
 		c.settle(c.group.ackCall(c.reader, c.id, m))
@@ -197,7 +197,7 @@ func (g *group) produceForPush(r reader) work {
 	}
 }
 
-// listen is a member that loses some responses, refuses some messages at first, and takes so long
+// listen is a member that loses some responses, rejects some messages at first, and takes so long
 // over a few that they are renewed.
 func (g *group) listen(r reader) work {
 	return func(ctx context.Context, _ *client) {

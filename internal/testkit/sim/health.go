@@ -155,7 +155,7 @@ const probeGroup = "probe"
 func (g *group) sendProbe(epoch int32) (*probe, error) {
 	p := &probe{epoch: epoch, sent: time.Now(), message: g.newFaultsMessage(0, "probe"), retries: int32(g.lastID.Add(1))}
 	if err := g.send(g.operator, g.master.Addr, p.message, "", 0); err != nil {
-		// An accepted loss can undo the end of a drain. The operator reads the refusal, and ends it again.
+		// An accepted loss can undo the end of a drain. The operator reads the rejection, and ends it again.
 		if g.wasDrained && g.hasLost && call.Code(err) == remoting.CodeNoPermission {
 			err = errors.Join(err, g.operator.exchange(g.master.Addr, ownreq.SetDrain.New(drainwire.Off), nil))
 		}

@@ -52,7 +52,7 @@ type jobGroup struct {
 }
 
 // interruptJobs returns a trial in which something happens while workers hold the jobs of two keys. Behind
-// one of those wait resent dead letters. The jobs then go on for longer than a pop hides them.
+// one of those wait resent dead letters. The jobs then continue for longer than a pop hides them.
 func interruptJobs(interrupt func(*jobTrial)) func(*nemesis, *host) {
 	return func(n *nemesis, _ *host) {
 		n.awaitCalm()

@@ -67,7 +67,7 @@ func (n *nemesis) retire(h *host) {
 	})
 }
 
-// forget is cleanBrokerMetadata for all ids that some brokers have had. That is refused until the
+// forget is cleanBrokerMetadata for all ids that some brokers have had. That is rejected until the
 // controllers miss their heartbeats.
 func (g *group) forget(hosts ...*host) {
 	g.eventually(tools, func() error {
@@ -136,7 +136,7 @@ func (g *group) takenOffsets() map[reader]int64 {
 	return taken
 }
 
-// giveUpLeftOut is the manual's remedy for a master that lacks messages which are still wanted.
+// giveUpLeftOut is the manual's fix for a master that lacks messages which are still wanted.
 // The ledger excuses only what that master has named before.
 func (g *group) giveUpLeftOut() error {
 	if len(g.ledger.Joins()) == 0 {

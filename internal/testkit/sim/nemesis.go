@@ -154,7 +154,7 @@ func (n *nemesis) heal(*host) {
 	}
 }
 
-// recover ends the outages, waits until every group is healthy, and applies the remedies.
+// recover ends the outages, waits until every group is healthy, and applies the fixes.
 func (n *nemesis) recover() {
 	n.endOutages()
 	for _, g := range n.groups {

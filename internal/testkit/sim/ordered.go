@@ -89,7 +89,7 @@ func (g *group) popInOrder(ctx context.Context, c *client) {
 	}
 }
 
-// changeOrdered changes the invisible time of a message of an ordered pop. It returns the handle to go on with.
+// changeOrdered changes the invisible time of a message of an ordered pop. It returns the handle to continue with.
 func (g *group) changeOrdered(c *client, addr string, r reader, f flight, to time.Duration) popwire.Handle {
 	answered := g.ledger.ChangingInvisible(r.Group, c.name, idOf(f.decoded), to)
 	var changed popwire.Handle
@@ -113,7 +113,7 @@ func startLocks(g *group, c *crews) {
 }
 
 // consumeLocked is one of several members of a group that pulls in order. They take turns: the
-// one that gets the lock of the queue goes on at the offset that the last one has committed.
+// one that gets the lock of the queue continues at the offset that the last one has committed.
 func (g *group) consumeLocked(r reader, member string) work {
 	return func(ctx context.Context, c *client) {
 		for g.rest(ctx, 8) {

@@ -20,7 +20,7 @@ func (n *nemesis) takeDown(h *host, end func()) {
 func (n *nemesis) kill(h *host)      { n.takeDown(h, h.kill) }
 func (n *nemesis) terminate(h *host) { n.takeDown(h, h.stop) }
 
-// killSlaves leaves a master that refuses writes, also its own: commits, timers and retries.
+// killSlaves leaves a master that rejects writes, also its own: commits, timers and retries.
 func (n *nemesis) killSlaves(master *host) {
 	for _, h := range n.slavesOf(master) {
 		n.kill(h)
@@ -118,7 +118,7 @@ func fill(percent int64) func(*nemesis, *host) {
 	return func(n *nemesis, h *host) {
 		n.impair(h, disk, func() func() {
 			n.count(h)
-			// A server may refuse to start on a full disk, but one that serves must go on.
+			// A server may refuse to start on a full disk, but one that serves must continue.
 			if h.mayEnd == nil && !n.serves(h) {
 				h.excuseEnd(model.FullAtStart, isDiskFull)
 			}

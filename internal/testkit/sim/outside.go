@@ -19,7 +19,7 @@ const deleting model.Promise = "deleting"
 // holdsOutside reports whether a promise also holds outside the model. A panic ends the process, and needs no check.
 func holdsOutside(p model.Promise) bool { return p == contents || p == deleting }
 
-// errAbandoned unwinds a step that cannot go on, because a promise that no longer holds is broken.
+// errAbandoned unwinds a step that cannot continue, because a promise that no longer holds is broken.
 var errAbandoned = errors.New("the step is abandoned")
 
 func (c *cluster) isOutside() bool {

@@ -133,7 +133,7 @@ func (g *group) popWith(c *client, addr string, r reader, h *remoting.PopMessage
 	if err != nil {
 		return nil
 	}
-	result, err := gantry.DecodePop(resp, g.name, r.Group) // a refusal has no messages
+	result, err := gantry.DecodePop(resp, g.name, r.Group) // a rejection has no messages
 	if r != pausing {
 		g.mustWork("a pop of "+r.Group, err)
 	}

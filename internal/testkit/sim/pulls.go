@@ -20,7 +20,7 @@ import (
 // faultsTopic is the topic that every plan has.
 const faultsTopic = "Faults"
 
-// The groups that read it differ in where they go on after an error.
+// The groups that read it differ in where they continue after an error.
 const (
 	steady   = "steady"   // keeps its offset, and reads from a slave while there is no master
 	resuming = "resuming" // asks the master for its committed offset
@@ -323,7 +323,7 @@ func (g *group) consume(r reader, handle listener) work {
 			if processed = next; len(found) > 0 && rand.IntN(2) == 0 {
 				processed = min(offset, next)
 			}
-			// A limit may have ended the pull, so a consumer that is behind goes on at once.
+			// A limit may have ended the pull, so a consumer that is behind continues at once.
 			offset, more = next, len(found) >= 4 || len(found) > 0 && time.Since(time.UnixMilli(found[len(found)-1].StoreTimestamp)) > 10*g.Pace
 			for _, m := range found {
 				handle(c, addr, r, m)

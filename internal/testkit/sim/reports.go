@@ -32,7 +32,7 @@ type reports struct {
 	lostHalves int // half messages that a check has not found
 	// countsSlaves says that a slave's disk was filled. Until then only a master's reports count.
 	countsSlaves bool
-	// foreignBackup is the last location that a master has refused, because it has another log.
+	// foreignBackup is the last location that a master has rejected, because it has another log.
 	foreignBackup string
 	// forkedEarly has the directories in diverged/ whose log differs from the master's from its first file on.
 	forkedEarly []string

@@ -15,7 +15,7 @@ import (
 // ballast is a topic whose messages only fill log files.
 const ballast = "Ballast"
 
-// keptBytes is what stays of the log for joining members to copy and for damage to hit.
+// keptBytes is what stays of the log for joining members to copy and for corruption to hit.
 const keptBytes = 6 * LogFileSize
 
 // keepLog changes how much of the log stays under retention on request.
@@ -142,7 +142,7 @@ func (n *nemesis) liftHoldsOfLeftovers(b *host) {
 
 // replaceAfterRetention gives the group a master that has copied the log anew, because its
 // disk is new or because retention passed its log while it was away. That log has messages of
-// Faults only. The master must go on at the ends of the other queues, or their readers skip messages.
+// Faults only. The master must continue at the ends of the other queues, or their readers skip messages.
 func (n *nemesis) replaceAfterRetention(slave *host) {
 	if n.plan.has(ByAge) && n.passed >= farDelay/2 {
 		return

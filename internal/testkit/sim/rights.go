@@ -12,7 +12,7 @@ import (
 )
 
 // rights promises that no member serves a request that its user may not make, whatever its role is,
-// and that a wiped machine refuses no valid user.
+// and that a wiped machine rejects no valid user.
 const rights model.Promise = "rights"
 
 const guardedTopic = "Guarded"

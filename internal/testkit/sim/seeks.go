@@ -56,7 +56,7 @@ func (n *nemesis) createTopicBySend(master *host) {
 
 // seekGroups moves two groups to the middle of a topic, by offsets or by a time, and perhaps crashes the
 // master. One pulls, and has consumed everything. The other pops, and has acknowledged every second
-// message. Both must go on with the later half: no message of it is skipped, and none of the earlier half comes.
+// message. Both must continue with the later half: no message of it is skipped, and none of the earlier half comes.
 func (n *nemesis) seekGroups(master *host) {
 	n.count(master)
 	_, release := n.holdRetention()

@@ -127,7 +127,7 @@ func (n *nemesis) switchSite(*host) {
 	n.must(model.Repeats, n.ledger.CheckNotRepeated(began, n.isSentBack))
 }
 
-// hasClosedForks fails for a minute after a lost site has returned, in which a switch is refused.
+// hasClosedForks fails for a minute after a lost site has returned, in which a switch is rejected.
 func (g *group) hasClosedForks() error {
 	status, err := g.siteStatus()
 	if r := status.Master().Report; err == nil && (r == nil || r.HasOpenFork) {

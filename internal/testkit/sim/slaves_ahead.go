@@ -68,7 +68,7 @@ func (n *nemesis) cutPowerBehindSlaves(master *host) {
 // checkServesOnlySynced reads the first queue of Faults at a slave, from an offset on. It returns an error
 // for a message that the master could still lose, because another one would then get its offset.
 func (g *group) checkServesOnlySynced(slave, master *host, offset int64) error {
-	found, _, _ := g.operator.pull(slave.Addr, reader{Topic: faultsTopic, Group: inspector}, offset) // a slave may refuse
+	found, _, _ := g.operator.pull(slave.Addr, reader{Topic: faultsTopic, Group: inspector}, offset) // a slave may reject
 	_, dir := master.machine.Disk()
 	for _, m := range found {
 		at := int64(m.PhysicalOffset)

@@ -86,7 +86,7 @@ func (n *nemesis) moveStaticTopic(*host) {
 }
 
 // atLeader calls f with the master of the group that leads the queue. The clients follow a move only
-// when the old leader refuses them, so no message overtakes an earlier one.
+// when the old leader rejects them, so no message overtakes an earlier one.
 func (q *logicalQueue) atLeader(f func(addr string) error) error {
 	q.mu.Lock()
 	tried := q.leader

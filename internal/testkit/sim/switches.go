@@ -66,7 +66,7 @@ func (n *nemesis) plannedSwitch(change func()) {
 	}
 }
 
-// elect is an operator's electMaster. The controllers refuse it while the broker is catching
+// elect is an operator's electMaster. The controllers reject it while the broker is catching
 // up after a crash, or if it has just left the in-sync set.
 func (n *nemesis) elect(h *host) {
 	leader, info, _ := n.view(glanceTimeout)

@@ -26,7 +26,7 @@ func startTransactions(g *group, c *crews) {
 }
 
 // undecidedFor returns for how long the producer's own transaction still runs. A third of them take
-// seconds, so their outcomes also reach a master that has begun to refuse writes, or its successor.
+// seconds, so their outcomes also reach a master that has begun to reject writes, or its successor.
 func (g *group) undecidedFor(id string) time.Duration {
 	sent, ok := g.contentOf(id)
 	if !ok || markOf(id)%3 > 0 {

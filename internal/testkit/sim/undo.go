@@ -15,7 +15,7 @@ import (
 )
 
 // restoreUnderProducer purges or deletes a topic without an archive, once or twice, while its producer
-// goes on. The master may crash before, during and after the restore. The ledger is not told of the
+// continues. The master may crash before, during and after the restore. The ledger is not told of the
 // slips, so it excuses nothing: every member must then serve every message, except those that were erased.
 func (n *nemesis) restoreUnderProducer(master *host) {
 	n.count(master)

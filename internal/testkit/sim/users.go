@@ -47,7 +47,7 @@ func (g *group) createWorker(addr string) error {
 	if !g.plan.has(Users) {
 		return nil
 	}
-	// The user may exist from an earlier attempt. If it does not exist, the policy is refused.
+	// The user may exist from an earlier attempt. If it does not exist, the policy is rejected.
 	_ = g.operator.askOfUser(addr, access.ReqCreateUser, worker.AccessKey, access.UserInfo{Password: worker.SecretKey})
 	return g.operator.putPolicy(addr, worker.AccessKey, "Allow", "Topic:*", "Group:*")
 }

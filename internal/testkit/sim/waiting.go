@@ -150,7 +150,7 @@ func (w *waiting) finish() {
 
 // fillDiskUntilDue lets messages come due while the master cannot write its log.
 //
-// A full disk alone does not cause that. The broker refuses sends, and what it writes by itself still
+// A full disk alone does not cause that. The broker rejects sends, and what it writes by itself still
 // fits into the present file and the next, which it has made ahead. So other messages come due first
 // and use that room up. They are of one of two kinds, because they hold up the rest of their kind.
 func (n *nemesis) fillDiskUntilDue(master *host) {

@@ -71,7 +71,7 @@ func (n *nemesis) powerIfHarmless(h *host) *rand.Rand {
 	return n.ownPower()
 }
 
-// doom sets a trap and goes on, so that the next steps can cause the write: a controller writes only
+// doom sets a trap and continues, so that the next steps can cause the write: a controller writes only
 // when a group changes. The server is down from that write, or from the next heal, until that heal ends.
 func (n *nemesis) doom(h *host, power *rand.Rand) {
 	n.impair(h, process, func() func() {

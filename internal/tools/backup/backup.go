@@ -26,7 +26,7 @@ var ErrEmpty = errors.New("there is no backup")
 
 var errMissing = errors.New("the object is missing; it was deleted, or its restore point has just been pruned")
 
-// readAttempts is how often an object is read before it counts as damaged.
+// readAttempts is how often an object is read before it counts as corrupt.
 const readAttempts = 3
 
 // Backup is a backup in some location.
@@ -112,7 +112,7 @@ func (b *Backup) readPart(ctx context.Context, at Frame, length int64) ([]byte, 
 	return content, err
 }
 
-// isLost reports whether an error says that an object does not exist or is damaged.
+// isLost reports whether an error says that an object does not exist or is corrupt.
 func isLost(err error) bool { return errors.Is(err, objects.ErrNotFound) || isDamage(err) }
 
 func (b *Backup) damaged(name string, off int64, reason error) error {
@@ -252,14 +252,14 @@ func (b *Backup) bounds(ctx context.Context) (oldest, newest int64, err error) {
 }
 
 // search returns the first number from oldest to newest whose restore point satisfies ok, or newest+1.
-// Every later restore point must satisfy ok too. A missing or damaged manifest is judged by the next
+// Every later restore point must satisfy ok too. A missing or corrupt manifest is judged by the next
 // one, because it says nothing about those before it.
 func (b *Backup) search(ctx context.Context, oldest, newest int64, ok func(*Point) bool) (number int64, err error) {
 	number = newest + 1
 	for from, to := oldest, number; from < to; {
 		middle := from + (to-from)/2
 		c, err := b.pointFrom(ctx, middle)
-		if errors.Is(err, ErrEmpty) { // the newest manifests are damaged
+		if errors.Is(err, ErrEmpty) { // the newest manifests are corrupt
 			to = middle
 			continue
 		}
@@ -304,7 +304,7 @@ func (b *Backup) pointUpTo(ctx context.Context, number int64) (*Point, error) {
 	return nil, fmt.Errorf("%w in %s", ErrEmpty, b)
 }
 
-// Points yields all restore points, oldest first. It goes on after a damaged one.
+// Points yields all restore points, oldest first. It continues after a corrupt one.
 func (b *Backup) Points(ctx context.Context) iter.Seq2[*Point, error] {
 	return func(yield func(*Point, error) bool) {
 		for o, err := range b.listPoints(ctx, 0) {

@@ -102,7 +102,7 @@ func (c catalog) lacks() (lines []string) {
 	return lines
 }
 
-// extents returns the ranges of all extents, by name. An extent from which a damaged range is left out has two.
+// extents returns the ranges of all extents, by name. An extent from which a corrupt range is left out has two.
 func (c catalog) extents() map[string][]offsets {
 	all := make(map[string][]offsets)
 	for _, t := range c.Topics {
@@ -167,7 +167,7 @@ func (b *Backup) parseCatalog(t Table, content []byte) (cat catalog, err error) 
 	return cat, nil
 }
 
-// readExtent passes the records of an extent to take, and its damaged ranges to gap.
+// readExtent passes the records of an extent to take, and its corrupt ranges to gap.
 func (b *Backup) readExtent(ctx context.Context, e extent, take func(archive.Record) error, gap func(offsets, error) error) error {
 	part := archive.Part{Queue: archive.QueueAt(b.objects, e.Name), From: e.From, To: e.To}
 	return part.Read(ctx, take, func(g archive.Gap) error { return gap(offsets{From: g.From, To: g.To}, b.damaged(e.Name, 0, g.Err)) })

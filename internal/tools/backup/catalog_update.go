@@ -177,7 +177,7 @@ func (d *catalogUpdate) queue(h archive.Holding, held archive.HeldQueue) catalog
 		switch {
 		case d.forks && h.Compacts && len(within(q.Extents, held.InLog, math.MaxInt64)) > 0:
 			q.Extents = nil // messages of the lost log may have replaced earlier ones
-		case d.forks || old.IDs != h.IDs: // the extents may go on with another log
+		case d.forks || old.IDs != h.IDs: // the extents may continue with another log
 			q.Extents = within(q.Extents, 0, held.InLog)
 		}
 	}
@@ -208,7 +208,7 @@ func (d *catalogUpdate) queue(h archive.Holding, held archive.HeldQueue) catalog
 	return q
 }
 
-// withoutDamage leaves the damaged ranges out of some extents, so that they are uploaded again.
+// withoutDamage leaves the corrupt ranges out of some extents, so that they are uploaded again.
 func (d *catalogUpdate) withoutDamage(extents []extent) (intact []extent) {
 	for _, e := range extents {
 		intact = append(intact, e.without(d.damaged[e.Name])...)

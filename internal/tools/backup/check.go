@@ -12,7 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/objects"
 )
 
-// A Finding is damage in a backup.
+// A Finding is corruption in a backup.
 type Finding struct {
 	Point  int64  `json:"copy"` // the first that has it
 	Detail string `json:"detail"`
@@ -46,7 +46,7 @@ func (b *Backup) Check(ctx context.Context) (Checked, error) {
 	if err != nil || len(all.Findings) == 0 {
 		return all, err
 	}
-	// What has been pruned meanwhile is no damage.
+	// What has been pruned meanwhile is no corruption.
 	oldest, err = b.firstFrom(ctx, 0)
 	all.Findings = slices.DeleteFunc(all.Findings, func(f Finding) bool { return f.Point < oldest })
 	slices.SortStableFunc(all.Findings, func(a, b Finding) int { return int(a.Point - b.Point) })
@@ -68,7 +68,7 @@ func (k *pointCheck) found(detail string) {
 	}
 }
 
-// judge notes damage, and returns any other error.
+// judge notes corruption, and returns any other error.
 func (k *pointCheck) judge(err error) error {
 	if isDamage(err) {
 		k.found(err.Error())
@@ -129,7 +129,7 @@ func (k *pointCheck) log(ctx context.Context, c, before *Point, from int64) erro
 	if err := k.judge(err); err != nil {
 		return err
 	}
-	// The walk skips the padding of files, and ends at a damaged object. A repair may have uploaded older records again.
+	// The walk skips the padding of files, and ends at a corrupt object. A repair may have uploaded older records again.
 	for p := range c.piecesNotIn(before) {
 		if !seen[p.From] {
 			if _, err := read(p); k.judge(err) != nil {

@@ -158,7 +158,7 @@ func (b *Backup) chooseBracket(ctx context.Context, periods []period, ms int64) 
 	return bracket{}, errUnclear(fmt.Sprintf("the broker's clock was wrong, and has gone back before restore point %d", periods[len(periods)-1].first), all...)
 }
 
-// errUnclear refuses a moment that cannot be told from others, and offers the restore points around it.
+// errUnclear rejects a moment that cannot be told from others, and offers the restore points around it.
 func errUnclear(cause string, brackets ...bracket) error {
 	var points []string
 	for _, k := range brackets {

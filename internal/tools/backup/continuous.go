@@ -25,7 +25,7 @@ const (
 	maxPruneInterval = 10 * time.Minute
 	// maxCountedDelay bounds what the delay of a restore point adds to the age of the others, so that an outage prunes none.
 	maxCountedDelay = time.Minute
-	// damagePatience is how long restore points wait for another replica to have a record that is damaged here.
+	// damagePatience is how long restore points wait for another replica to have a record that is corrupt here.
 	damagePatience = time.Minute
 	// lackPatience is how long the backup may lack archived messages before the log says so.
 	lackPatience = time.Minute
@@ -98,11 +98,11 @@ func (c *Continuous) Holds() []lifetime.Hold {
 
 // Status is what the metrics show of a continuous backup.
 type Status struct {
-	Age      time.Duration // of the newest restore point that lacks no archived message and has no known damage; 0 unless the broker is the master
+	Age      time.Duration // of the newest restore point that lacks no archived message and has no known corruption; 0 unless the broker is the master
 	Failures int64         // attempts to add, upload or prune
 	Breaks   int64         // restore points that could not continue their predecessor
 	Error    string        // of the last attempt to add a restore point; empty unless the broker is the master
-	// Damaged counts the objects that the master has found missing or damaged, and has not repaired. Damage describes one.
+	// Damaged counts the objects that the master has found missing or corrupt, and has not repaired. Corruption describes one.
 	Damaged int64
 	Damage  string
 	// PruningHeld says that the master keeps old restore points because of a hold.
@@ -187,7 +187,7 @@ type loop struct {
 type masterState struct {
 	writer
 	addedAt, prunedAt time.Time // zero before the first restore point
-	damagedAt         time.Time // since when damage has kept restore points from being written
+	damagedAt         time.Time // since when corruption has kept restore points from being written
 	isStopping        bool      // the next restore point is the last
 	rival             rival
 	verifier          *verifier
@@ -263,7 +263,7 @@ func (l *loop) becomeMaster(epoch int32) {
 	l.master = t
 }
 
-// addPoint adds a restore point. If another writer, a damaged record or retention was in the way, it tries once more.
+// addPoint adds a restore point. If another writer, a corrupt record or retention was in the way, it tries once more.
 func (l *loop) addPoint(ctx context.Context, epoch int32, goesOn bool) error {
 	if l.master == nil || l.master.epoch != epoch {
 		l.becomeMaster(epoch)

@@ -46,7 +46,7 @@ func (w *writer) follow(ctx context.Context, m *draft) (shared int64, err error)
 	if takesOver { // the tables of the empty member must not be restored with this log
 		m.Since, m.Break, m.Restored = m.Number, "", m.mark.ID
 	}
-	if m.Last.Hash == "" || why == "" && m.LogEnd == h.LogEnd { // it may have expired, or been damaged since
+	if m.Last.Hash == "" || why == "" && m.LogEnd == h.LogEnd { // it may have expired, or been corrupted since
 		m.Last = h.Last
 	}
 	return max(shared, m.LogStart), nil
@@ -63,7 +63,7 @@ func (w *writer) compare(ctx context.Context, m *draft) (shared int64, why Break
 	if err != nil {
 		return 0, "", err
 	}
-	// The log of a master is never truncated, so a record of its own last restore point can differ only by damage.
+	// The log of a master is never truncated, so a record of its own last restore point can differ only by corruption.
 	continues = continues || w.ownsHead()
 	if !continues && (h.Last.Hash == "" || h.Last.Position < m.LogStart) {
 		// There is no record to compare. The log of another broker most likely begins too early.

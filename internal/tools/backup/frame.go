@@ -13,7 +13,7 @@ import (
 )
 
 // A frame is compressed content. The CRC-32C covers the name of the object and then the content,
-// so an object under another's name counts as damaged. Integers are big-endian.
+// so an object under another's name counts as corrupt. Integers are big-endian.
 //
 //	0        4        8        12
 //	+--------+--------+--------+--------------------+

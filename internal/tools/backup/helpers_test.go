@@ -123,7 +123,7 @@ func removeObject(t testing.TB, from objects.Store, name string) (putBack func()
 
 var spoilers = []string{"deleted", "cut short", "flipped"}
 
-// spoil damages an object in one of the ways in spoilers.
+// spoil corrupts an object in one of the ways in spoilers.
 func (b *target) spoil(name, how string) {
 	data, err := b.objects.Read(b.t.Context(), name, 0, -1)
 	must(b.t, err)

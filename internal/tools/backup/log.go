@@ -93,7 +93,7 @@ func lastBefore(ctx context.Context, s *store.Store, end message.PhysicalOffset)
 	if err == nil || errors.Is(err, store.ErrClosed) {
 		return int64(at), err
 	}
-	// There is damage near the end, which must not keep the rest from being copied.
+	// There is corruption near the end, which must not keep the rest from being copied.
 	log, last := logFilesOf(s.Options()), int64(-1)
 	first, _ := s.Range()
 	for from, back := int64(end), int64(1<<20); last < 0 && from > int64(first); back *= 4 {
@@ -152,10 +152,10 @@ func (c *Point) pieces(from, to int64) (list []Piece) {
 	return list
 }
 
-// walk calls visit for each record and each damaged range of a log between two positions, until
-// it returns false. v is nil for damage.
+// walk calls visit for each record and each corrupt range of a log between two positions, until
+// it returns false. v is nil for corruption.
 func walk(ctx context.Context, log io.ReaderAt, fileSize, from, to int64, visit func(it logwalk.Item, v *message.View) bool) error {
-	// All of the range is log, so an earlier store time after damage is that of a correction.
+	// All of the range is log, so an earlier store time after corruption is that of a correction.
 	w := logwalk.Walker{Options: logwalk.Options{Check: logwalk.Checksums, KeepStale: true}}
 	for start := from - from%fileSize; start < to; start += fileSize {
 		limit := min(start+fileSize, to)
@@ -184,10 +184,10 @@ func walk(ctx context.Context, log io.ReaderAt, fileSize, from, to int64, visit 
 	return nil
 }
 
-// maxFindings bounds the damaged places that are listed.
+// maxFindings bounds the corrupt places that are listed.
 const maxFindings = 100
 
-// findDamage describes the damaged records of a log between two positions.
+// findDamage describes the corrupt records of a log between two positions.
 func findDamage(ctx context.Context, log io.ReaderAt, fileSize, from, to int64) (findings []string, err error) {
 	err = walk(ctx, log, fileSize, from, to, func(it logwalk.Item, v *message.View) bool {
 		if v == nil && len(findings) < maxFindings {

@@ -12,7 +12,7 @@ import (
 
 // A block is read from the log again after its first records were copied in pieces. If those have
 // rotted on the disk since, the block would replace their good copy. So the very bytes that are
-// uploaded are checked, and damage is noticed while a replica may still have the record.
+// uploaded are checked, and corruption is noticed while a replica may still have the record.
 
 // blockBuffers are a part of the log and its frame.
 type blockBuffers struct{ content, frame []byte }
@@ -36,7 +36,7 @@ func (o overlay) ReadAt(p []byte, pos int64) (int, error) {
 	return o.log.ReadAt(p, pos)
 }
 
-// readChecked fills content with a part of one log file, and returns the damaged ranges that overlap it.
+// readChecked fills content with a part of one log file, and returns the corrupt ranges that overlap it.
 // boundary is a position at which a record begins, best shortly before that part. next is such a
 // position for the following part.
 func (l logFiles) readChecked(ctx context.Context, content []byte, from, logEnd, boundary int64) (next int64, damage []logwalk.Item, err error) {
@@ -59,7 +59,7 @@ func (l logFiles) readChecked(ctx context.Context, content []byte, from, logEnd,
 	return next, damage, err
 }
 
-// read fills buf as readChecked does. Where the disk has damaged what the backup has already, it takes the backup's bytes.
+// read fills buf as readChecked does. Where the disk has corrupted what the backup has already, it takes the backup's bytes.
 func (u *pointUpload) read(ctx context.Context, buf *blockBuffers, from, to, boundary int64) (next int64, err error) {
 	buf.content = slices.Grow(buf.content[:0], int(to-from))[:to-from]
 	next, damage, err := u.log.readChecked(ctx, buf.content, from, u.LogEnd, boundary)

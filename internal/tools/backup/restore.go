@@ -57,7 +57,7 @@ type Restored struct {
 	Shared []string `json:"sharedTopics,omitempty"`
 	// Unconfigured are the topics that were created and deleted between two restore points, so that none has their settings.
 	Unconfigured []string `json:"unconfiguredTopics,omitempty"`
-	// Holes names what is lost because objects of the backup are missing or damaged. The store has the rest.
+	// Holes names what is lost because objects of the backup are missing or corrupt. The store has the rest.
 	Holes []string `json:"holes,omitempty"`
 	// CanContinue says that the restore has failed, and has left its work for the next call.
 	CanContinue bool `json:"-"`
@@ -230,7 +230,7 @@ func (r *restore) storeOptions() store.Options {
 
 // derive builds queues, index and timer wheel, and verifies the store.
 func (r *restore) derive(ctx context.Context) error {
-	// Opening would take damage at the end for a torn write, and cut the log there.
+	// Opening would take corruption at the end for a torn write, and cut the log there.
 	damage, err := findDamage(ctx, r.files(), r.shape().LogFileSize, r.LogStart, r.LogEnd)
 	if r.Damage = damage; err != nil || len(damage) > 0 {
 		return err

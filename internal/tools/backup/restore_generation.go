@@ -95,7 +95,7 @@ func (w *generationWriter) writeQueue(ctx context.Context, id int32) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.noteHole(fmt.Sprintf("topic %s, queue %d: the archived offsets %d to %d are lost: %v", w.generation.Topic, id, gap.From, gap.To-1, damage))
-		return w.spoil() // a run that went on after the hole would not name it
+		return w.spoil() // a run that continued after the hole would not name it
 	}
 	for _, e := range within(extents, state.End, to) {
 		if err := w.salvageExtent(ctx, w.Tables, queueExtent{e, queueKey{base.Queue{Topic: w.generation.Topic, ID: id}, w.topic.IDs}, w.topic.Compacts}, take, lost); err != nil {

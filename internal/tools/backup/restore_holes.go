@@ -17,7 +17,7 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
-// This file makes a usable store of what is left in a damaged backup, and names what is lost.
+// This file makes a usable store of what is left in a corrupt backup, and names what is lost.
 
 func (r *restore) noteHole(text string) {
 	switch {

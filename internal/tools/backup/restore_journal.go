@@ -18,10 +18,10 @@ const (
 	maxJournalSize = 1 << 30
 )
 
-// A journal says what the interrupted runs of a restore have done, so that the next one can go on.
+// A journal says what the interrupted runs of a restore have done, so that the next one can continue.
 // Each line has the hash of a key, a space and a value. The last line of a key counts.
 //
-// A lost or damaged line only costs time: the log is compared with its checksums before it is
+// A lost or corrupt line only costs time: the log is compared with its checksums before it is
 // kept, and a generation is read back. Its methods may be called concurrently.
 type journal struct {
 	earlier map[string]string // by hash

@@ -9,8 +9,8 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/archive"
 )
 
-// This file finds the content of a damaged object elsewhere in the backup. Restore points of one
-// series have the same log, and a broker uploads again what it has found damaged.
+// This file finds the content of a corrupt object elsewhere in the backup. Restore points of one
+// series have the same log, and a broker uploads again what it has found corrupt.
 
 // isDamage reports whether an error says that an object is missing or has wrong bytes.
 func isDamage(err error) bool { return errors.Is(err, base.ErrCorrupt) }
@@ -44,8 +44,8 @@ func (b *Backup) neighbours(ctx context.Context, c *Point, names func(*Point) bo
 	return earlier, later, nil
 }
 
-// salvagePiece reads a block or a piece of c's log. If that is damaged, it reads the same range of
-// other restore points. With an error that is damage, it returns the part from the start that it has found.
+// salvagePiece reads a block or a piece of c's log. If that is corrupt, it reads the same range of
+// other restore points. With an error that is corruption, it returns the part from the start that it has found.
 func (b *Backup) salvagePiece(ctx context.Context, c *Point, p Piece) ([]byte, error) {
 	content, damage := b.readPart(ctx, p.Frame, p.To-p.From)
 	if !isDamage(damage) {
@@ -76,8 +76,8 @@ func (b *Backup) salvagePiece(ctx context.Context, c *Point, p Piece) ([]byte, e
 	return content[:found], damage
 }
 
-// salvageTable reads a table of c. If its frame is damaged, it reads the same content from another
-// restore point. With an error that is damage, it returns the versions of the table next to c's.
+// salvageTable reads a table of c. If its frame is corrupt, it reads the same content from another
+// restore point. With an error that is corruption, it returns the versions of the table next to c's.
 func (b *Backup) salvageTable(ctx context.Context, c *Point, t Table) (content []byte, earlier *Point, later []*Point, err error) {
 	content, damage := b.readPart(ctx, t.Frame, t.Length)
 	if !isDamage(damage) {
@@ -97,7 +97,7 @@ func (b *Backup) salvageTable(ctx context.Context, c *Point, t Table) (content [
 	return nil, earlier, later, damage
 }
 
-// salvageExtent passes the records of an extent of c to take. It reads a damaged range from the
+// salvageExtent passes the records of an extent of c to take. It reads a corrupt range from the
 // extents that the newest restore point has in its place, and passes what is left to lost.
 func (b *Backup) salvageExtent(ctx context.Context, c *Point, e queueExtent, take func(archive.Record) error, lost func(offsets, error) error) error {
 	return b.readExtent(ctx, e.extent, take, func(gap offsets, damage error) error {

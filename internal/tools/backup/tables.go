@@ -42,7 +42,7 @@ func readRestoredMark(fsys vfs.FS, dir string) (mark restoredMark, err error) {
 		return mark, nil
 	}
 	if json.Unmarshal(data, &mark) != nil || mark.ID == "" {
-		mark = restoredMark{ID: "unknown"} // a damaged mark still protects the original's backup
+		mark = restoredMark{ID: "unknown"} // a corrupt mark still protects the original's backup
 	}
 	return mark, err
 }

@@ -71,7 +71,7 @@ func (w *taker) note(err error) {
 }
 
 // examineHead keeps the next restore point from naming what head has lost, as far as a few requests
-// show that: its missing blocks, and its damaged frames.
+// show that: its missing blocks, and its corrupt frames.
 func (w *taker) examineHead(ctx context.Context) error {
 	head := w.head
 	w.missing = nil

@@ -109,7 +109,7 @@ func (j *job) takeResults(n int) (byQueue map[queueKey][]result, finished bool) 
 	return byQueue, j.finished && len(j.results) == 0
 }
 
-// uploadGaps uploads what an ordinary queue lacks. It goes on after damage in the archive, and then returns that.
+// uploadGaps uploads what an ordinary queue lacks. It continues after corruption in the archive, and then returns that.
 func (j *job) uploadGaps(ctx context.Context, t task) error {
 	src, err := t.lineage.Open(ctx, t.ID)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 )
 
 // This file reads a master's backup in the background, and finds the objects that are missing or
-// damaged. verify_repair.go says what becomes of them.
+// corrupt. verify_repair.go says what becomes of them.
 
 const (
 	// The verifier reads minVerifyRate bytes a second, and more only if it must to finish in time.

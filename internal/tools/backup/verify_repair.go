@@ -16,7 +16,7 @@ import (
 // This file repairs what the verifier has found.
 //
 // A block is created again from the broker's log, which makes all restore points whole that name it.
-// A damaged frame of a pack and a damaged range of an extent are left out of the next restore point,
+// A corrupt frame of a pack and a corrupt range of an extent are left out of the next restore point,
 // so the writer uploads their content again. Older restore points then get the frame from a spare
 // pack, and the range from the new extents. What has no source any more stays a defect until the
 // last restore point that names it is pruned.
@@ -80,7 +80,7 @@ func (v *verifier) added(c *Point, cat catalog) (isIntact bool) {
 	return isIntact
 }
 
-// defectsOfHead returns the damaged parts that the next restore point should do without.
+// defectsOfHead returns the corrupt parts that the next restore point should do without.
 func (v *verifier) defectsOfHead() (parts []part) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

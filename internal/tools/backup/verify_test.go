@@ -24,7 +24,7 @@ func TestEveryObjectIsRepairedOrReported(t *testing.T) {
 	}
 }
 
-// spoilAndRestart damages the i-th object of a backup, and returns how many there are.
+// spoilAndRestart corrupts the i-th object of a backup, and returns how many there are.
 func spoilAndRestart(t *testing.T, i int, how string) int {
 	k, b := keep(newSource(t), "DELETE"), newTarget(t)
 	k.send("a=1 b=1")

@@ -37,11 +37,11 @@ type writer struct {
 	// admit decides whether the writer may add to another one's restore point, and fork from
 	// ancestor unless that is nil. Without admit it may add, but never forks.
 	admit func(ctx context.Context, log logFiles, ancestor *Point) error
-	// onDamage is told where a new record is damaged. Unless it fails, the record is copied as it is.
+	// onDamage is told where a new record is corrupt. Unless it fails, the record is copied as it is.
 	onDamage func(ctx context.Context, at int64) error
 
 	head      *Point // the newest intact restore point; nil if there is none
-	newest    int64  // the highest number of a manifest, even of a damaged one
+	newest    int64  // the highest number of a manifest, even of a corrupt one
 	headKnown bool
 	ownHead   string // the id of the last restore point that this writer has added
 	// run is the run to which the writer may add blocks, up to the last one that it has uploaded.
@@ -68,7 +68,7 @@ type Added struct {
 	LogFrom int64 // the log from here on is new
 	Objects int64
 	Bytes   int64
-	// Damage describes the damaged records among the new ones.
+	// Damage describes the corrupt records among the new ones.
 	Damage []string
 	// Lacks names the archived messages that the restore point does not have.
 	Lacks []string
@@ -106,7 +106,7 @@ func (w *writer) ownsHead() bool {
 	return w.head != nil && (w.head.ID == w.ownHead || w.id != "" && w.head.Writer == w.id)
 }
 
-// avoid keeps damaged parts of head out of the next restore point, which then uploads their content again.
+// avoid keeps corrupt parts of head out of the next restore point, which then uploads their content again.
 func (w *writer) avoid(damaged []part) {
 	w.damaged, w.uploader.damaged = damaged, make(map[string][]offsets)
 	if w.head == nil || len(damaged) == 0 {
@@ -303,7 +303,7 @@ func (u *pointUpload) blocks(ctx context.Context) error {
 }
 
 // extendRun uploads the blocks of the writer's run up to a position. After an error the run has
-// grown as far as it has no hole, and the next attempt goes on from there.
+// grown as far as it has no hole, and the next attempt continues from there.
 func (u *pointUpload) extendRun(ctx context.Context, to int64) error {
 	var starts []int64
 	for at := u.run.To; at < to; _, at = u.blockAt(at) {
@@ -415,7 +415,7 @@ func (u *pointUpload) manifest(ctx context.Context) error {
 func (u *pointUpload) checkNumber(ctx context.Context) error {
 	if u.head != nil {
 		before, err := u.Backup.Point(ctx, u.head.Number)
-		if err == nil && before.ID == u.head.ID || isDamage(err) { // a damaged manifest has not been pruned
+		if err == nil && before.ID == u.head.ID || isDamage(err) { // a corrupt manifest has not been pruned
 			return nil
 		}
 		if err != nil && !errors.Is(err, objects.ErrNotFound) {

@@ -89,7 +89,7 @@ func TestSources(t *testing.T) {
 		change   func(m *testMember)
 		obstacle string
 		want     string // the content, once the obstacle is accepted
-		damage   int    // the entry at which the source is refused
+		damage   int    // the entry at which the source is rejected
 	}{
 		{name: "uncommitted entries", want: all + "ij", change: func(m *testMember) { m.noUnits = true; m.send("T", "ij") }},
 		{name: "empty entry of a new leader", want: all + "i", change: func(m *testMember) { m.term++; m.entry(nil, 0); m.send("T", "i") }},

@@ -155,7 +155,7 @@ func openExcusing(t *testing.T, fsys vfs.FS, isExplained func(*store.Store) bool
 }
 
 // reportsTimeBefore1970 reports whether the only repair is of an index that begins or ends with such a
-// time. No checksum covers a store time, so a damaged one is copied, and the index takes it for its own damage.
+// time. No checksum covers a store time, so a corrupt one is copied, and the index takes it for its own corruption.
 func reportsTimeBefore1970(s *store.Store) bool {
 	if repaired := s.Recovery().Repaired; len(repaired) != 1 || !strings.HasPrefix(repaired[0], "index file ") {
 		return false

@@ -65,7 +65,7 @@ func choose(ctx context.Context, sources []*source) (*source, error) {
 	return best.source, nil
 }
 
-// adviseOtherMember adds the way out to an error about a damaged DLedger log.
+// adviseOtherMember adds the way out to an error about a corrupt DLedger log.
 func adviseOtherMember(err error) error {
 	if errors.Is(err, base.ErrCorrupt) {
 		return fmt.Errorf("%w; leave this replica out, and convert the others of its group", err)

@@ -86,7 +86,7 @@ func openRocks(ctx context.Context, src *source) (*rocks, error) {
 	return r, r.readUsers(ctx)
 }
 
-// rocksAdvice adds what to do about a damaged database.
+// rocksAdvice adds what to do about a corrupt database.
 func rocksAdvice(err error) error {
 	if errors.Is(err, base.ErrCorrupt) {
 		return fmt.Errorf("%w; convert another replica or a backup", err)

@@ -91,7 +91,7 @@ func (r *Reader) Walk(ctx context.Context, first int, visit func(e Entry, v *mes
 	return t, nil
 }
 
-// walkFile advances t through one file, and reports whether the log goes on in the next.
+// walkFile advances t through one file, and reports whether the log continues in the next.
 func (r *Reader) walkFile(ctx context.Context, g logwalk.Segment, t *Tail, visit func(Entry, *message.View) error) (complete bool, err error) {
 	if err := r.log.Enter(g.Start); err != nil {
 		return false, err
@@ -117,7 +117,7 @@ func (r *Reader) walkFile(ctx context.Context, g logwalk.Segment, t *Tail, visit
 	return false, ctx.Err()
 }
 
-// refuseLater fails if the log goes on somewhere after t, which lies in the first of files.
+// refuseLater fails if the log continues somewhere after t, which lies in the first of files.
 func (r *Reader) refuseLater(ctx context.Context, files []logwalk.Segment, t Tail) error {
 	for _, g := range files {
 		e, err := r.search(ctx, g, max(t.End+1, g.Start), t.Last)

@@ -19,7 +19,7 @@ type State struct {
 }
 
 // ReadState reads the small files in DLedger's directory. DLedger does not sync them, so one
-// that is missing or damaged is no error.
+// that is missing or corrupt is no error.
 func ReadState(fsys vfs.FS, dir string) State {
 	value := func(file, name string) string {
 		for _, suffix := range []string{"", ".bak"} {

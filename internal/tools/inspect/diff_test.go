@@ -62,7 +62,7 @@ func firstIndex(t testing.TB, s *Store) string {
 	return files[0]
 }
 
-// TestDiff: each damage to a copy is found, where it is, and nothing else.
+// TestDiff: each corruption to a copy is found, where it is, and nothing else.
 func TestDiff(t *testing.T) {
 	const name = "5.4.0-basic-clean"
 	m := golden.MustLoad(t, name)

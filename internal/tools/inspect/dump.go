@@ -115,7 +115,7 @@ func kindNamed(name string) *fileKind {
 	return nil
 }
 
-// Dump decodes a file piece by piece. What is damaged in it is no error.
+// Dump decodes a file piece by piece. What is corrupt in it is no error.
 func Dump(ctx context.Context, o DumpOptions) (DumpResult, error) {
 	if o.FS == nil {
 		o.FS = vfs.OS()

@@ -48,7 +48,7 @@ func (i Item) get(name string) any {
 	return nil
 }
 
-// TestDumpGolden: every file of every store is decoded, without damage where
+// TestDumpGolden: every file of every store is decoded, without corruption where
 // there is none, and the log's records are those that Java reads.
 func TestDumpGolden(t *testing.T) {
 	kinds := map[string]int{}
@@ -114,7 +114,7 @@ func TestDumpGolden(t *testing.T) {
 	}
 }
 
-// TestDump: the small kinds, and damage in each.
+// TestDump: the small kinds, and corruption in each.
 func TestDump(t *testing.T) {
 	var log []byte
 	{
@@ -229,7 +229,7 @@ func TestDumpForeign(t *testing.T) {
 	}
 }
 
-// FuzzDump: no file makes Dump panic or go on for ever, and nothing is told
+// FuzzDump: no file makes Dump panic or continue for ever, and nothing is told
 // twice.
 func FuzzDump(f *testing.F) {
 	var log []byte

@@ -74,7 +74,7 @@ func (d *dumper) impliedStart() int64 {
 }
 
 // damagedRange shows the positions [from, to), which hold no valid record: first
-// the damaged records that can be told apart, then the rest.
+// the corrupt records that can be told apart, then the rest.
 func (d *dumper) damagedRange(w *logwalk.Walker, start, from, to int64) error {
 	for from < to {
 		frame, it := w.Frame(from), w.At(from)

@@ -17,7 +17,7 @@ import (
 )
 
 // FuzzStore mutates a small store and searches it, compares it with the sound
-// one and adds up its topics: nothing panics or goes on for ever, and no record
+// one and adds up its topics: nothing panics or continues for ever, and no record
 // is found twice or out of order. The input is a row of mutations of 8 bytes:
 // number of the file, what to do, offset (2), value (4).
 func FuzzStore(f *testing.F) {

@@ -13,7 +13,7 @@ type indexHits struct {
 }
 
 // lookIndex follows the chain of a hash in one file. ok is false when the file
-// is damaged; x must not be used then.
+// is corrupt; x must not be used then.
 func (s *Store) lookIndex(path string, hash int32) (x indexHits, ok bool) {
 	r, err := indexfile.OpenReader(s.fs, path)
 	if err != nil {

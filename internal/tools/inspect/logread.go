@@ -85,7 +85,7 @@ func (s *Store) header(phy int64) message.Header {
 	return r.View.Header
 }
 
-// walkLog calls fn for each record, blank and damaged range that begins in
+// walkLog calls fn for each record, blank and corrupt range that begins in
 // [from, to), without verifying checksums.
 func (s *Store) walkLog(ctx context.Context, from, to int64, fn func(logwalk.Item, *message.View)) error {
 	r := s.reader(from, logwalk.Options{})

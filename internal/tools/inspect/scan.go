@@ -42,7 +42,7 @@ var ErrEnough = errors.New("enough was found")
 type Found struct {
 	Data []byte
 	Ends []int // of each message in Data
-	// Next is a position behind all of them from which a scan goes on.
+	// Next is a position behind all of them from which a scan continues.
 	Next int64
 	// Nexts are the positions behind each of them.
 	Nexts []int64
@@ -157,7 +157,7 @@ type job struct {
 	checked  bool            // their checksums have been verified
 	damage   *Damage         // follows them
 	pointers []pointer
-	resume   int64 // where a scan of the log would go on if a pointer is wrong
+	resume   int64 // where a scan of the log would continue if a pointer is wrong
 	passed   int64 // what it counts for progress
 
 	out      []byte
@@ -176,7 +176,7 @@ const jobsAhead = 2
 // that the size fields which the feeder has followed may be wrong.
 var errDamagedRun = errors.New("corrupt record")
 
-// checkAhead is how far behind damage the feeder checks records itself.
+// checkAhead is how far behind corruption the feeder checks records itself.
 const checkAhead = 16 << 20
 
 // run takes the steps one after the other.
@@ -191,7 +191,7 @@ func (sc *scan) run(ctx context.Context, steps []step) (err error) {
 }
 
 // pass has one goroutine read ahead and others look at records, and hands out
-// what they find in order. At a damaged run it returns the steps that remain.
+// what they find in order. At a corrupt run it returns the steps that remain.
 func (sc *scan) pass(ctx context.Context, steps []step) (rest []step, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var group sync.WaitGroup

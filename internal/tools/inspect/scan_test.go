@@ -87,7 +87,7 @@ func spread[T any](all []T) []T {
 	return []T{all[0], all[len(all)/2], all[len(all)-1]}
 }
 
-// TestScanGolden: a scan finds what Java finds, behind damage also more, and
+// TestScanGolden: a scan finds what Java finds, behind corruption also more, and
 // the same for each topic, tag and key whichever way it goes.
 func TestScanGolden(t *testing.T) {
 	golden.EveryNth(t, tier.Stride(1, 10), func(t *testing.T, name string) {
@@ -111,7 +111,7 @@ func TestScanGolden(t *testing.T) {
 		}
 		all := scanAll(t, s, ScanOptions{})
 		switch m.Store {
-		case "crash-middle", "badtopic": // Java stops at the damage
+		case "crash-middle", "badtopic": // Java stops at the corruption
 			if len(all.damage) != 1 || len(all.phys) <= len(want) || !slices.Equal(all.phys[:len(want)], want) || all.damage[0].From != int64(m.MaxPhysicalOffset) {
 				t.Errorf("%d messages and damage %v; Java reads %d up to %d", len(all.phys), all.damage, len(want), m.MaxPhysicalOffset)
 			}
@@ -267,7 +267,7 @@ func (b *builder) open() *Store {
 	return s
 }
 
-// TestScanDamage: whatever is damaged, the others are found.
+// TestScanDamage: whatever is corrupt, the others are found.
 func TestScanDamage(t *testing.T) {
 	fill := func(t *testing.T) *builder {
 		b := newBuilder(t, 4096)
@@ -352,7 +352,7 @@ func TestScanEnd(t *testing.T) {
 	}
 	old := slices.Clone(b.log)
 	n := len(b.at)
-	// The log is cut in the middle and goes on later with other records.
+	// The log is cut in the middle and continues later with other records.
 	b.log, b.at, b.now = b.log[:b.at[n/2]], b.at[:n/2], b.now+1000
 	for range 3 {
 		b.put("T", "", "", "a new one")

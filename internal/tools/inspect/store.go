@@ -82,7 +82,7 @@ func Open(o Options) (*Store, error) {
 
 // Removed returns the topics that were deleted or purged, as far as the store's lists can be read.
 func (s *Store) Removed() removals.Table {
-	c, _ := removals.Load(s.fs, s.dir, s.logDirs) // verify reports a damaged file
+	c, _ := removals.Load(s.fs, s.dir, s.logDirs) // verify reports a corrupt file
 	purged, _ := removals.LoadPurged(s.fs, s.dir, s.logDirs)
 	all := make(removals.Table)
 	for _, t := range []removals.Table{c.Table, purged.Table} {

@@ -40,7 +40,7 @@ func PlainSize(body []byte, c message.Compression, limit int64) (n int64) {
 	if c == message.CompressionNone {
 		return int64(len(body))
 	}
-	_ = withReader(body, c, func(r io.Reader) (err error) { // Inflate reports damage
+	_ = withReader(body, c, func(r io.Reader) (err error) { // Inflate reports corruption
 		n, err = io.Copy(io.Discard, io.LimitReader(r, limit+1))
 		return err
 	})

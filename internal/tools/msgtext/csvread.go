@@ -223,7 +223,7 @@ func (j *Message) setCell(name, text string) (err error) {
 	case "queueId":
 		return setNumber(&j.QueueID, text)
 	case "queueOffset":
-		_ = setNumber(&j.QueueOffset, text) // the store gives it anew, so no row is refused for it
+		_ = setNumber(&j.QueueOffset, text) // the store gives it anew, so no row is rejected for it
 	case "commitLogOffset":
 		return setNumber(&j.CommitLogOffset, text)
 	case "sysFlag":
@@ -242,7 +242,7 @@ func (j *Message) setCell(name, text string) (err error) {
 	return err
 }
 
-// setNumber reads a whole number, also as 3.0 or 3,00. It refuses 3.000, which
+// setNumber reads a whole number, also as 3.0 or 3,00. It rejects 3.000, which
 // may be three thousand.
 func setNumber[T int32 | int64](to *T, text string) error {
 	digits := strings.TrimSpace(text)

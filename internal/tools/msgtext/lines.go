@@ -10,7 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/human"
 )
 
-// ErrLineTooLong is the error of a line above the limit; the next call goes on
+// ErrLineTooLong is the error of a line above the limit; the next call continues
 // behind it.
 var ErrLineTooLong = errors.New("the line is longer than the limit")
 

@@ -19,7 +19,7 @@ import (
 //   - yyyyMMdd, yyyyMMddHHmm, yyyyMMddHHmmss and yyyyMMddHHmmssSSS
 //   - seconds or ms since 1970
 //
-// A time without a zone is in the zone of now. A number with two likely meanings is refused.
+// A time without a zone is in the zone of now. A number with two likely meanings is rejected.
 func ParseTime(s string, now time.Time) (ms int64, err error) {
 	p, err := parsePeriod(s, now)
 	return p.first, err

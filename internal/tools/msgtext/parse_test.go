@@ -76,7 +76,7 @@ func FuzzParseTime(f *testing.F) {
 		if ms, err := ParseTime(s, now); err == nil && strings.HasPrefix(s, "-") && ms > now.UnixMilli() {
 			t.Errorf("%q is %d, which is after now", s, ms)
 		}
-		// However a moment is spelt, it is read as that moment. Only seconds may be refused.
+		// However a moment is spelt, it is read as that moment. Only seconds may be rejected.
 		at := time.Unix(max(int64(seconds), 1e9), 0).In(now.Location())
 		inSeconds := strconv.FormatInt(at.Unix(), 10)
 		for _, text := range []string{

@@ -82,7 +82,7 @@ func hasHeader(text []byte) bool {
 }
 
 // jsonObjects cuts JSON into its objects, whatever its lines are. Unlike a
-// json.Decoder it bounds the memory for one, and goes on behind a bad one.
+// json.Decoder it bounds the memory for one, and continues behind a bad one.
 type jsonObjects struct {
 	*Lines
 	inArray bool

@@ -14,7 +14,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// reclaimStrays corrects records whose topic or queue id is damaged: the new queue
+// reclaimStrays corrects records whose topic or queue id is corrupt: the new queue
 // lacks an offset, and the old one has a valid record of another queue there. An
 // old queue counts only where it agrees with the new one around that offset.
 func (r *repairer) reclaimStrays(d *derivation) error {
@@ -92,11 +92,11 @@ func (r *repairer) correct(q queueName, u derive.Unit, reason string) error {
 }
 
 // coverDropped moves records that have no place in their queue to the quarantine,
-// and makes damaged ranges of them.
+// and makes corrupt ranges of them.
 func (r *repairer) coverDropped(ctx context.Context, dropped []derive.Unit) error {
 	for _, u := range dropped {
 		if r.isLost(u) {
-			continue // several queues have refused the record
+			continue // several queues have rejected the record
 		}
 		d := damagedRange{Range: base.Range[int64]{From: int64(u.Physical), To: int64(u.End())}, time: u.StoreTime}
 		r.ranges = slices.Insert(r.ranges, r.rangeFrom(u.Physical), d)

@@ -23,7 +23,7 @@ import (
 
 var allDamages = flag.Bool("damage.all", false, "make every damage in every golden store, and print what came of it as a table")
 
-// TestDamages makes every damage, and checks that verify names it, that the dry
+// TestDamages makes every corruption, and checks that verify names it, that the dry
 // run tells the truth, and that the repaired store is healthy and has every
 // message that is still intact.
 func TestDamages(t *testing.T) {
@@ -83,7 +83,7 @@ func TestDamages(t *testing.T) {
 	}
 }
 
-// judge runs all tools on a damaged store.
+// judge runs all tools on a corrupt store.
 func (d *damager) judge(b baseStore, rule string, stays []string, lost Lost) (out damageOutcome) {
 	t := d.tb
 	was, _ := (&damager{t, b.m, b.fs, d.dirs}).verify("/s", nil)
@@ -163,7 +163,7 @@ func (d *damager) readAll(b baseStore, intact []*golden.Message, warned bool) {
 	}
 }
 
-// TestPredictGolden compares the dry run with opening for undamaged stores.
+// TestPredictGolden compares the dry run with opening for intact stores.
 func TestPredictGolden(t *testing.T) {
 	eachStore(t, func(t *testing.T, name string) {
 		d := loadBase(t, name).damager(t)
@@ -240,13 +240,13 @@ func (d *damager) predict(policy store.DamagePolicy) Prediction {
 	return p
 }
 
-// samples is in how many stores each damage is made without -damage.all.
+// samples is in how many stores each corruption is made without -damage.all.
 const samples = 1
 
-// damageOutcome is what came of one damage in one store.
+// damageOutcome is what came of one corruption in one store.
 type damageOutcome struct{ found, mended bool }
 
-// sampled says in which of the stores a damage is made without -damage.all: in
+// sampled says in which of the stores a corruption is made without -damage.all: in
 // the first two that have what it needs, of an order that differs.
 func sampled(names []string, i int) []string {
 	small := []string{"5.4.0-lmq", "4.9.8-expired", "5.4.0-propcrc", "5.4.0-cqext", "4.9.8-crash-torn", "5.4.0-multipath", "4.9.8-blankfile", "5.4.0-batchcq",

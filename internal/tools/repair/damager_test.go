@@ -21,7 +21,7 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// base is a golden store in memory, of which each case damages a clone.
+// base is a golden store in memory, of which each case corrupts a clone.
 type baseStore struct {
 	m  *golden.Manifest
 	fs *memfs.FS
@@ -63,7 +63,7 @@ func eachStore(t *testing.T, f func(t *testing.T, name string)) {
 	})
 }
 
-// damager damages a store in memory. Names are relative to the store.
+// damager corrupts a store in memory. Names are relative to the store.
 type damager struct {
 	tb   testing.TB
 	m    *golden.Manifest
@@ -293,7 +293,7 @@ func (d *damager) tree(dir string) []golden.File {
 	return files
 }
 
-// bytesAt reads a part of the log of an undamaged store.
+// bytesAt reads a part of the log of an intact store.
 func (b baseStore) bytesAt(tb testing.TB, phy int64, n int32) []byte {
 	d := &damager{tb, b.m, b.fs, b.m.Config.CommitLogDirs("/s")}
 	file, off := d.find(phy)

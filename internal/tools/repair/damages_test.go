@@ -16,7 +16,7 @@ import (
 const unitSize = consumequeue.UnitSize
 
 // damages break the invariants of a store, one at a time. do reports
-// whether the store has what is to be damaged.
+// whether the store has what is to be corrupted.
 var damages = []struct {
 	name  string
 	found string // how a rule of verify begins that must tell; empty: there may be nothing to see

@@ -21,7 +21,7 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// TestCorrected: a record whose queue, queue offset or topic was damaged gets
+// TestCorrected: a record whose queue, queue offset or topic was corrupted gets
 // back what its queue proves, with the old queues and, for the offset, without
 // them.
 func TestCorrected(t *testing.T) {
@@ -292,7 +292,7 @@ func replayLog(t *testing.T, fsys vfs.FS) (*derivation, error) {
 }
 
 // TestReplayStops: a derivation indexes all keys of a long log. It ends early when
-// the index cannot be written, and at a damaged record.
+// the index cannot be written, and at a corrupt record.
 func TestReplayStops(t *testing.T) {
 	const fileSize = 1 << 20
 	fsys := memfs.New()
@@ -345,7 +345,7 @@ func TestReplayStops(t *testing.T) {
 }
 
 // TestFirstRecordBeforeOffsetZero: the only record that is left of a deleted topic is
-// no damage, and neither is a queue's first record when the second one is damaged to 0.
+// no corruption, and neither is a queue's first record when the second one is corrupt to 0.
 func TestFirstRecordBeforeOffsetZero(t *testing.T) {
 	for _, tt := range []struct {
 		offsets   []uint64

@@ -17,7 +17,7 @@ type claim struct {
 	derive.Unit
 	inner bool // its offset is in the properties, and cannot be corrected
 	// rival is the record behind a queue's first one, if it states no higher offset.
-	// The third record shows which of the two is damaged.
+	// The third record shows which of the two is corrupt.
 	rival *claim
 }
 
@@ -63,7 +63,7 @@ func (d *derivation) placeOrHold(q *queueState, c *claim) error {
 		return d.put(q, u)
 	}
 	// Messages were lost before the record, the queue was deleted and begun
-	// again, or the offset is damaged. The old queue decides if it has the record.
+	// again, or the offset is corrupt. The old queue decides if it has the record.
 	if q.holds(u) {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (d *derivation) placeOrHold(q *queueState, c *claim) error {
 }
 
 // settleRivals places the held first record of a queue, at its own offset if that is
-// confirmed and else in front of its rival, and then goes on with the rival.
+// confirmed and else in front of its rival, and then continues with the rival.
 func (d *derivation) settleRivals(q *queueState, confirmed bool) error {
 	rival := q.held.rival
 	next := rival.Base
@@ -106,9 +106,9 @@ func (d *derivation) settle(q *queueState, next message.QueueOffset) error {
 		return d.place(q, h, q.end)
 	case q.end < 0 && next > 0:
 		return d.place(q, h, next-1)
-	case q.end < 0 && h.Base > 0 && next == 0: // the queue began again, or the next record is the damaged one
+	case q.end < 0 && h.Base > 0 && next == 0: // the queue began again, or the next record is the corrupt one
 		return d.place(q, h, h.Base)
-	case h.Base >= q.end && q.end >= 0 && next < q.end: // the next record is the damaged one
+	case h.Base >= q.end && q.end >= 0 && next < q.end: // the next record is the corrupt one
 		return d.place(q, h, h.Base)
 	case h.Base == 0 && next < q.end: // the queue began again, and its second message is lost
 		return d.place(q, h, 0)
@@ -189,7 +189,7 @@ func (d *derivation) putLight(l derive.LightUnit) error {
 	return d.put(q, l.Unit)
 }
 
-// put writes the unit of a record, or drops the record if the queue refuses it.
+// put writes the unit of a record, or drops the record if the queue rejects it.
 func (d *derivation) put(q *queueState, u derive.Unit) error {
 	if q.end < 0 {
 		q.first = u.Base

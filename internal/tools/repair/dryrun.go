@@ -58,7 +58,7 @@ type IndexChange struct {
 	Before, After int32 // entries; -1: there is no such file, or it cannot be read
 }
 
-// Changes reports whether opening would be refused, lose something or rebuild
+// Changes reports whether opening would be rejected, lose something or rebuild
 // something.
 func (p *Prediction) Changes() bool {
 	return p.Refused != nil || p.Recovery.Truncated > 0 || len(p.Recovery.Quarantined) > 0 || len(p.Recovery.Repaired) > 0 ||
@@ -68,13 +68,13 @@ func (p *Prediction) Changes() bool {
 // Predict opens the store in dir for writing on an overlay, which keeps all
 // changes in memory or in a temporary file, and reports what changed. The
 // directory is only read. The error is for a store that is in use or missing;
-// other reasons to refuse it are in Prediction.Refused.
+// other reasons to reject it are in Prediction.Refused.
 //
 // With o.Live the store may be in use, and the prediction is for a crash of its
 // writer at this moment.
 func Predict(ctx context.Context, dir string, o store.Options) (p Prediction, err error) {
 	p, err = predict(ctx, dir, o)
-	// Beside a writer, files are added and removed during a try. Real damage shows in every try.
+	// Beside a writer, files are added and removed during a try. Real corruption shows in every try.
 	for tries := 0; o.Live && tries < liveTries && ctx.Err() == nil && (p.Refused != nil || errors.Is(err, fs.ErrNotExist)); tries++ {
 		p, err = predict(ctx, dir, o)
 	}
@@ -136,7 +136,7 @@ type watchFS struct {
 }
 
 // HasOtherWriter tells the store that the log may grow while it is read. The store would otherwise
-// find zeros at the end, then the records that have come since, and take those zeros for damage.
+// find zeros at the end, then the records that have come since, and take those zeros for corruption.
 func (w *watchFS) HasOtherWriter() bool { return w.live }
 
 func (w *watchFS) touch(names ...string) {

@@ -17,7 +17,7 @@ import (
 // those of the report.
 type Event struct {
 	// Type is one of
-	//   damage      a range of the log without a valid record
+	//   corruption      a range of the log without a valid record
 	//   tail        bytes behind the end of the log
 	//   lost        a message that has a queue offset and no record
 	//   behind      queue offsets whose messages lay behind the end of the log

@@ -19,7 +19,7 @@ import (
 // A repaired log has records of its own in the place of what was lost, so that
 // a scan of the log, a Java broker's too, does not stop there.
 //
-// A filler covers a damaged range. It is a rolled back message of topic
+// A filler covers a corrupt range. It is a rolled back message of topic
 // fillerTopic with a body of zeros: no broker dispatches those, so it needs no
 // queue, takes no queue offset and is never delivered. A range that is
 // longer than maxFiller gets several. The smallest has 92 bytes: its topic is
@@ -32,7 +32,7 @@ import (
 //
 // Both have a property CRC if there is room for it.
 const (
-	// fillerTopic is the topic of the records that cover damaged ranges.
+	// fillerTopic is the topic of the records that cover corrupt ranges.
 	fillerTopic = "rmq_sys_filler"
 	// PlaceholderProperty marks a message that stands for a lost one.
 	PlaceholderProperty = "GANTRY_LOST"
@@ -45,7 +45,7 @@ const (
 	posBodyCRC, posQueueID = 8, 12
 )
 
-// isFiller reports whether a record covers a damaged range.
+// isFiller reports whether a record covers a corrupt range.
 func isFiller(v *message.View) bool {
 	return v.Flag == fillerFlag && v.SysFlag.Transaction() == message.TxRollback && strings.HasPrefix(fillerTopic, v.Topic())
 }

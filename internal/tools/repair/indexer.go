@@ -19,7 +19,7 @@ import (
 type indexer struct {
 	index  *indexfile.Index
 	files  []indexfile.FileInfo // set by finish
-	latest int64                // later store times are damaged, ms
+	latest int64                // later store times are corrupt, ms
 	now    int64                // store time of the current record; it names new files
 	full   int64                // end time of the newest full file
 

@@ -20,7 +20,7 @@ type indexMemory struct {
 }
 
 // maxIndexHead bounds header and slots in memory: a geometry may have been taken
-// from a damaged file.
+// from a corrupt file.
 const maxIndexHead = 64 << 20
 
 // withIndexMemory returns the file system to make index files of a geometry in.
@@ -109,7 +109,7 @@ func (m indexMapping) ReadAt(p []byte, off int64) (int, error) {
 	if off+int64(len(p)) <= m.f.size {
 		return copy(p, m.f.head[off:]), nil
 	}
-	// The index reads entries only to mend a damaged slot, so this may be slow.
+	// The index reads entries only to fix a corrupt slot, so this may be slow.
 	if err := m.f.writeOut(); err != nil {
 		return 0, err
 	}

@@ -27,7 +27,7 @@ type logFile struct {
 	path  string // in the source; empty when the file is missing
 	name  string // in reports
 	rel   string // in the copy
-	kept  string // the file with its damaged bytes, in the copy; empty: none
+	kept  string // the file with its corrupt bytes, in the copy; empty: none
 	// evidence says what gives start: 0 its name, 1 its records, 2 both.
 	evidence int
 	walked
@@ -131,7 +131,7 @@ func (f *logFile) event(kind string, from, to int64, reason string) Event {
 	return Event{Type: kind, File: f.name, Offset: from - f.start, CommitLogOffset: from, Length: to - from, Quarantine: f.kept, Reason: reason}
 }
 
-// remains returns what the damaged bytes at a position of the source still say
+// remains returns what the corrupt bytes at a position of the source still say
 // about their message, or nil. No checksum confirms it.
 func (r *repairer) remains(pos int64) *EventMessage {
 	f := r.fileOf(pos)

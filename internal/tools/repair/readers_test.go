@@ -90,10 +90,10 @@ func (l *testLog) store(t *testing.T) store.Options {
 // verdict is what a reader says about a log.
 type verdict struct {
 	Records, End int64
-	Damaged      bool // valid records follow damage
+	Damaged      bool // valid records follow corruption
 }
 
-// refused is the verdict of a reader that does not go past damage.
+// refused is the verdict of a reader that does not go past corruption.
 var refused = verdict{Damaged: true}
 
 var readers = []struct {

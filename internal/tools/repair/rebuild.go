@@ -60,7 +60,7 @@ const (
 )
 
 // Rebuild makes consume queues and index of a store anew from its log. A log
-// that is damaged is a *base.CorruptError, and nothing has changed: Repair is
+// that is corrupt is a *base.CorruptError, and nothing has changed: Repair is
 // for that. With Out everything else is copied.
 //
 // In place, the new directories are made beside the old ones and then take
@@ -168,7 +168,7 @@ func (r *rebuilder) misplaced(q queueName, u derive.Unit) {
 		Reason: "the record contradicts the other records of its queue and gets no unit"})
 }
 
-// checkEnd fails when valid records follow the damage behind the record at last.
+// checkEnd fails when valid records follow the corruption behind the record at last.
 // A torn tail is an end, except in place, where the log is not cut.
 func (r *rebuilder) checkEnd(ctx context.Context, log *commitlog.Log, last message.PhysicalOffset) error {
 	opts := commitlog.ScanOptions{Check: recoveryCheck, KeepStale: storetime.MayFall(r.fs, r.dir)}
@@ -333,7 +333,7 @@ func (r *rebuilder) inPlace(ctx context.Context) (err error) {
 	return r.fs.SyncDir(r.dir)
 }
 
-// errUnclean refuses a store that was not closed properly.
+// errUnclean rejects a store that was not closed properly.
 var errUnclean = errors.New("the last stop was not clean")
 
 // swap gives the new directories their names, and puts the old ones aside.

@@ -70,7 +70,7 @@ func (s *Summary) Kept() bool {
 
 const quarantineDir = "quarantine"
 
-// Repair makes a healthy copy of a store, which may be damaged in any way. Every
+// Repair makes a healthy copy of a store, which may be corrupted in any way. Every
 // valid record stays where it is in the log, so that message ids, queue offsets
 // and units stay true; fillers cover what lies between (see fillerTopic); queues
 // and index are made anew. The source is only read, and needs no permission to

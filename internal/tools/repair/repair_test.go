@@ -33,7 +33,7 @@ func storeOptions(fsys vfs.FS, m *golden.Manifest, dir string) store.Options {
 	return o
 }
 
-// TestRepairGolden: the copy of an undamaged store has the same log, byte for
+// TestRepairGolden: the copy of an intact store has the same log, byte for
 // byte, and the same queues, and nothing to report.
 func TestRepairGolden(t *testing.T) {
 	eachStore(t, func(t *testing.T, name string) {
@@ -84,7 +84,7 @@ func TestRepairGolden(t *testing.T) {
 	})
 }
 
-// TestCrashMiddle follows one damaged message through both ways of filling its
+// TestCrashMiddle follows one corrupt message through both ways of filling its
 // place.
 func TestCrashMiddle(t *testing.T) {
 	b := loadBase(t, "5.4.0-crash-middle")
@@ -103,7 +103,7 @@ func TestCrashMiddle(t *testing.T) {
 			!slices.Contains(events[1].Keys, "k125") || events[1].Became != []string{"gap", "placeholder"}[lost] {
 			t.Errorf("events %+v", events)
 		}
-		// The report has the same, and the damaged bytes are kept in their place.
+		// The report has the same, and the corrupt bytes are kept in their place.
 		var report []Event
 		for line := range bytes.Lines(d.content("/n/" + reportName)) {
 			var e Event
@@ -380,7 +380,7 @@ func TestPredictMissingFile(t *testing.T) {
 	}
 }
 
-// TestRepairKeepsRemovals damages the record that ties a removal to its log. The
+// TestRepairKeepsRemovals corrupts the record that ties a removal to its log. The
 // log has five records of the removed topics Gone and Again each, then two of Again.
 func TestRepairKeepsRemovals(t *testing.T) {
 	for _, tt := range []struct {

@@ -21,7 +21,7 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// maxRanges bounds the damaged ranges of a log, so that memory is bounded.
+// maxRanges bounds the corrupt ranges of a log, so that memory is bounded.
 const maxRanges = 2_000_000
 
 // damagedRange is a part of the log without a valid record. It ends at a valid
@@ -145,9 +145,9 @@ func (f *logFile) walk(ctx context.Context, src *logwalk.File, dst io.WriterAt, 
 	}
 }
 
-// restoreBodyCRC saves a damaged record at pos whose only fault is a zeroed body
+// restoreBodyCRC saves a corrupt record at pos whose only fault is a zeroed body
 // CRC: with the right one its property CRC holds again. The record then is w.View,
-// and w goes on behind it. start is that of the file.
+// and w continues behind it. start is that of the file.
 func restoreBodyCRC(w *logwalk.Walker, pos, start int64) bool {
 	if w.Outline(pos) != nil || w.View.BodyCRC != 0 || !w.View.HasPropertyCRC() || w.View.Size > logwalk.LargeRecord {
 		return false
@@ -216,7 +216,7 @@ func (r *repairer) lastLive() int {
 	return last
 }
 
-// joinLog makes one log of the copied files: it covers and reports the damaged
+// joinLog makes one log of the copied files: it covers and reports the corrupt
 // ranges, and removes the files behind the end.
 func (r *repairer) joinLog() error {
 	last := r.lastLive()
@@ -261,7 +261,7 @@ func (r *repairer) noteTail(f *logFile, from, to int64, reason string) {
 	r.note(e)
 }
 
-// coverFile reports and covers the damaged ranges of a file, and moves them to
+// coverFile reports and covers the corrupt ranges of a file, and moves them to
 // r.ranges. time is for those that no record of the file precedes.
 func (r *repairer) coverFile(f *logFile, time int64) error {
 	if r.sum.Damaged += len(f.ranges); r.sum.Damaged > maxRanges {
@@ -295,12 +295,12 @@ func (r *repairer) cover(out vfs.File, from, to, time int64) error {
 	return err
 }
 
-// rangeFrom returns the index of the first damaged range that ends behind pos.
+// rangeFrom returns the index of the first corrupt range that ends behind pos.
 func (r *repairer) rangeFrom(pos message.PhysicalOffset) int {
 	return sort.Search(len(r.ranges), func(i int) bool { return r.ranges[i].To > int64(pos) })
 }
 
-// isLost reports whether a unit points into a damaged range.
+// isLost reports whether a unit points into a corrupt range.
 func (r *repairer) isLost(u derive.Unit) bool {
 	i := r.rangeFrom(u.Physical)
 	return u.Valid() && i < len(r.ranges) && r.ranges[i].From <= int64(u.Physical)

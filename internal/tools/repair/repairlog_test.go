@@ -133,7 +133,7 @@ func TestFileBehindTheEnd(t *testing.T) {
 }
 
 // TestDamagedTimeBeforeDamage: one store time that is a little too late does not
-// make the records behind damage stale, in its own file or in the next.
+// make the records behind corruption stale, in its own file or in the next.
 func TestDamagedTimeBeforeDamage(t *testing.T) {
 	const fileSize, perFile = 4096, 5
 	for _, zeroed := range []int{2, perFile - 1} {

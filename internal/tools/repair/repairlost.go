@@ -14,7 +14,7 @@ import (
 )
 
 // losses finds the queue offsets whose messages are lost, and fills them as
-// Options.Lost says. An old unit that points into a damaged range gives position
+// Options.Lost says. An old unit that points into a corrupt range gives position
 // and size of such a message.
 type losses struct {
 	*repairer
@@ -142,7 +142,7 @@ func (q *queueState) withoutRecord(off message.QueueOffset) string {
 }
 
 // findRoom reserves room for the placeholders of the offsets [from, to) in the
-// damaged ranges between lo and hi. It places all of them or none.
+// corrupt ranges between lo and hi. It places all of them or none.
 func (l *losses) findRoom(q *queueState, from, to message.QueueOffset, lo, hi message.PhysicalOffset) bool {
 	const most = 1000 // placeholders in one place; more are a gap
 	u := derive.Unit{Base: from, Count: 1}
@@ -220,7 +220,7 @@ func (l *losses) report(p *lostPlace, became string) {
 	l.note(e)
 }
 
-// write writes the records of l.places into the damaged ranges, with fillers
+// write writes the records of l.places into the corrupt ranges, with fillers
 // between them, and puts their units.
 func (l *losses) write(ctx context.Context) error {
 	slices.SortStableFunc(l.places, func(a, b lostPlace) int { return cmp.Compare(a.Physical, b.Physical) })
@@ -286,7 +286,7 @@ func (l *losses) writeRange(out vfs.File, start int64, d damagedRange, places []
 }
 
 // writeOne writes the record of one lost message and returns its size, or 0 if it
-// needs more than room bytes or its queue refuses it.
+// needs more than room bytes or its queue rejects it.
 func (l *losses) writeOne(out vfs.File, start int64, p *lostPlace, room int64) (int64, error) {
 	at := int64(p.Physical)
 	if p.q.Topic == message.HalfTopic { // it becomes a filler of that topic, without a unit

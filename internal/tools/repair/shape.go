@@ -76,7 +76,7 @@ func (j *job) readShape(ctx context.Context, log *commitlog.Log) (s *shape, err 
 		batch, _ := derive.BatchTopics(j.fs, j.dir, func(string, ...any) {})
 		s.isBatch = func(topic string) bool { return batch[topic] }
 	}
-	removed, _ := removals.Load(j.fs, j.dir, j.logDirs) // verify reports a damaged file
+	removed, _ := removals.Load(j.fs, j.dir, j.logDirs) // verify reports a corrupt file
 	purged, _ := removals.LoadPurged(j.fs, j.dir, j.logDirs)
 	s.removed, s.purged = removed.Table, purged.Table
 	indexDir := filepath.Join(j.dir, derive.IndexDir)

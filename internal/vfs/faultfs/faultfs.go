@@ -138,7 +138,7 @@ type Rule struct {
 	// Hook runs before the call and outside of all locks. It may block, which
 	// models a slow disk, and may use the file system.
 	Hook func(Call)
-	// Err is the answer; the base is not called. Nil: the call goes on, or to
+	// Err is the answer; the base is not called. Nil: the call continues, or to
 	// the next rule that fits. An answer that is a plain error is wrapped into
 	// a *fs.PathError.
 	Err error

@@ -377,7 +377,7 @@ func TestCrashReleases(t *testing.T) {
 	}
 }
 
-// TestHook: a call can be held up while others go on, and the crash comes
+// TestHook: a call can be held up while others continue, and the crash comes
 // before it arrives.
 func TestHook(t *testing.T) {
 	mem := memfs.New()

@@ -50,7 +50,7 @@ func Text(data []byte) []byte {
 	return []byte(string(utf16.Decode(units)))
 }
 
-// Load decodes name, or name+".bak" when name is missing, empty or damaged, and
+// Load decodes name, or name+".bak" when name is missing, empty or corrupt, and
 // calls use with the first that decodes whole. A byte order mark is allowed.
 //
 // used is the file that was decoded; it is "" with a nil error when neither
@@ -116,13 +116,13 @@ func Save(fsys vfs.FS, name string, data []byte) error {
 	return fsys.SyncDir(filepath.Dir(name))
 }
 
-// A Saver saves one file that may be damaged. It is for one goroutine at a time.
+// A Saver saves one file that may be corrupted. It is for one goroutine at a time.
 type Saver struct {
 	// Damaged says that the file could not be used when it was loaded.
 	Damaged bool
 }
 
-// Save replaces name as the func Save does, but first renames a damaged file to
+// Save replaces name as the func Save does, but first renames a corrupt file to
 // name+".damaged". As the .bak it would replace the only good copy, and a crash
 // could leave nothing readable.
 func (s *Saver) Save(fsys vfs.FS, name string, data []byte) error {

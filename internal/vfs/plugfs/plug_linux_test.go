@@ -154,7 +154,7 @@ func mapExisting(name string) (vfs.Mapping, error) {
 	return m, err
 }
 
-// TestFreeze: every kind of change fails, and reading goes on.
+// TestFreeze: every kind of change fails, and reading continues.
 func TestFreeze(t *testing.T) {
 	p := start(t)
 	name := filepath.Join(p.Dir(), "f")

@@ -23,7 +23,7 @@ type File struct {
 	Used string
 	// HasDir lets Save rely on the directory, for a caller that saves often.
 	HasDir bool
-	// The Saver knows whether the file was Damaged when it was loaded, and sets a Rotated one aside.
+	// The Saver knows whether the file was corrupted when it was loaded, and sets a Rotated one aside.
 	javajson.Saver
 }
 
@@ -36,14 +36,14 @@ func (r *Row) InDir(fsys vfs.FS, dir string) *File {
 }
 
 // Load decodes the file or else its .bak, as javajson.Load does, and does not call use if neither
-// exists. The row says whether damage is logged or returned. log may be nil.
+// exists. The row says whether corruption is logged or returned. log may be nil.
 func Load[T any](f *File, log *slog.Logger, use func(T)) (err error) {
 	var cause error
 	f.Used, cause, err = javajson.Load(f.loadingFS(), f.Path, use)
 	return f.judge(log, cause, err)
 }
 
-// loadingFS waits out a lack of descriptors, unless an error Stops the caller. Any other caller goes on
+// loadingFS waits out a lack of descriptors, unless an error Stops the caller. Any other caller continues
 // without the content, and would later overwrite a good file.
 func (f *File) loadingFS() vfs.FS {
 	if f.row.Damage == Stops {
@@ -64,10 +64,10 @@ func (f *File) Read(log *slog.Logger, decode func(data []byte) error) error {
 	return f.judge(log, nil, err)
 }
 
-// IsMissing reports whether loading has found no file, neither a valid nor a damaged one.
+// IsMissing reports whether loading has found no file, neither a valid nor a corrupt one.
 func (f *File) IsMissing() bool { return f.Used == "" && !f.Damaged }
 
-// judge does what the row says about damage. cause is why the .bak was used, and err why nothing was.
+// judge does what the row says about corruption. cause is why the .bak was used, and err why nothing was.
 func (f *File) judge(log *slog.Logger, cause, err error) error {
 	if base.IsShortage(err) {
 		return err
@@ -91,7 +91,7 @@ func (f *File) judge(log *slog.Logger, cause, err error) error {
 	return nil
 }
 
-// Refusal returns the error with which damage Stops a broker.
+// Refusal returns the error with which corruption Stops a broker.
 func (f *File) Refusal(damage error) error {
 	if f.row.Text == "" {
 		return fmt.Errorf("neither %s nor its .bak can be used: put a good copy in place of the first, or move both away to start without: %w", f.Path, damage)

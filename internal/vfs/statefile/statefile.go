@@ -28,7 +28,7 @@ type Row struct {
 	Reconverted bool // a conversion does not copy it, because it names positions in the old log
 
 	Damage Damage
-	// Text is the remedy for damage that Stops a broker, and otherwise the effect that is logged.
+	// Text is the fix for corruption that Stops a broker, and otherwise the effect that is logged.
 	// BakText is logged if the .bak stands in. Both may be empty where the general words are enough.
 	Text, BakText string
 }

@@ -556,7 +556,7 @@ func testLock(t *testing.T, e env) {
 	if _, err := e.Lock(name); !errors.Is(err, base.ErrLocked) {
 		t.Errorf("second Lock: %v, want %v", err, base.ErrLocked)
 	}
-	// Neither the refused Lock, nor asking, nor reading the file unlocks it.
+	// Neither the rejected Lock, nor asking, nor reading the file unlocks it.
 	e.wantContent(t, "lock", "")
 	wantLocked(true)
 	other, err := e.Lock(e.path("other"))

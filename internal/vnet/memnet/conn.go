@@ -72,7 +72,7 @@ func (c *conn) waitLocked(w *waiters) {
 	w.Wait()
 }
 
-// endedLocked returns why a call cannot go on waiting in one direction, or nil.
+// endedLocked returns why a call cannot continue waiting in one direction, or nil.
 func (c *conn) endedLocked(w *waiters) error {
 	switch {
 	case c.closed:
@@ -139,7 +139,7 @@ func (c *conn) Write(p []byte) (n int, err error) {
 				c.sendLocked(segment{data: p[n : n+part]})
 				n += part
 				if n < len(p) {
-					continue // the segment may have been refused, or thrown away
+					continue // the segment may have been rejected, or thrown away
 				}
 			}
 			if n == len(p) {

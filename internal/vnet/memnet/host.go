@@ -116,7 +116,7 @@ func (h *Host) ReadSlowly(pause time.Duration) (heal func()) {
 }
 
 // Block lets no new connection reach a port of the host, as a firewall does, until heal is
-// called. Those that are open go on.
+// called. Those that are open continue.
 func (h *Host) Block(port int) (heal func()) {
 	change := func(sign int) {
 		h.net.mu.Lock()

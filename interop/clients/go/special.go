@@ -112,7 +112,7 @@ func exchange(k *kit, emptyReply bool) {
 			break
 		}
 	}
-	if emptyReply { // refused by a Java broker; an empty reply is as good
+	if emptyReply { // rejected by a Java broker; an empty reply is as good
 		k.facts["replied"] = err == nil
 		return
 	}

@@ -23,7 +23,7 @@ const (
 	fieldEntryID, fieldEntryHandle                 = 1, 2        // of AckMessageEntry
 )
 
-// encode is for what is encoded once. The server refuses what could not be encoded.
+// encode is for what is encoded once. The server rejects what could not be encoded.
 func encode(m proto.Message) []byte {
 	b, _ := proto.Marshal(m)
 	return b

@@ -35,7 +35,7 @@ func eachRecord(b []byte, f func(h *message.Header, body []byte) error) error {
 	return nil
 }
 
-// A Position is the offset of a queue at which a consumer goes on.
+// A Position is the offset of a queue at which a consumer continues.
 type Position struct {
 	Queue  int32
 	Offset int64

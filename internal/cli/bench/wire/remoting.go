@@ -74,7 +74,7 @@ func (c Remoting) signed(dst []byte, start int) []byte {
 	}
 	cmd, _, err := remoting.DecodeFrame(dst[start:])
 	if err != nil {
-		return dst // the broker refuses it too
+		return dst // the broker rejects it too
 	}
 	cmd.Body = bytes.Clone(cmd.Body)
 	if out, err := remoting.AppendFrame(dst[:start], c.Credentials.Sign(cmd)); err == nil {

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// ErrBusy says that a broker has refused a send that may succeed when it is repeated.
+// ErrBusy says that a broker has rejected a send that may succeed when it is repeated.
 var ErrBusy = errors.New("the broker cannot take the message now")
 
 // A Send is one request with the messages from number First on.

@@ -50,7 +50,7 @@ func (s *Source) gather(ctx context.Context, encode func([]*dto.MetricFamily) (i
 		return nil, ctx.Err()
 	}
 	defer s.turn.Release()
-	// Monitoring is needed most when memory is short, so this loan is not refused.
+	// Monitoring is needed most when memory is short, so this loan is not rejected.
 	estimate, err := s.memory.BorrowMore(ctx.Done(), max(s.lastSize.Load(), leastLoan))
 	if err != nil {
 		return nil, err

@@ -18,7 +18,7 @@ type settings struct {
 	allow []string
 }
 
-// Allow accepts findings of these rules: for stores that a test damaged, or
+// Allow accepts findings of these rules: for stores that a test corrupt, or
 // left without closing them.
 func Allow(rules ...string) Option {
 	return func(s *settings) { s.allow = append(s.allow, rules...) }

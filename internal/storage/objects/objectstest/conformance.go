@@ -21,7 +21,7 @@ import (
 // Run runs the conformance tests in virtual time. newStore returns an empty store for each.
 func Run(t *testing.T, newStore func(t *testing.T) objects.Store) { run(t, synctest.Test, newStore) }
 
-// RunInRealTime is Run for a real server, which refuses signatures that have a virtual time.
+// RunInRealTime is Run for a real server, which rejects signatures that have a virtual time.
 func RunInRealTime(t *testing.T, newStore func(t *testing.T) objects.Store) {
 	run(t, func(t *testing.T, test func(*testing.T)) { test(t) }, newStore)
 }

@@ -25,7 +25,7 @@ type keyring struct {
 	client   *http.Client
 	instance bool
 
-	stale   atomic.Bool   // the server has refused them
+	stale   atomic.Bool   // the server has rejected them
 	lock    chan struct{} // a mutex whose waiters follow their contexts
 	value   credentials.Value
 	renewAt time.Time

@@ -108,7 +108,7 @@ type cursor struct {
 }
 
 // page fetches a page. Huawei and Tencent document only the first version of ListObjects. A server
-// that lacks the second refuses it, or takes it for the first and gives no token for the next page.
+// that lacks the second rejects it, or takes it for the first and gives no token for the next page.
 func (b *bucket) page(ctx context.Context, prefix, after string, at *cursor, delimiter string, limit int) (page minio.ListBucketV2Result, err error) {
 	fetch := func(_ context.Context, c *minio.Core) (err error) {
 		if at.byMarker {

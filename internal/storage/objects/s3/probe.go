@@ -71,7 +71,7 @@ func (b *bucket) probe(ctx context.Context) (*condition, error) {
 // fails with objects.ErrOverwrites if the server ignores or does not implement them all.
 func (b *bucket) findCondition(ctx context.Context, before *condition) (*condition, error) {
 	var tried []*condition
-	var denied error // the first refusal that does not say "not implemented"
+	var denied error // the first rejection that does not say "not implemented"
 	written := false
 	for {
 		// A response may have shown the vendor, which changes the order.
@@ -98,7 +98,7 @@ func (b *bucket) findCondition(ctx context.Context, before *condition) (*conditi
 		case r.status == http.StatusForbidden && c == standardCondition && len(tried) == 1:
 			return nil, err
 		default:
-			// A header or a signature that the server does not know may be refused in any words.
+			// A header or a signature that the server does not know may be rejected in any words.
 			denied = cmp.Or(denied, err)
 		}
 	}

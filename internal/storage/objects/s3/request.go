@@ -24,7 +24,7 @@ const (
 	attempts = 6
 	// firstDelay doubles with each attempt; the delays add up to between three and six seconds.
 	firstDelay = 200 * time.Millisecond
-	// maxSkew is the difference of clocks from which it is named as a cause of a refusal.
+	// maxSkew is the difference of clocks from which it is named as a cause of a rejection.
 	// Amazon tolerates 15 minutes, others 5.
 	maxSkew      = 5 * time.Minute
 	maxErrorBody = 64 << 10
@@ -106,7 +106,7 @@ func (b *bucket) client(keys credentials.Value, transport http.RoundTripper) (*m
 	return client, err
 }
 
-// A refusal is a server's error response.
+// A rejection is a server's error response.
 type refusal struct {
 	status int
 	code   string
@@ -115,7 +115,7 @@ type refusal struct {
 	explained bool
 }
 
-// exists reports whether a write was refused because of its condition. Amazon's 409 has another
+// exists reports whether a write was rejected because of its condition. Amazon's 409 has another
 // code: it says that a concurrent write has not ended yet.
 func (r refusal) exists() bool {
 	conflictsWithObject := r.status == http.StatusConflict && strings.Contains(r.code, "Exist")

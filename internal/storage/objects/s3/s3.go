@@ -52,7 +52,7 @@ type bucket struct {
 	deleteLeftMarker atomic.Pointer[bool]   // nil before the first deletion
 }
 
-// dialTimeout bounds connecting. The transport goes on with that after its request has ended.
+// dialTimeout bounds connecting. The transport continues with that after its request has ended.
 const dialTimeout = 30 * time.Second
 
 // Open returns the store at a URL of the form s3://BUCKET/PREFIX?endpoint=URL&region=REGION, which
@@ -150,7 +150,7 @@ func (b *bucket) Create(ctx context.Context, name string, data []byte) error {
 			return errors.New("the server has rejected the object as existing, and then has not found it; try again")
 		}
 		if err == nil && !bytes.Equal(have, data) {
-			// Reads may be damaged, and a writer that is told that it has lost gives up.
+			// Reads may be corrupted, and a writer that is told that it has lost gives up.
 			if have, err = b.read(ctx, name, 0, int64(len(data))+1); err == nil && !bytes.Equal(have, data) {
 				return objects.ErrExists
 			}

@@ -15,7 +15,7 @@ type vendor struct {
 	hosts, region *regexp.Regexp
 	// A response is the vendor's if it has the header mark, or its header Server has the value server.
 	mark, server string
-	// virtual says that the vendor refuses a bucket's name in the path.
+	// virtual says that the vendor rejects a bucket's name in the path.
 	virtual bool
 	// conditions are tried in their order, and before the standard one.
 	conditions []*condition
@@ -40,7 +40,7 @@ var (
 	google = &vendor{
 		name: "gcs", title: "Google Cloud Storage", mark: "X-Guploader-Uploadid", server: "UploadServer",
 		hosts: regexp.MustCompile(`\.googleapis\.com$`),
-		// Google refuses a request with both x-amz and x-goog headers. A gateway may know only Amazon's signature.
+		// Google rejects a request with both x-amz and x-goog headers. A gateway may know only Amazon's signature.
 		conditions: []*condition{
 			{header: "x-goog-if-generation-match", value: "0", goog4: true},
 			{header: "x-goog-if-generation-match", value: "0"},

@@ -160,7 +160,7 @@ func TestErrorsNameTheirCause(t *testing.T) {
 	}
 }
 
-// The probe tries several headers, and none of their refusals may hide that the key is wrong.
+// The probe tries several headers, and none of their rejections may hide that the key is wrong.
 func TestWrongKeyAtAVendor(t *testing.T) {
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong")
 	for name, d := range dialects {

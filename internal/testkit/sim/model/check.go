@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Pulled checks the response to a pull from an offset, which tells the reader to go on at next.
+// Pulled checks the response to a pull from an offset, which tells the reader to continue at next.
 // Every acknowledged message between the two must be among those found, or have ended.
 func (l *Ledger) Pulled(r Reader, from, next int64, found []Found) error {
 	l.mu.Lock()

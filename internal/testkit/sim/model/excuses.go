@@ -112,7 +112,7 @@ func (l *Ledger) Excused() (checked int, excused map[string]int) {
 	return checked, excused
 }
 
-// Use notes that a check has failed, and that an excuse which covers no message lets the run go on.
+// Use notes that a check has failed, and that an excuse which covers no message lets the run continue.
 func (l *Ledger) Use(e Excuse) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

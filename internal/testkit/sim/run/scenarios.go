@@ -18,7 +18,7 @@ const (
 )
 
 // scenarios runs the failures that were fixed, which must pass, and those of known faults, which must
-// fail. So nobody can mend a known fault and leave its checks switched off.
+// fail. So nobody can fix a known fault and leave its checks switched off.
 func scenarios(s *simulator, flags source) error {
 	files, err := filepath.Glob(filepath.Join(s.root, simDir, "scenarios", "*.txt"))
 	if err != nil {

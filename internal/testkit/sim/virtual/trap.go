@@ -51,7 +51,7 @@ func (m *machine) countWrite(c faultfs.Call) {
 	if t.Nth--; t.Nth > 0 {
 		return
 	}
-	outside.Join() // crashed may have to wait for a lock, and a goroutine of a killed process would never go on
+	outside.Join() // crashed may have to wait for a lock, and a goroutine of a killed process would never continue
 	if t.power != nil {
 		m.CutPower(t.power)
 	} else {

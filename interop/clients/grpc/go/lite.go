@@ -56,7 +56,7 @@ func sendLite(p rmq.Producer, s, bodies string) {
 // suspensions is more than the attempts that the group of litesuspend allows.
 const suspensions = 4
 
-// liteConsumer refuses the bodies that end in "!", and at first suspends those that end in "?".
+// liteConsumer rejects the bodies that end in "!", and at first suspends those that end in "?".
 func liteConsumer(s string, l *log, liteTopics ...string) rmq.LitePushConsumer {
 	consume := func(m *rmq.MessageView) rmq.ConsumerResult {
 		body := string(m.GetBody())

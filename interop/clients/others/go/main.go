@@ -47,7 +47,7 @@ func main() {
 	expect("tags", "a || c", false, "a", "c")
 	expect("orderly", "*", true, abc...)
 	expect("retry", "*", false, failsOnce, failsOnce)
-	expect("refused", "*", false, failsOnce, failsOnce) // the broker refuses this group's retries
+	expect("refused", "*", false, failsOnce, failsOnce) // the broker rejects this group's retries
 }
 
 const failsOnce = "fails-once"

@@ -16,7 +16,7 @@ type Dialect struct {
 	Region   string      // that signatures must name; with none, signatures are not checked
 	Headers  http.Header // of every response
 
-	PathRefusal string // the code for a bucket's name in the path, if that is refused
+	PathRefusal string // the code for a bucket's name in the path, if that is rejected
 
 	Condition       string // the header line that forbids overwriting; others are ignored
 	ExistsStatus    int

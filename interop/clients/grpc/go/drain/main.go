@@ -4,7 +4,7 @@
 //	drain ENDPOINT TOPIC GROUP FROM TO
 //
 // It prints "drained MS REPEATS", with the time since the first message. It fails for a message
-// that is damaged or out of range, and when none has come for two minutes.
+// that is corrupt or out of range, and when none has come for two minutes.
 package main
 
 import (
