@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
@@ -24,6 +25,8 @@ const (
 	retryTime = 25 * time.Second
 	// storedUnchecked is what a broker logs for each message that it stores although it may be a duplicate; see model.Ledger.StoredUnchecked.
 	storedUnchecked = "a message is stored without a check for duplicates"
+	// sharedID begins the ids of repeatByID.
+	sharedID = "shared"
 )
 
 var (
@@ -90,7 +93,7 @@ func (g *group) sendRepeatedlyByRemoting(ctx context.Context, c *client, to read
 // repeatByID gives two different messages each id, as Go's remoting client can. Both must be stored.
 func (g *group) repeatByID(ctx context.Context, c *client) {
 	for g.rest(ctx, 3) {
-		id := property(message.PropUniqKey, g.newID("shared"))
+		id := property(message.PropUniqKey, g.newID(sharedID))
 		g.sendRepeatedlyByRemoting(ctx, c, deduplicated, id)
 		g.sendRepeatedlyByRemoting(ctx, c, deduplicated, id)
 	}
@@ -153,11 +156,15 @@ func (g *group) acceptOnce(c *client, addr string, r reader, m message.Ext) {
 	id := idOf(m)
 	g.receive(r, id)
 	copyOf := func(m message.Ext) model.Copy {
-		return model.Copy{Queue: int(m.QueueID), Place: model.Place{Offset: int64(m.QueueOffset), At: int64(m.PhysicalOffset)}, Stored: m.StoreTimestamp}
+		return model.Copy{Queue: int(m.QueueID), Place: model.Place{Offset: int64(m.QueueOffset), At: int64(m.PhysicalOffset)}, Stored: m.StoreTimestamp, From: m.BornHost}
 	}
 	this := copyOf(m)
 	seen, wasSeen := g.lastCopies.Swap(id, this)
 	if !wasSeen || seen == this || g.hasSkippedIndex {
+		return
+	}
+	// A broker stores a retry by id if it cannot tell the connection from another producer's. Only a virtual one reports each such copy.
+	if _, isVirtual := g.world.(VirtualWorld); !isVirtual && strings.HasPrefix(m.UniqKey(), sharedID) && seen.(model.Copy).From != this.From {
 		return
 	}
 	isServed := func(at model.Copy) bool {

@@ -1,6 +1,9 @@
 package model
 
-import "time"
+import (
+	"net/netip"
+	"time"
+)
 
 // Duplicates promises that a topic with a window stores a message once, however often it is sent within that
 // window, unless the broker reports that it cannot check. That no other message is dropped follows from Delivery and Keeping.
@@ -10,7 +13,8 @@ const Duplicates Promise = "duplicates"
 type Copy struct {
 	Queue int
 	Place
-	Stored int64 // its store time in ms
+	Stored int64          // its store time in ms
+	From   netip.AddrPort // the connection over which it has come
 }
 
 // StoredUnchecked notes that a broker could not use its key index for the message at a position, or could not
