@@ -11,7 +11,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// clients.md, row 2
 func TestSpellingGainsNoRights(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startWithUsers(t)

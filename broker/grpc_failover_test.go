@@ -56,7 +56,7 @@ func TestGRPCClientFollowsTheMaster(t *testing.T) {
 	})
 }
 
-// In a rolling restart such a message waited for its invisible time, and its ordered queue with it.
+// Otherwise such a message would wait for its invisible time in a rolling restart, and its ordered queue with it.
 func TestStoppingServerDeliversWhatItHasPopped(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		g.names = servertest.NameServer(t, g.host, "10.0.0.1:9876").Addr().String()

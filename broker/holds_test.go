@@ -24,7 +24,6 @@ func (m *groupMember) expireLog() {
 	m.t.Fatalf("the log is still kept by %+v", m.b.ops.Lifetime().Holds())
 }
 
-// keeping.md, row 10
 func TestSlaveFreesItsLogBesideAPendingTimer(t *testing.T) {
 	for _, expires := range []string{"on both", "only on the slave"} {
 		runWithGroup(t, expires, func(t *testing.T, g *replicaGroup) {

@@ -72,7 +72,6 @@ func TestPromotedSlaveDeliversOnlyOutstandingDelayedMessages(t *testing.T) {
 	})
 }
 
-// clients.md, row 12
 func TestConsumersPopFromAGroupWithFullDisks(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		a, b := g.controlledPair()
@@ -98,7 +97,6 @@ func TestConsumersPopFromAGroupWithFullDisks(t *testing.T) {
 	})
 }
 
-// clients.md, row 12
 func TestSlaveWithAFullDiskConnectsAgain(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		master, slave := g.pair()
@@ -115,7 +113,6 @@ func TestSlaveWithAFullDiskConnectsAgain(t *testing.T) {
 	})
 }
 
-// clients.md, row 23
 func TestFailOverRightAfterDeliveriesRepeatsNone(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		a, b := g.controlledPair()

@@ -279,7 +279,7 @@ func TestMemberWithoutARecordLetsNoReaderSkip(t *testing.T) {
 	})
 }
 
-// A Java master, or one of an earlier release, does not tell what waits before the last file.
+// A Java master does not tell what waits before the last file.
 func TestMemberThatWasNotToldReportsWhatMayWait(t *testing.T) {
 	for want, prepare := range map[string]func(*groupMember){
 		"possibly delayed":      func(a *groupMember) { a.Send("T", 0, "later", "DELAY", "2") },

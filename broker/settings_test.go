@@ -150,7 +150,7 @@ func TestBlackListOfTheFile(t *testing.T) {
 	})
 }
 
-// Earlier releases honoured the spelling "maped". Their stores keep their sizes.
+// The spelling "maped" has no effect. A store keeps the sizes of its files.
 func TestOldSpellingsAreNotUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := brokerConf(t, "mapedFileSizeCommitLog=1048576\nmapedFileSizeConsumeQueue=300000\n")

@@ -97,7 +97,6 @@ const (
 	reported                 // that, with "?" for any time, and 0 as the first offset after a restart
 )
 
-// keeping.md, row 14; keeping.md, row 15
 func TestRequestsInEveryStateOfAMessage(t *testing.T) {
 	for i, state := range messageStates {
 		for j, c := range conditions {

@@ -142,7 +142,7 @@ func TestStaticQueueMovesThereAndBack(t *testing.T) {
 		if got := stats.OffsetTable[remoting.MessageQueue{Topic: "T", BrokerName: a.b.config().BrokerName, QueueID: 1}].ConsumerOffset; got != -1 {
 			t.Errorf("the group is at %d in a segment that it has not read", got)
 		}
-		// Row 21 of the replicas: the offset goes back across one move and across two.
+		// The offset goes back across one move and across two.
 		for _, offset := range []int64{1, 10001, 20001, 10000, 20000, 0, 10001, 1} {
 			c.must(nil, a.Commit("G", "T", 0, offset).Err())
 			if got, err := a.Offset("G", "T", 0); got != offset {

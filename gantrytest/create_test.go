@@ -65,7 +65,6 @@ func TestCreate(t *testing.T) {
 	})
 }
 
-// operator.md, row 22
 func TestOwnValuesWinOverTheProductionFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "production.yaml")
 	err := os.WriteFile(file, []byte(`

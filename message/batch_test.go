@@ -101,7 +101,6 @@ func TestSplitBatchRefuses(t *testing.T) {
 	}
 }
 
-// clients.md, row 1
 func TestBatchItemsEndWhereTheirLengthsSay(t *testing.T) {
 	item := BatchItem{Flag: 1, Body: []byte("body"), Properties: "a\x01b"}
 	good := batchOf(t, item, item)

@@ -10,7 +10,6 @@ import (
 
 func newLike(b Body) Body { return reflect.New(reflect.TypeOf(b).Elem()).Interface().(Body) }
 
-// clients.md, row 2
 func TestBodiesAreReadAsFastjsonReadsThem(t *testing.T) {
 	for _, tt := range []struct {
 		name        string

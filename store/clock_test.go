@@ -57,7 +57,6 @@ func wantOffsetAt(t *testing.T, s *Store, ms int64, want message.QueueOffset) {
 	}
 }
 
-// keeping.md, row 8
 func TestMessagesExpireWhileStoreTimesAreAhead(t *testing.T) {
 	fs, clock := memfs.NewCrashable(1), newClock()
 	o := replicaOptions(fs, clock, false).with(func(o *Options) { o.Reserved = 5 * time.Hour })
@@ -192,7 +191,6 @@ func TestCorrectionsOfAnotherLogExpireNothing(t *testing.T) {
 	}
 }
 
-// keeping.md, row 8
 func TestCorrectedTimesAreSearchedEverywhere(t *testing.T) {
 	fs, clock := memfs.NewCrashable(1), newClock()
 	s, follower := mustOpen(t, replicaOptions(fs, clock, false)), openReplica(t, clock, true)

@@ -75,7 +75,7 @@ func wantNamed(t *testing.T, s *Store, want ...string) {
 	}
 }
 
-// Orders and orders were both acknowledged, and the store never opened again.
+// Orders and orders would share a directory.
 func TestSecondSpellingIsRefused(t *testing.T) {
 	fsys := caseless{memfs.New()}
 	for range 2 {

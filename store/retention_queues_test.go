@@ -126,8 +126,8 @@ func TestRetentionOfAllTopics(t *testing.T) {
 	mustClose(t, s)
 }
 
-// The log no longer tells where such a queue ended. After a crash it went back to the last
-// checkpoint, gave offsets out again, and running consumers skipped those messages.
+// The log no longer tells where such a queue ended. If a crash took it back to the last
+// checkpoint, it would give offsets out again, and running consumers would skip those messages.
 func TestQueueThatExpiresAfterTheLastCheckpointKeepsItsEnd(t *testing.T) {
 	for _, how := range allStops {
 		c := newSite(t, inMemory)

@@ -13,7 +13,7 @@ func TestStoredPasswordIsKeptUnlessItIsAVariable(t *testing.T) {
 	}
 }
 
-// After the secret had been changed in the settings, the servers of a cluster rejected each other.
+// The servers of a cluster must accept each other after the secret is changed in the settings.
 func TestServersSecretFollowsTheSettings(t *testing.T) {
 	dir := t.TempDir()
 	var c *Control

@@ -8,7 +8,6 @@ import (
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 )
 
-// clients.md, row 17
 func TestDeleteTopicOutlastsTheTimeout(t *testing.T) {
 	// It is over before any periodic task waits for a lock that the deletion holds, which would stop virtual time.
 	const slow = 400 * time.Millisecond

@@ -156,7 +156,6 @@ func TestArchiveCheckOfDirectories(t *testing.T) {
 	}
 }
 
-// keeping.md, row 22
 func TestPruneFreesNothingUnderVersioning(t *testing.T) {
 	s3test.Setenv(t)
 	for _, versioning := range []bool{false, true} {

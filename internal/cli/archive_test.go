@@ -311,7 +311,6 @@ func TestArchiveOfAStoreFollowsItsSettings(t *testing.T) {
 	}
 }
 
-// keeping.md, rows 1 and 2
 func TestArchiveVerifyFindsWhatIsAbsent(t *testing.T) {
 	t.Parallel()
 	b := newArchiveBench(t)

@@ -152,7 +152,6 @@ func TestRemediesAreForTheExaminedCluster(t *testing.T) {
 	})
 }
 
-// operator.md, row 11
 func TestDashNIsTheNameServerWhereItHasNoOtherMeaning(t *testing.T) {
 	counts := map[string]string{"gantry receive": "number", "gantry query": "number", "gantry bench broker": "count"}
 	var walk func(cmd *cobra.Command)

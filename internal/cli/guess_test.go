@@ -6,7 +6,6 @@ import (
 	"testing"
 )
 
-// operator.md, row 9
 func TestGuessesWork(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newBench(t).serve()
@@ -84,7 +83,6 @@ func TestSendTakesItsTextAsAnArgument(t *testing.T) {
 	})
 }
 
-// operator.md, row 9
 func TestGuessesGetHints(t *testing.T) {
 	b := newBench(t)
 	for line, want := range map[string]string{
@@ -189,7 +187,6 @@ func FuzzGuess(f *testing.F) {
 	})
 }
 
-// operator.md, row 10
 func TestHelpBeginsWithTheBroker(t *testing.T) {
 	help := newBench(t).must(exitOK, "--help")
 	at := 0

@@ -157,7 +157,6 @@ func TestImportLongLines(t *testing.T) {
 	}
 }
 
-// clients.md, row 22
 func TestImportStopsInAnEndlessLine(t *testing.T) {
 	b := newBench(t)
 	args := slices.Concat([]string{"store", "import", "/data", "--set", "maxMessageSize=2000"}, smallSizes)
@@ -245,7 +244,7 @@ func TestImportSaysWhatMayBeDeliveredAgain(t *testing.T) {
 	}
 }
 
-// "Orders " and orders.created were stored, and no broker could serve them.
+// No broker could serve "Orders " or orders.created.
 func TestImportRefusesUnservableTopics(t *testing.T) {
 	const in = `{"topic":"Orders ","body":"x"}
 {"topic":"orders.created","body":"x"}

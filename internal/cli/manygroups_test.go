@@ -191,7 +191,7 @@ func (r *running) closeLogFile() {
 	}
 }
 
-// year.md, rows 2 and 4. Work that walks all groups or topics for each of them costs a hundred times as
+// Work that walks all groups or topics for each of them costs a hundred times as
 // much at ten times the size. The test is not parallel, because it counts for the whole process.
 func TestCostsGrowNoFasterThanGroupsAndTopics(t *testing.T) {
 	tier.Full(t, "it runs a server with hundreds of groups")
@@ -207,7 +207,6 @@ func TestCostsGrowNoFasterThanGroupsAndTopics(t *testing.T) {
 	}
 }
 
-// year.md, rows 1 and 3
 func TestIdleGroupsAreSummedUp(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		b := newAgedBench(t, 30)

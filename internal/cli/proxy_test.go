@@ -147,7 +147,6 @@ func TestProxyFileRefused(t *testing.T) {
 	})
 }
 
-// clients.md, row 4
 func TestProxyTakesTheLimitsOfCalls(t *testing.T) {
 	src, err := settings.Read(writeFile(t, "rmq-proxy.json", `{"minInvisibleTimeMillsForRecv": 3000, "maxUserPropertySize": 32768}`))
 	if err != nil {

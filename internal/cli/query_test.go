@@ -26,7 +26,6 @@ func (d *distantArchive) Open(name string, mode vfs.Mode) (vfs.File, error) {
 	return d.FS.Open(name, mode)
 }
 
-// year.md, row 5
 func TestQueryShowsTheNewestFirstAndGoesOn(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const archived = 120

@@ -7,7 +7,6 @@ import (
 	"testing"
 )
 
-// operator.md, row 12
 func TestReceiveOneLine(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newBench(t).serve()

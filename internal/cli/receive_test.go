@@ -152,7 +152,7 @@ func TestReceiveReportsAMissingArchive(t *testing.T) {
 	})
 }
 
-// The pull by which receive tries its group was logged as malformed, and became a finding of the doctor.
+// The pull by which receive tries its group must not be logged as malformed.
 func TestReceiveSendsNothingMalformed(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newBench(t).serve()

@@ -174,7 +174,6 @@ func (s *site) follow(output, pattern string) string {
 	return out
 }
 
-// cases5/operator.md, row 10
 func TestEveryRemedyOfADrainWorksUnderLoad(t *testing.T) {
 	const force, wait = "cluster drain .*--force", "cluster drain .*--wait"
 	light := []string{"enableLmq=true", "enableMultiDispatch=true"}
@@ -356,7 +355,6 @@ func TestCommandsThatEndAWaitTouchNothingElse(t *testing.T) {
 	})
 }
 
-// cases5/operator.md, row 9
 func TestALookHarmsNoGroup(t *testing.T) {
 	for _, conflict := range []string{"default", "wait --subscription-wait 1h", "skip"} {
 		for _, look := range []string{"receive T --group G -n 1", "receive T --group G --tag b --idle 3s -n 3", "receive T --group G --pop -n 1", "tail T --count 1"} {
@@ -416,7 +414,6 @@ func TestReceiveLeavesAGroupToAnApplicationThatStarts(t *testing.T) {
 	})
 }
 
-// cases5/operator.md, row 9
 func TestASubscriptionWithoutMembersIsListedAndForgotten(t *testing.T) {
 	for _, adviser := range []struct {
 		command string

@@ -79,7 +79,6 @@ func TestConsoleUnderAccessControl(t *testing.T) {
 	}
 }
 
-// A user with rights to one topic and one group got 403 for that group.
 func TestUserSeesItsOwnGroup(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newBench(t).serve("--config", writeFile(t, "broker.conf", usersConf), "--http", "127.0.0.1:0")

@@ -9,7 +9,6 @@ import (
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
-// The first program failed with "failed to fetch topic route", and the server logged nothing.
 func TestGRPCTopicOnFirstUse(t *testing.T) {
 	tier.Full(t, "it starts several servers")
 	for _, c := range []struct{ broker, proxy, cause string }{

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Each of these gave at most a note, and a server that was open or ran alone.
+// If one of these were ignored, the server would be open or run alone.
 func TestIgnoredProtectionStopsTheStart(t *testing.T) {
 	const root = `initAuthenticationUser={"username":"root","password":"hush"}`
 	for _, tc := range []struct{ line, want, decision string }{

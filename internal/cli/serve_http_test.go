@@ -94,7 +94,6 @@ func TestHealth(t *testing.T) {
 				if status, _ := s.get("/livez"); (status == http.StatusOK) != (tc.name == "disk full") {
 					t.Errorf("/livez: %d", status)
 				}
-				// clients.md, row 12
 				if status, _ := s.get("/readyz?for=consumers"); (status == http.StatusOK) != (tc.name == "disk full") {
 					t.Errorf("/readyz?for=consumers: %d", status)
 				}
@@ -300,7 +299,6 @@ func TestHTTPIndex(t *testing.T) {
 	})
 }
 
-// cases5/operator.md, row 20
 func TestAMetricHasTheRelease(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		_, body := newBench(t).serve("--http", "127.0.0.1:0").get("/metrics")

@@ -347,7 +347,6 @@ func TestSharedSettingIsRefusedOnce(t *testing.T) {
 	}
 }
 
-// cases5/operator.md, row 21
 func TestServersTakeTheirFileAsRocketMQsScriptsDo(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		b, file := newBench(t), filepath.Join(t.TempDir(), "broker.conf")

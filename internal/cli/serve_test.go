@@ -38,7 +38,6 @@ func TestServe(t *testing.T) {
 	})
 }
 
-// cases5/operator.md, row 16
 func TestASecondBrokerOfOneNameIsNotReady(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		b := newBench(t)

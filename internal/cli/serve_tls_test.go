@@ -9,7 +9,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/certs/certstest"
 )
 
-// tls.server.mode=enforcing gave a note and an open server.
+// If tls.server.mode=enforcing were ignored, the server would be open.
 func TestTLSSettings(t *testing.T) {
 	cert, key := certstest.Write(t)
 	cert, key = filepath.ToSlash(cert), filepath.ToSlash(key)

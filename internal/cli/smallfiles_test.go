@@ -8,7 +8,6 @@ import (
 	"testing"
 )
 
-// clients.md, row 16
 func TestHugeFileInPlaceOfASmallOne(t *testing.T) {
 	huge := filepath.Join(t.TempDir(), "huge")
 	if err := errors.Join(os.WriteFile(huge, nil, 0o600), os.Truncate(huge, 5<<30)); err != nil {

@@ -49,7 +49,6 @@ func TestBackupAndRestore(t *testing.T) {
 	says(exitFound, "it ends 30m0s earlier", "restore", "/backup", "--out", "/x", "--to", "-30m")
 	says(exitFailed, "was restored", "backup", "/newest", "--out", "/backup")
 	says(exitOK, "Would delete 2 restore points", "backups", "prune", "/backup", "--keep", "1", "--dry-run")
-	// keeping.md, row 6
 	says(exitOK, "--before is "+b.now.AddDate(0, 0, -1).Format("2006-01-02T15:04:05"), "backups", "prune", "/backup", "--before", b.now.AddDate(0, 0, -1).Format("20060102150405"))
 	says(exitUsage, "is in the future", "backups", "prune", "/backup", "--before", b.now.AddDate(0, 0, 2).Format("20060102"))
 	says(exitOK, "Deleted 1 restore point", "backups", "prune", "/backup", "--before", times[1])

@@ -31,7 +31,6 @@ func readGroupRecovery(t *testing.T) groupRecovery {
 	return groupRecovery{b[0], b[1], b[2], b[3], b[4], b[5]}
 }
 
-// keeping.md, row 11
 func TestRecipeRecoversAGroup(t *testing.T) {
 	recipe := readGroupRecovery(t)
 	t.Chdir(t.TempDir())
@@ -213,7 +212,6 @@ func (b *bench) serveThrottled(location objects.Store, throttles func(name strin
 	return "s3://backups?endpoint=http://" + l.Addr().String()
 }
 
-// keeping.md, row 23
 func TestCommandsWaitOutThrottling(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "key")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")

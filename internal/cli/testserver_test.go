@@ -89,7 +89,6 @@ func TestTestServerIsReadyWithItsTopicsAndGroups(t *testing.T) {
 	})
 }
 
-// operator.md, row 22
 func TestOwnValuesOfATestWinOverItsProductionFile(t *testing.T) {
 	file := writeFile(t, "production.yaml", `
 topics:

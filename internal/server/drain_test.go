@@ -13,7 +13,6 @@ import (
 	"github.com/gantrymq/gantry/namesrv"
 )
 
-// Row 7 of the operator's cases.
 func TestDrainNamesTheServersInItsProcess(t *testing.T) {
 	withSite(t, func(s *site) {
 		const controllerAddr = "10.0.0.1:9878"

@@ -8,7 +8,6 @@ import (
 	"testing"
 )
 
-// operator.md, row 15
 func TestPortWithoutConsoleSaysHowToGetIt(t *testing.T) {
 	compose, err := os.ReadFile("../../deploy/compose/single.yaml")
 	variables := regexp.MustCompile(`\$\{(GANTRY_CONSOLE_\w+)`).FindAllStringSubmatch(string(compose), -1)

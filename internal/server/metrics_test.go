@@ -54,7 +54,6 @@ func TestMetricsAreScrapedAndPushed(t *testing.T) {
 		if !bytes.Contains(data, []byte("rocketmq_topic_number")) {
 			t.Error("the broker's metrics were not exported")
 		}
-		// clients.md, row 10
 		var decoded metricspb.MetricsData
 		must(t, proto.Unmarshal(data, &decoded))
 		got := make(map[string]string)
@@ -67,7 +66,6 @@ func TestMetricsAreScrapedAndPushed(t *testing.T) {
 	})
 }
 
-// clients.md, row 11
 func TestBackupAlertFollowsTheInterval(t *testing.T) {
 	rules, err := os.ReadFile("../../deploy/chart/alerts.yml")
 	must(t, err)

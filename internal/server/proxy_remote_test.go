@@ -110,7 +110,6 @@ func TestForwarding(t *testing.T) {
 		expect("dead letter without a position", b.DeadLetter(ctx, unplaced), nil)
 		receive("Audit", message.DLQPrefix+"H")
 
-		// keeping.md, row 14
 		ended := receive("E", "T")
 		expect("purge", must(admin.Invoke(ctx, pair.Addr, remoting.NewRequest(remoting.ReqPurgeTopic, &remoting.PurgeTopicRequest{Topic: "T", Before: math.MaxInt64}))).Err(), nil)
 		expect("dead letter of a message that has ended in flight", b.DeadLetter(ctx, ended), nil)

@@ -37,7 +37,6 @@ func withSmallQuota(t *testing.T, test func(*webSite)) {
 	}
 }
 
-// operator.md, row 2
 func TestStuckGroupThatFillsTheQuotaStopsNoOther(t *testing.T) {
 	withSmallQuota(t, func(s *webSite) {
 		const jobs = 500

@@ -276,7 +276,6 @@ func TestARestartedRelayExpectsTheBrokerThatIsAway(t *testing.T) {
 	})
 }
 
-// cases5/operator.md, row 11
 func TestARunningRelayForgetsARetiredBrokerAtOnce(t *testing.T) {
 	withSite(t, func(s *site) {
 		s.startBroker("10.0.0.3", "a")

@@ -12,7 +12,7 @@ func sourceOf(t *testing.T, text string) *Source {
 	return newSource("b.conf", f.values())
 }
 
-// Each of these lines gave a note and an open server, or one that ran alone.
+// If one of these lines were ignored, the server would be open or run alone.
 func TestMissedSettings(t *testing.T) {
 	for want, texts := range map[string][]string{
 		protection: {

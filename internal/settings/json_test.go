@@ -25,7 +25,7 @@ const proxyJSON = "\ufeff" + `// The proxy of the shop.
   "somethingElse": [1],
 }`
 
-// The file was read as properties, so that every name was unknown.
+// If the file were read as properties, every name would be unknown.
 func TestJSON(t *testing.T) {
 	want := map[string]string{
 		"brokerClusterName": "Shop", "authenticationEnabled": "true", "aclEnable": "false", "grpcServerPort": "18081",

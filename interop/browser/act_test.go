@@ -13,8 +13,6 @@ import (
 var languages = []string{"en", "zh"}
 
 // TestActing looks at all pages of an ailing cluster in both languages, and fixes it by its buttons.
-//
-// operator.md, rows 13 and 14
 func TestActing(t *testing.T) {
 	s := serve(t, "--set", "messageDelayLevel=1s 1h")
 	b := newTab(t, s.Console)
@@ -107,7 +105,6 @@ func (b *tab) watch(text string) {
 	b.t.Fatalf("the page does not show %q", text)
 }
 
-// operator.md, row 15
 func TestPortWithoutConsole(t *testing.T) {
 	first := serve(t)
 	s := first.another("broker", "--namesrv", first.NameServer, "--set", "brokerName=broker-b", "--set", "haListenPort=0", "--set", "metricsExporterType=PROM", "--set", "metricsPromExporterHost=127.0.0.1", "--set", "metricsPromExporterPort=0")
@@ -115,8 +112,6 @@ func TestPortWithoutConsole(t *testing.T) {
 }
 
 // TestMissingBroker has a second broker that first lacks a group, and is then killed.
-//
-// operator.md, rows 3 and 4
 func TestMissingBroker(t *testing.T) {
 	s := serve(t)
 	second := s.another("broker", "--namesrv", s.NameServer, "--set", "brokerName=broker-b", "--set", "haListenPort=0", "--set", "autoCreateSubscriptionGroup=false")

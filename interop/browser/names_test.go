@@ -14,8 +14,6 @@ const (
 )
 
 // TestRealNames filters messages, pauses a group and changes the language of a preview, all with long names.
-//
-// operator.md, rows 16 to 18
 func TestRealNames(t *testing.T) {
 	inBothLanguages(t, nil, func(s *server, b *tab) {
 		labels := []string{"--tag", paymentTag, "--key", paymentKey}

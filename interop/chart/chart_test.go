@@ -58,7 +58,6 @@ func wantCounts(t *testing.T, values string, counts map[string]int) {
 	}
 }
 
-// clients.md, row 9
 func TestTopicsAndGroupsTakeEveryField(t *testing.T) {
 	wantCounts(t, `
 topics: [{name: Chats, type: LITE, perm: 6, attributes: {lite.topic.expiration: 60, reserve.time: null}}, {name: Jobs, type: PRIORITY}]
@@ -67,7 +66,6 @@ groups:
 `, map[string]int{"type: (LITE|PRIORITY)": 2, `lite.topic.expiration: 60\n`: 1, "reserve.time: null": 1, `- 7200000\n`: 1, "mode: POP": 1})
 }
 
-// clients.md, row 12
 func TestReadinessIsThatForConsumers(t *testing.T) {
 	wantCounts(t, "mode: replicated", map[string]int{`readinessProbe:\s+httpGet: {path: "/readyz\?for=consumers"`: 3})
 }
@@ -85,7 +83,6 @@ func TestBrokersWaitForCachedNames(t *testing.T) {
 	wantCounts(t, "mode: single", map[string]int{"initialDelaySeconds": 0})
 }
 
-// clients.md, row 13
 func TestEachGroupHasABackupLocation(t *testing.T) {
 	for _, c := range []struct {
 		location string
@@ -121,7 +118,6 @@ func TestGroupSettings(t *testing.T) {
 	}
 }
 
-// clients.md, row 15
 func TestUsualValues(t *testing.T) {
 	wantCounts(t, `
 mode: replicated
@@ -276,7 +272,6 @@ func startCluster(t *testing.T, installed string, down []string) (url string) {
 	return s.URL
 }
 
-// clients.md, row 14
 func TestUpgradeKeepsTheMajority(t *testing.T) {
 	const replicated, newImage = "mode: replicated\n", "image: {tag: next}\n"
 	installed, _ := render(t, "", replicated)

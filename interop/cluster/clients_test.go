@@ -97,8 +97,6 @@ func fromOld(k kind) scenario {
 }
 
 // retryPolicy: the retries of a push consumer wait as its group's policy says.
-//
-// clients.md, row 8
 func retryPolicy(k kind) scenario {
 	s := scenario{name: "consumer-retry-policy", before: func(t *testing.T, p *pair, suffix string) {
 		must(t, p.broker, remoting.ReqUpdateAndCreateSubscriptionGroup, nil,

@@ -195,8 +195,7 @@ func (o *operator) wantInstalledProgramsRunning() {
 	}
 }
 
-// Rows 11 and 13 of the cases of replicas: a planned switch stopped Java producers until their
-// next route, and repeated messages.
+// A planned switch must neither stop Java producers until their next route, nor repeat messages.
 func TestOperatorSwitches(t *testing.T) {
 	t.Parallel()
 	one, two := []string{"broker-a"}, []string{"broker-a", "broker-b"}
@@ -249,7 +248,7 @@ func (l *steadyLoad) restartAllAtOnce() {
 	l.lingers = false
 }
 
-// Row 12: the calls of a gRPC client failed after the death of the master. Its endpoint is a broker that
+// A gRPC client's calls must succeed after the death of the master. Its endpoint is a broker that
 // survives.
 func TestOperatorLosesTheMaster(t *testing.T) {
 	t.Parallel()

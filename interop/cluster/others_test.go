@@ -34,7 +34,6 @@ const goScenarios = "send batch tags orderly retry " + refusedScenario
 const refusedScenario = "refused"
 
 var otherClients = []otherClient{
-	// clients.md, row 3
 	{name: "java-3.2.6", scenarios: java3Scenarios, build: otherJava("java3", "3.2.6", "Main")},
 	{name: "java-3.5.8", scenarios: java3Scenarios, build: otherJava("java3", "3.5.8", "Main")},
 	{name: "java-4.2.0", scenarios: java3Scenarios, build: oldApacheJava("4.2.0")},

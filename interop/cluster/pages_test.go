@@ -126,8 +126,6 @@ const securedSection = "Users and TLS"
 
 // followSecured closes a server and creates a user as the page on access control says. Then it
 // changes the programs and runs them.
-//
-// clients.md, row 21
 func (r *reader) followSecured(t *testing.T) {
 	s := &reader{t: t, dir: r.dir, bin: r.bin, home: r.home, files: r.files}
 	for _, b := range r.secured {

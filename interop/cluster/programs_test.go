@@ -21,7 +21,7 @@ import (
 	"github.com/gantrymq/gantry/interop/artifacts"
 )
 
-// scenarioLimit bounds one scenario; the longest takes 80 s on an idle machine.
+// scenarioLimit bounds one scenario.
 const scenarioLimit = 4 * time.Minute
 
 // result is what a program prints at the end of a scenario.

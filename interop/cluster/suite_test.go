@@ -106,8 +106,6 @@ var grpcSuiteSettings = map[string]string{
 }
 
 // TestSuiteGRPC runs RocketMQ's gRPC tests at the port of gantry serve, and at gantry proxy.
-//
-// clients.md, row 4 and the undecided dead-letter test
 func TestSuiteGRPC(t *testing.T) {
 	if !*runSuite {
 		t.Skip("runs with -suite")

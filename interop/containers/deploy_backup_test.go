@@ -12,7 +12,6 @@ import (
 	"testing"
 )
 
-// clients.md, row 13
 func (c *cluster) testBackup(t *testing.T) {
 	const values = smallValues + `
 broker:

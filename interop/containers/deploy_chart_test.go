@@ -109,7 +109,6 @@ func (c *cluster) testFailover(t *testing.T) {
 	r.awaitInSync(3)
 	l.send(t)
 
-	// clients.md, row 14
 	const change = "broker.settings.fileReservedTime=48"
 	r.breakDown("gantry-broker-a-0")
 	l.send(t)
@@ -259,7 +258,6 @@ external: {type: NodePort, withoutAuth: true, relay: {enabled: true, host: ` + n
 	r.wantNoFailedHooks()
 }
 
-// clients.md, row 12
 func (c *cluster) testFullDisks(t *testing.T) {
 	r := c.newRelease(t, "full")
 	l := ledger{gantry: r.startClient()}

@@ -97,8 +97,6 @@ topics: [{name: "007"}]
 `
 
 // Every variant is admitted in both modes, and the controllers of Kubernetes can make its pods.
-//
-// clients.md, row 15
 func (c *controlPlane) testAdmission(t *testing.T) {
 	c.must(t, "helm", "lint", "--strict", chart)
 	variants := []string{"{}", everything, closedValues}

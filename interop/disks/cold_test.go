@@ -67,8 +67,8 @@ func writeBacklog(t *testing.T, dir string) {
 // A reader starts to read the backlog of s. stop ends that, and returns the bytes delivered.
 type reader func(t *testing.T, s *server) (stop func() (delivered float64))
 
-// 16 consumers on a backlog that is not in the page cache raised the median send from
-// 0.4 to 200 ms, and the disk read 40 bytes for each one delivered.
+// Consumers of a backlog that is not in the page cache must neither slow sends,
+// nor make the disk read far more than they get.
 func TestColdReaders(t *testing.T) {
 	d := newDisk(t, "ext4", 2*backlogBytes, "-q", "-E", "lazy_itable_init=0")
 	writeBacklog(t, d.path("store"))

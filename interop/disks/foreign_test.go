@@ -48,7 +48,7 @@ func wantKeys(t *testing.T, s *server, topic string, want ...string) {
 	})
 }
 
-// Orders and orders were both acknowledged, and the store never opened again.
+// Orders and orders would share a directory.
 func TestNamesThatIgnoreCase(t *testing.T) {
 	d := newDisk(t, "exfat", 256<<20)
 	for _, stop := range []func(*server){(*server).kill, (*server).stop} {
@@ -69,7 +69,7 @@ func TestNamesThatIgnoreCase(t *testing.T) {
 	wantKeys(t, s, "Orders", "Orders", "Orders")
 	wantKeys(t, s, "a|b", "a|b", "a|b")
 
-	// A copy puts the queues of both topics into one folder, as earlier releases did.
+	// A copy puts the queues of both topics into one folder.
 	origin := t.TempDir()
 	both, err := store.Open(t.Context(), origin, &store.Options{CommitLogFileSize: 8 << 20, ConsumeQueueFileSize: 20000, NoIndex: true, Flush: store.FlushAsync})
 	must(t, err)
@@ -107,7 +107,7 @@ func (d *disk) fill() string {
 	return f.Name()
 }
 
-// The store was read-only until a restart.
+// The store must take messages again without a restart.
 func TestFilledByAnotherProgram(t *testing.T) {
 	for _, c := range []struct {
 		kind, setting string
@@ -176,7 +176,7 @@ func TestFilledByAnotherProgram(t *testing.T) {
 	}
 }
 
-// store info failed on the root of a volume whose lost+found belongs to root.
+// store info must work on the root of a volume whose lost+found belongs to root.
 func TestUnreadableLostAndFound(t *testing.T) {
 	const nobody = 65534
 	d := newDisk(t, "ext4", 256<<20, "-q")

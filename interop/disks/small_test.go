@@ -75,7 +75,7 @@ func (s *server) consume(c *client.Client, topic string, received *atomic.Int64)
 	return consumer
 }
 
-// With RocketMQ's file size the only file filled such a volume for good, and a timer of ten seconds came too late.
+// With RocketMQ's file size, the only file would fill such a volume for good.
 func TestVolumeOfOneGiB(t *testing.T) {
 	const volume = 1 << 30
 	d := newMemoryDisk(t, volume)

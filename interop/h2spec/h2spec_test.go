@@ -46,7 +46,7 @@ func serveGantry(t *testing.T) net.Addr {
 	return l.Addr()
 }
 
-// serveLibrary starts grpc-go's server with the options that release 0.2.0 gave it.
+// serveLibrary starts grpc-go's server with limits like the transport's.
 func serveLibrary(t *testing.T) net.Addr {
 	l, s := listen(t), grpc.NewServer(
 		grpc.MaxHeaderListSize(grpctransport.MaxHeaderSize), grpc.MaxConcurrentStreams(grpctransport.MaxStreams),

@@ -72,7 +72,7 @@ var growths = []growth{
 	{"remoting connections", "connections", false, func(g *grower) int { return g.connections((*client).send) }},
 }
 
-// Case: 18 groups that are ordered by key took a server past a limit of 256 MiB, and its next start needed more.
+// Growth must take a server past its limit neither while it runs nor at its next start.
 func TestGrowthWithinTheLimit(t *testing.T) {
 	for _, one := range growths {
 		t.Run(one.name, func(t *testing.T) {
@@ -91,7 +91,7 @@ func TestGrowthWithinTheLimit(t *testing.T) {
 	})
 }
 
-// Case: 30 000 gRPC long polls brought a server so close to its limit that its requests timed out.
+// 30 000 gRPC long polls must not make a server's requests time out.
 func TestLongPollsAtAProxy(t *testing.T) {
 	g := newGrower(t, false)
 	proxy := start(t, growthLimit, "proxy", "--namesrv", g.s.NameServer)

@@ -66,7 +66,6 @@ func TestJava(t *testing.T) {
 	p.failsWithLog("mvn -B -o test -Dtest='MoreTest#passes*+fails,BillingTest'", "Tests run: 4, Failures: 1, Errors: 0")
 	p.isKilled("mvn -B -o test -Dtest='MoreTest#hangs'")
 
-	// operator.md, rows 20 to 22
 	const parallelClasses = " -Djunit.jupiter.execution.parallel.enabled=true -Djunit.jupiter.execution.parallel.mode.classes.default=concurrent"
 	for _, pom := range []string{"pom.xml", "pom-2.xml"} {
 		for _, mode := range []string{"", parallelClasses} {

@@ -91,7 +91,6 @@ func TestOnePlaceTakesOneValue(t *testing.T) {
 	}
 }
 
-// operator.md, row 19
 func TestQueuesOfAllBrokersFitARoute(t *testing.T) {
 	var copies []TopicCopy
 	for i := range 17 {

@@ -54,7 +54,6 @@ func wantParts(t *testing.T, got string, parts ...string) {
 	}
 }
 
-// Row 3 of the operator's cases.
 func TestDrainNamesTheUsersThatOnlyItsBrokerHas(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -155,7 +154,7 @@ func TestSpreadComparesWithTheBrokersWhoseTopicsItGives(t *testing.T) {
 	})
 }
 
-// Row 5, for a client that does not describe itself.
+// The client does not describe itself.
 func TestQueueLocksMakeATopicOrdered(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

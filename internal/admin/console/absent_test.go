@@ -29,7 +29,6 @@ func (r *rig) withSecondBroker(settings ...string) *broker.Broker {
 	return b
 }
 
-// operator.md, row 3
 func TestLagIsTheSameOnAllPagesAndNamesABrokerThatLacksTheGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{})
@@ -48,7 +47,6 @@ func TestLagIsTheSameOnAllPagesAndNamesABrokerThatLacksTheGroup(t *testing.T) {
 	})
 }
 
-// operator.md, row 4
 func TestVanishedBrokerIsShown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{})

@@ -75,7 +75,6 @@ func TestSettingsOfJavaBrokers(t *testing.T) {
 	}
 }
 
-// operator.md, row 14
 func TestVersionIsShownAsPeopleWriteIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{})

@@ -319,7 +319,6 @@ func checkRoundTrip[T catalog.Config](t *testing.T, k *kind[T], form url.Values)
 	}
 }
 
-// operator.md, row 17
 func TestPreviewHasTheWarningsOfTheCommands(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ page, first, change, warning string }{

@@ -14,7 +14,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// operator.md, row 13
 func TestFindingLinksToGroupTopicAndMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()
@@ -53,7 +52,6 @@ func TestLinksOfFindingsLeadToPages(t *testing.T) {
 	})
 }
 
-// operator.md, row 14
 func TestListsMarkFindings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).ailing()

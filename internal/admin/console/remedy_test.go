@@ -51,7 +51,6 @@ func (r *rig) act(a doctor.Action) page {
 
 var ordersQueue = []admin.QueueRef{{Topic: "Orders", BrokerName: "broker-a"}}
 
-// operator.md, row 13
 func TestRemedyIsAButtonWithAPreview(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).ailing()

@@ -28,7 +28,6 @@ func TestResend(t *testing.T) {
 	})
 }
 
-// operator.md, row 25
 func TestResentDeadLettersAreMarkedAndSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()

@@ -32,7 +32,6 @@ func TestReset(t *testing.T) {
 	})
 }
 
-// operator.md, row 14
 func TestResetFormWorksAsItOpens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()

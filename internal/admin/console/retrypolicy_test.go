@@ -6,7 +6,6 @@ import (
 	"testing/synctest"
 )
 
-// operator.md, row 14
 func TestRetryPolicyIsShownInWords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()

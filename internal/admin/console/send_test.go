@@ -34,7 +34,6 @@ func TestSend(t *testing.T) {
 	})
 }
 
-// operator.md, row 22
 func TestMessageGroupKeepsItsQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{})

@@ -8,7 +8,6 @@ import (
 	"time"
 )
 
-// operator.md, row 14
 func TestTopicsHaveTheirRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()

@@ -13,7 +13,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// Rows 4 and 8 of the operator's cases.
 var comparePlants = []plant{
 	{BrokersDiffer, "", []string{"fileReservedTime=720", "messageDelayLevel=1h"}, func(r *rig) func() {
 		r.startBroker("broker-b", nil, "flushDiskType=ASYNC_FLUSH")

@@ -11,7 +11,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// keeping.md, row 8
 func TestClockThatWasAheadIsNamedUntilItIsCorrected(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -403,7 +403,6 @@ var plants = []plant{
 		r.send(10, "a", 0)
 		return nil
 	}, []string{"has copied nothing in 6 s", "haStatus -b"}},
-	// clients.md, row 6
 	{ReplicaBehind, "gone", nil, func(r *rig) func() {
 		r.startBroker("broker-b", nil, "brokerRole=SYNC_MASTER")
 		return nil

@@ -29,7 +29,6 @@ type workload struct {
 const watched = 150 * time.Second
 
 var workloads = []workload{
-	// operator.md, row 6
 	{"a listener needs 45 s", StuckMember, func(r *rig) {
 		r.consume("m", options{Handler: taking(45 * time.Second)})
 		r.produce("T", 50*time.Second)
@@ -51,7 +50,6 @@ var workloads = []workload{
 		r.send(1, "a", 0)
 		r.joinGRPC("host@1@0@a", "G", "*").receive(1, false)
 	}},
-	// operator.md, row 7
 	{"nobody has sent the tag yet", FilterMatchesNothing, func(r *rig) {
 		r.consume("m", options{Subscriptions: wants("T", "refund")})
 		r.produce("T", time.Second, "TAGS", "paid")

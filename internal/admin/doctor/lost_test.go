@@ -63,7 +63,6 @@ func failToBackUp(r *rig) func() {
 	return nil
 }
 
-// keeping.md, row 5
 func loseManifest(r *rig) func() {
 	time.Sleep(time.Second)
 	r.check(r.fs.Remove("/backup/copies/0000000000000000000/0000000000000000002"))
@@ -243,7 +242,7 @@ func leaveOutLog(r *rig) func() {
 	return nil
 }
 
-// year.md, row 1. A full disk takes messages from groups that are not idle yet.
+// A full disk takes messages from groups that are not idle yet.
 func TestLossOfAGroupInUseComesFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

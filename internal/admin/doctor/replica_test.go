@@ -10,7 +10,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// clients.md, row 6
 func TestLoneSyncMasterNamesTheSetting(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -95,7 +95,6 @@ func (r *rig) pullWithoutCommits() (commit func()) {
 
 // symptoms are the troubles of which the doctor must tell even if it knows no cause.
 var symptoms = []trouble{
-	// cases5/operator.md, row 12
 	{"a consumer never commits", NoCommits, nil, func(r *rig) func() {
 		r.produce("T", 5*time.Second)
 		commit := r.pullWithoutCommits()
@@ -131,7 +130,6 @@ var symptoms = []trouble{
 		return nil
 	}, []string{"Some have just started or left", "Could not be checked: shared-client-id"}},
 
-	// cases5/operator.md, row 13
 	{"a consumer lacks its permissions", ConsumerDenied, nil, func(r *rig) func() {
 		r.repeat(r.guarded().Addr(), signed(password, pullFirst))
 		return nil
@@ -186,7 +184,6 @@ var symptoms = []trouble{
 		return nil
 	}, []string{warning, "Servers reject clients.", "has failed at connection", "no TLS, which is required"}},
 
-	// cases5/operator.md, row 15
 	{"the only controller is dead", ServerDown, nil, func(r *rig) func() {
 		c := must(controller.Start(r.Context(), controller.Options{Dir: "/c", Listen: "127.0.0.1:0", FS: memfs.New(), Network: r.network}))(r)
 		r.second("enableControllerMode=true", "controllerAddr="+c.Addr().String())
@@ -205,7 +202,6 @@ var symptoms = []trouble{
 		}
 	}, []string{warning, "The name server at 127.0.0.1:9 does not respond"}},
 
-	// cases5/operator.md, row 16
 	{"a replica restarts every 8 s", BrokerRestarts, nil, func(r *rig) func() {
 		var s *broker.Broker
 		for range 5 {
@@ -254,7 +250,6 @@ func TestNoSymptomIsSilent(t *testing.T) {
 	testTroubles(t, symptoms)
 }
 
-// cases5/operator.md, row 14
 func TestAFilterShowsTheRefusalsOfItsTopic(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

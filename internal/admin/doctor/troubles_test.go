@@ -36,7 +36,6 @@ func (r *rig) retire(what string) func() {
 }
 
 var troubles = []trouble{
-	// operator.md, row 4
 	{"a broker is killed", VanishedBroker, nil, func(r *rig) func() {
 		b, kill := r.second()
 		r.topic(b, "Own", 1, 1)
@@ -100,7 +99,6 @@ var troubles = []trouble{
 		return nil
 	}, []string{"was stopped", "of group shop, asked for T", "restart it with brokerRole=SYNC_MASTER"}},
 
-	// operator.md, row 3
 	{"a broker is missing the group", MissingGroup, nil, func(r *rig) func() {
 		b, _ := r.second("autoCreateSubscriptionGroup=false")
 		r.consume("m", options{})
@@ -133,7 +131,6 @@ var troubles = []trouble{
 		return func() { r.check(spread(r.Context())) }
 	}, []string{warning, "Broker broker-b is missing T", "has not opened it", "gantry cluster spread broker-b"}},
 
-	// operator.md, row 5
 	{"a producer names a missing topic", NoRoute, noAutoTopics, func(r *rig) func() {
 		r.topic(r.a, "Orders", 2, 2)
 		r.produce("Ordres", time.Second)
@@ -148,7 +145,6 @@ var troubles = []trouble{
 		must(m.service.QueryRoute(m.ctx, &pb.QueryRouteRequest{Topic: &pb.Resource{Name: "None"}}))(r)
 		return nil
 	}, []string{"None, which does not exist", "Client host@1@0@a at"}},
-	// operator.md, row 5
 	{"a producer names a read-only topic", NoRoute, nil, func(r *rig) func() {
 		r.permit(r.a, "T", remoting.PermRead)
 		r.produce("T", time.Second)
@@ -186,7 +182,6 @@ var troubles = []trouble{
 		return nil
 	}, []string{critical, "sending message is forbidden"}},
 
-	// operator.md, row 2
 	{"filled queues are taken away", UnreadableQueues, nil, func(r *rig) func() {
 		r.topic(r.a, "T", 16, 16)
 		r.send(3, "a", 0, 9, 15)
@@ -296,7 +291,6 @@ func TestRetireRefuses(t *testing.T) {
 	})
 }
 
-// operator.md, row 8
 func TestNarrowKeepsOnlyWhatConcernsTheGroup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -97,7 +97,6 @@ func fill(c *admintest.Cluster) {
 func TestOneLag(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]func(*testing.T, *admintest.Cluster){
-		// operator.md, row 3
 		"a broker is missing the group": func(t *testing.T, c *admintest.Cluster) {
 			c.Must(c.Do(t.Context(), c.B.Addr(), remoting.ReqDeleteSubscriptionGroup, &remoting.DeleteGroupRequest{GroupName: "G"}, nil))
 			subscribe(t, c, "*")

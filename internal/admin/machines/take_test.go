@@ -18,7 +18,7 @@ import (
 )
 
 // A fakeCluster responds as the machines that it has descriptions of. Other hosts respond as a server
-// that is Java's or of an earlier release, unless they are silent.
+// that is Java's, unless they are silent.
 type fakeCluster struct {
 	described map[string]machinewire.Machine
 	silent    string

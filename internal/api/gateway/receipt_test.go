@@ -25,7 +25,7 @@ func FuzzHandles(f *testing.F) {
 	})
 }
 
-// Servers of earlier releases accept the handles of this one, and the other way round.
+// During a rolling upgrade, servers must accept each other's handles.
 func TestReceiptHandleKeepsItsText(t *testing.T) {
 	const text = "1000 1800000000000 30000 2 0 broker-a 3 1002 3258976 4275288104"
 	equal(t, "handle", usualReceipt.String(), text)

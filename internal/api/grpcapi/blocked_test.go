@@ -85,7 +85,6 @@ func (c testClient) within(d time.Duration) *testClient {
 	return &c
 }
 
-// programs.md, row 1
 func TestWorkerThatBlocksItsLibraryKeepsItsMessages(t *testing.T) {
 	for kindName, kind := range consumerKinds {
 		for _, group := range []string{"G", "O"} {

@@ -115,7 +115,7 @@ func (r *rig) dialAs(addr string) *testClient {
 	}))
 }
 
-// Behind a load balancer, address rules saw the load balancer's address.
+// Behind a load balancer, address rules must see the client's address.
 func TestAddressRulesSeeTheAddressInThePreamble(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig, _ *testClient) {
 		r.useAccounts("globalWhiteRemoteAddresses: [192.0.2.1]\n" + accounts)

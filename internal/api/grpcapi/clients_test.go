@@ -21,7 +21,7 @@ func (r *rig) once(calls func(*testClient)) {
 	synctest.Wait()
 }
 
-// Behind nginx, messages that were handled successfully came again and became dead letters.
+// Behind nginx, messages that were handled successfully must not come again.
 func TestEachCallOnAConnectionOfItsOwn(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig, _ *testClient) {
 		other := r.dial("other")

@@ -178,7 +178,7 @@ func TestCallsOutlastAnElection(t *testing.T) {
 	})
 }
 
-// A master hands over and then stops. Its calls failed if the successor had not registered by then.
+// A master hands over and then stops. Its calls must succeed even if the successor has not registered by then.
 func TestCallsThatHaveBegunOutlastAnElectionAtShutdown(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig, _ *testClient) {
 		e := new(electing)

@@ -62,7 +62,6 @@ func withFiveTopics(t *testing.T, test func(*testing.T, *rig, *testClient)) {
 	}
 }
 
-// programs.md, row 4
 func TestBacklogInOneOfFiveTopicsIsReceivedWithoutWaiting(t *testing.T) {
 	withFiveTopics(t, func(t *testing.T, r *rig, c *testClient) {
 		for i := range 50 {

@@ -11,8 +11,8 @@ import (
 	"github.com/gantrymq/gantry/internal/api/gateway"
 )
 
-// Behind nginx, heartbeats came on another connection than the stream, and after two minutes
-// no transaction was checked. They may also go to another server.
+// Behind nginx, heartbeats come on another connection than the stream, or go to another server.
+// Transactions must still be checked.
 func TestProducerWithAStreamStaysAMember(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig, c *testClient) {
 		stream := must(c.Telemetry(c.ctx))

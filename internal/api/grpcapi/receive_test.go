@@ -155,7 +155,6 @@ func TestFailedDeadLetterCostsLaterOrderedMessagesNoAttempt(t *testing.T) {
 	})
 }
 
-// clients.md, row 4
 func TestLimitsFollowTheSettings(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig, _ *testClient) {
 		r.shared.Limits = defaultLimits

@@ -33,7 +33,6 @@ func (b *countingBroker) Renew(ctx context.Context, held gateway.Held, d time.Du
 	return b.Local.Renew(ctx, held, d)
 }
 
-// Push consumers that stalled had each of their messages renewed every 30 s.
 func TestAPopIsRenewedAsAWholeAndLessOften(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig, _ *testClient) {
 		b := new(countingBroker)

@@ -76,7 +76,6 @@ func TestTransactionIDReachesNoOtherTopic(t *testing.T) {
 	})
 }
 
-// clients.md, row 5
 func TestConsumerSeesTheTransactionIDOfTheReceipt(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig, c *testClient) {
 		for _, body := range []string{"remembered", "searched"} {

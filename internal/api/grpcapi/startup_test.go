@@ -27,7 +27,6 @@ func (c *testClient) countSettings(language pb.Language) func() int32 {
 	}
 }
 
-// programs.md, row 5
 func TestNodeGetsItsSettingsAgainAfterItsLastRoute(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig, other *testClient) {
 		node := r.dial("node", asNode)

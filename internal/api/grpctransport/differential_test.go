@@ -28,8 +28,7 @@ import (
 // grpc-go repeats the subtype of a request's content type, which no client looks at. And whether it
 // sends a reset without an error depends on a race between its handler and the end of the request.
 
-// serveLibrary starts grpc-go's server with the methods of the rig, and with the options that release
-// 0.2.0 gave it.
+// serveLibrary starts grpc-go's server with the methods of the rig, and with limits like the transport's.
 func (r *rig) serveLibrary() (addr string) {
 	unary := func(name string, f func(context.Context, []byte) ([]byte, error)) grpc.MethodDesc {
 		return grpc.MethodDesc{MethodName: name, Handler: func(_ any, ctx context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {

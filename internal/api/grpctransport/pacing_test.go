@@ -69,7 +69,6 @@ func (b *burst) sendFor(bytes int) {
 	b.flush()
 }
 
-// programs.md, row 2
 func TestBurstOverASlowLinkIsSlowedAndNotCutOff(t *testing.T) {
 	for _, tc := range []struct{ conns, calls, size, mbits int }{
 		{1, 600, 60_000, 100},

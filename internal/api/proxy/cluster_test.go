@@ -335,7 +335,7 @@ func TestFailedLookUpIsNotRepeatedAsTheNextAnswer(t *testing.T) {
 	}
 }
 
-// An old master first asks for a group during its switchover, and that failure was kept for 2 s.
+// An old master first asks for a group during its switchover. That failure must not be cached.
 func TestGroupIsFetchedAgainSoonAfterAnElection(t *testing.T) {
 	withMock(t, func(t *testing.T, m *mock) {
 		m.become(mockBroker{masterless: true}, mockBroker{unlisted: true}, 0)

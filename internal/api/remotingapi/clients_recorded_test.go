@@ -95,7 +95,6 @@ func (r *rig) movePosition(req *remoting.Command) bool {
 	return int64(now) != recorded
 }
 
-// clients.md, row 1
 func TestRecordedEMQXClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)
@@ -122,7 +121,6 @@ func TestRecordedEMQXClient(t *testing.T) {
 	})
 }
 
-// clients.md, row 2
 func TestRecordedNewLifeClient(t *testing.T) {
 	const basic = "sync async oneway one two compressed delayed"
 	for name, want := range map[string]map[string]string{

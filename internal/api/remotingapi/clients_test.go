@@ -69,7 +69,6 @@ func emqxSend(code int32, topic string) string {
 const emqxBatch = "\x00\x00\x00\x22" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00" + "\x00\x00\x00\x03one" + "\x00\x0dKEYS\x01k\x02TAGS\x01t" +
 	"\x00\x00\x00\x15" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00" + "\x00\x00\x00\x03two" + "\x00\x00"
 
-// clients.md, row 1
 func TestEMQXClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)
@@ -101,7 +100,6 @@ func newLifeHeader(code int32, ext string) string {
 		code, ext, remoting.RequestName(code))
 }
 
-// clients.md, row 2
 func TestNewLifeClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)
@@ -126,7 +124,6 @@ func TestNewLifeClient(t *testing.T) {
 	})
 }
 
-// clients.md, row 3
 func TestOldJavaClientsReadOnlyLanguagesThatTheyKnow(t *testing.T) {
 	for name, tt := range map[string]struct {
 		version int32

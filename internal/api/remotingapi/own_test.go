@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 )
 
-// Earlier releases send these requests and read these responses. A line of the file has a request's
+// Peers of the last release send these requests and read these responses. A line of the file has a request's
 // code, fields and body, and after the arrow the response's code, remark, fields and body.
 func TestOwnRequestsKeepTheirEncoding(t *testing.T) {
 	pinned := string(must(os.ReadFile("testdata/own_requests.txt")))

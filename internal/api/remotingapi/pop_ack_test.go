@@ -48,7 +48,7 @@ func TestAcksAndTheirBounds(t *testing.T) {
 	})
 }
 
-// Row 21 of the replicas. Java's client reads only the response code.
+// Java's client reads only the response code.
 func TestAckAfterAShortenedTimeGetsNoSuccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t)

@@ -14,7 +14,6 @@ var newYear = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func day(n int) time.Time { return newYear.AddDate(0, 0, n) }
 
-// An expired certificate was served in silence.
 func TestExpiryIsWarnedOf(t *testing.T) {
 	cert, key := certstest.WriteValid(t, day(0), day(90))
 	source, err := Load(Files{Cert: cert, Key: key})

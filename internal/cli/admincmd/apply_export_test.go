@@ -34,7 +34,6 @@ func (r *rig) applyInput(manifest, flags string) string {
 	return out
 }
 
-// operator.md, row 18
 func TestExportIsAppliedWithoutAChangeAndToAnEmptyCluster(t *testing.T) {
 	const manifest = `
 topics:

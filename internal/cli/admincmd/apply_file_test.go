@@ -41,7 +41,6 @@ var badManifests = map[string]string{
 	"topics:\n- name: T\n\u00a0 queues: 4": "line 3: the line has a no-break",
 	"topics:\n- name:\u00a0T":              "line 2: the line has a no-break",
 
-	// operator.md, row 18
 	"topics:\n- name: T\n  queues: 4.5":                             `line 3: topic "T": queues: cannot take "4.5"`,
 	"topics:\n- name: T\n  queues: 65537":                           "from 1 to 65536",
 	"topics:\n- name: T\n  queues: [4]":                             `line 3: topic "T": queues: give a single value`,
@@ -67,7 +66,7 @@ var badManifests = map[string]string{
 
 var goWords = regexp.MustCompile(`unmarshal|!!|int32|struct|interface|admincmd|\[\]string`)
 
-// Files that earlier releases have taken use all that YAML offers.
+// A file may use all that YAML offers.
 func TestSpellingsOfAManifest(t *testing.T) {
 	const plain = "groups:\n- name: G\n  ordered: true\n  retries: 1000000\n  retry-delays: 2s,1m\n"
 	windows := strings.ReplaceAll(plain, "\n", "\r\n")

@@ -48,7 +48,6 @@ func TestApplyTopicsAndGroups(t *testing.T) {
 	})
 }
 
-// clients.md, row 9
 func TestApplyTakesEveryField(t *testing.T) {
 	const manifest = `
 topics:

@@ -17,7 +17,6 @@ func TestLagVerb(t *testing.T) {
 		r.prints("lag -g Done --by age", "AGE\nDone T 0 -\n$")
 		r.refuses("lag -g Typo", "no such group")
 
-		// operator.md, row 3
 		r.Must(r.Do(t.Context(), r.B.Addr(), remoting.ReqDeleteSubscriptionGroup, &remoting.DeleteGroupRequest{GroupName: "G", CleanOffset: true}, nil))
 		for _, line := range []string{"lag", "lag -g G", "lag -t T"} {
 			r.both(line, `G T 2\+ \(incomplete\)`, `"lag":2,.*"incomplete":true,"gaps":\[{"brokerName":"broker-b","reason":"lacks-group"`)

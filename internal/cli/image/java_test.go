@@ -78,7 +78,6 @@ func FuzzArguments(f *testing.F) {
 	})
 }
 
-// clients.md, row 7
 func TestServersKeepTheNamesOfTheirScripts(t *testing.T) {
 	text, err := os.ReadFile("../../../deploy/image.sh")
 	if err != nil {

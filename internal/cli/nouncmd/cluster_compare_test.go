@@ -95,7 +95,6 @@ func TestSpreadNeedsForceOnlyForALoss(t *testing.T) {
 	}
 }
 
-// Row 3 of the operator's cases; package admin has the users.
 func TestDrainNamesTheGroupsAndPropertiesThatOnlyItsBrokerHas(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.prints("group create Plain --broker broker-b", "created")
@@ -112,7 +111,6 @@ func TestDrainNamesTheGroupsAndPropertiesThatOnlyItsBrokerHas(t *testing.T) {
 	})
 }
 
-// Row 5.
 func TestEveryCommandTakesTheSameTopicsForOrdered(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.prints("topic update T --type normal", "")
@@ -129,7 +127,6 @@ func TestEveryCommandTakesTheSameTopicsForOrdered(t *testing.T) {
 	})
 }
 
-// Row 6.
 func TestDrainAndSpreadNameTheSumsOfLimits(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.prints("topic update T --send-rate 100", "")
@@ -147,7 +144,6 @@ func TestDrainAndSpreadNameTheSumsOfLimits(t *testing.T) {
 	})
 }
 
-// Row 8.
 func TestCommandsWarnWhileAReplicaCannotKeepWhatIsAsked(t *testing.T) {
 	withRig(t, func(r *rig) {
 		says := func(line, text string, want bool) {

@@ -11,7 +11,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// operator.md, row 4
 func TestABrokerIsMissedUntilItIsRetired(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.Put(r.A, 0, "a")

@@ -36,7 +36,6 @@ func TestSpread(t *testing.T) {
 	})
 }
 
-// Row 4 of the operator's cases.
 func TestSpreadIsRefusedWithTheDifferences(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.StartBroker("broker-c", "flushDiskType=ASYNC_FLUSH")

@@ -9,7 +9,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// year.md, row 3
 func TestIdleGroupsAreListedAndDeleted(t *testing.T) {
 	withRig(t, func(r *rig) {
 		for _, name := range []string{"pod-1", "pod-2", "AtB", "Keeps", "Paused"} {

@@ -12,7 +12,6 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// operator.md, row 1
 func TestGroupUpdateChangesOnlyWhatItNames(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.prints("group create fifo --ordered --retries 3 --retry-delays 2s,1m --attribute priority.factor=50", "ordered true\n retries 3\n retry-delays 2s, 1m0s\n")

@@ -2,7 +2,6 @@ package nouncmd
 
 import "testing"
 
-// operator.md, row 2
 func TestMessagesInDroppedQueuesStayInTheLag(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.AddTopic("T", 6, 6)

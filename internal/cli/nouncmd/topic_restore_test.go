@@ -7,7 +7,6 @@ import (
 	"time"
 )
 
-// operator.md, row 1
 func TestTopicRestoreOnSeveralBrokers(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.refuses("topic restore T", "nothing to bring back")

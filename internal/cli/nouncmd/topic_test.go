@@ -69,7 +69,6 @@ func (r *rig) guarded(line, stake string) {
 	}
 }
 
-// operator.md, row 12
 func TestTopicListHidesSystemTopics(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.PutDeadLetter(r.A, "x")
@@ -128,7 +127,6 @@ func TestClusterIsNeededOnlyAmongSeveral(t *testing.T) {
 	})
 }
 
-// operator.md, row 2
 func TestTopicUpdateChangesOnlyWhatItNames(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.prints("topic create Big --queues 16 --type fifo", "")
@@ -406,7 +404,6 @@ func TestOutputFits(t *testing.T) {
 	})
 }
 
-// operator.md, row 2
 func TestMessagesInDroppedQueuesAreAtStake(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.fill("T", 2, 2)
@@ -448,7 +445,6 @@ func TestSetPointsToTheFlag(t *testing.T) {
 	})
 }
 
-// operator.md, row 19
 func TestTopicIsUsableWithAllItsQueuesOrRefused(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.refuses("topic create Wide --queues 65537", "from 1 to 65536")

@@ -69,7 +69,7 @@ func TestOnlyTheOwnClusterIsAdmitted(t *testing.T) {
 	})
 }
 
-// Earlier releases told the operator to forget a member by removing replicas.json, not its backup too.
+// An operator may remove replicas.json and leave its backup.
 func TestRemovedListOfReplicasStaysRemoved(t *testing.T) {
 	env := testEnv(nil)
 	g := openGroup(env)
@@ -152,7 +152,6 @@ func TestMemberIsAdmittedFromEachOfItsAddresses(t *testing.T) {
 	})
 }
 
-// The machine of a retired member could read the log for ever.
 func TestRetiredMemberIsNoLongerAdmitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env := testEnv(func(*remoting.Command) (*remoting.Command, error) { return nil, io.EOF })

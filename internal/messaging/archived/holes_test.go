@@ -26,9 +26,7 @@ var absences = map[string]struct {
 	from, to int // the offsets that are gone with them
 	readable int // the messages that a consumer gets before its error
 }{
-	// keeping.md, row 1
-	"the directory of a queue": {func(r *rig, _, own string) []string { return r.objects(own + "/0/") }, 20, 50, 0},
-	// keeping.md, row 2
+	"the directory of a queue":     {func(r *rig, _, own string) []string { return r.objects(own + "/0/") }, 20, 50, 0},
 	"an old generation":            {func(r *rig, old, _ string) []string { return r.objects(old + "/") }, 0, 20, 0},
 	"a queue of an old generation": {func(r *rig, old, _ string) []string { return r.objects(old + "/0/") }, 0, 20, 0},
 	"the end of an old generation": {func(r *rig, old, _ string) []string {
@@ -40,7 +38,6 @@ var absences = map[string]struct {
 	"the newest segment and its end note": {func(r *rig, _, own string) []string {
 		return slices.Concat(r.objects(own + "/0/9")[:1], r.objects(own+"/0/end/"))
 	}, 40, 50, 40},
-	// keeping.md, row 16
 	"a mark": {func(r *rig, _, own string) []string { return r.objects(own + "/0/first/") }, 0, 0, 0},
 }
 

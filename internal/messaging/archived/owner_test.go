@@ -21,7 +21,6 @@ var slips = map[string]func(*rig){
 	"-reserve.time": func(r *rig) { r.update("T", "-reserve.time") },
 }
 
-// keeping.md, row 3
 func TestCopyOfADirectoryDestroysNothingOfTheOriginal(t *testing.T) {
 	t.Parallel()
 	for slipName, slip := range slips {
@@ -156,7 +155,6 @@ func TestRestartsAndMovesNeedNoOperator(t *testing.T) {
 	})
 }
 
-// keeping.md, row 4
 func TestOnlyAFailedWithdrawalOfAClaimIsAnError(t *testing.T) {
 	for fault, isError := range map[objectstest.Fault]bool{objectstest.Hang: false, objectstest.Fail: true} {
 		withRig(t, forADay, func(r *rig) {
@@ -226,7 +224,6 @@ func TestSnapshotThatHasAllThatWasCompactedIsServed(t *testing.T) {
 	})
 }
 
-// keeping.md, row 12
 func TestLoneBrokerThatGetsReplicasKeepsItsLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, memfs.NewCrashable(1), nil)

@@ -20,7 +20,6 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// keeping.md, row 7
 func TestReserveTimeThatIsSetAgainBringsMessagesBack(t *testing.T) {
 	withRig(t, "+reserve.time=8760", func(r *rig) {
 		r.archiveNumbers(0, 10)
@@ -43,7 +42,6 @@ func TestReserveTimeThatIsSetAgainBringsMessagesBack(t *testing.T) {
 	})
 }
 
-// keeping.md, row 9
 func TestMessagesThatAWrongClockHasEndedComeBack(t *testing.T) {
 	withRig(t, "+reserve.time=8760", func(r *rig) {
 		r.archiveNumbers(0, 20)
@@ -235,7 +233,6 @@ func TestErasingAndAFullDiskDeleteAtOnce(t *testing.T) {
 	}
 }
 
-// keeping.md, row 13
 func TestPurgeFreesADiskWithoutAByteLeft(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -303,7 +300,6 @@ func TestSegmentsStayUntilTheSlavesKnowOfAPurgeWithoutANote(t *testing.T) {
 	})
 }
 
-// keeping.md, row 18
 func TestTenTimesTheTopicsWriteTenTimesTheBytes(t *testing.T) {
 	tier.Slow(t, "it archives many topics")
 	written := func(topics int) (bytes int64) {

@@ -18,7 +18,7 @@ func TestPurgeRefusals(t *testing.T) {
 		for topic, want := range map[string]error{"None": opserr.ErrNoTopic, message.HalfTopic: opserr.ErrInvalid, message.ScheduleTopic: opserr.ErrInvalid, "%LMQ%a": opserr.ErrInvalid} {
 			r.Want(errOf(r.Purge(ctx, archived.Purge{Topic: topic, Before: math.MaxInt64})), want)
 		}
-		// keeping.md, row 6: a date that is taken for ms lies in the year 2612.
+		// A date that is taken for ms lies in the year 2612.
 		r.Want(errOf(r.Purge(ctx, archived.Purge{Topic: "T", Before: 20261227120000})), opserr.ErrInvalid)
 		r.wantBodies("T", "m")
 	})

@@ -181,7 +181,6 @@ func TestKeyHoldsForTheWindowFromItsFirstCopy(t *testing.T) {
 	})
 }
 
-// queue.md, row 10
 func TestKeyWithSpacesIsComparedWhole(t *testing.T) {
 	withRig(t, func(r *rig) {
 		for _, key := range []string{"dedup:meter 10:00:01", "dedup:meter 10:00:02", "dedup:meter"} {
@@ -196,7 +195,6 @@ func TestKeyWithSpacesIsComparedWhole(t *testing.T) {
 	})
 }
 
-// queue.md, row 12
 func TestKeyHoldsForOneDestination(t *testing.T) {
 	withRig(t, func(r *rig) {
 		for _, property := range []string{message.PropLiteTopic, message.PropInnerMultiDispatch} {

@@ -42,7 +42,6 @@ func (r *replacements) Create(name string) (vfs.File, error) {
 	return r.FS.Create(name)
 }
 
-// year.md, row 4
 func TestNewGroupsOfALargeTableGoIntoTheRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fsys := &replacements{FS: memfs.New()}

@@ -278,7 +278,6 @@ func TestDeletionOfLiteGroupAndParent(t *testing.T) {
 	})
 }
 
-// clients.md, row 22
 func TestSendLimitsTheNameOfALiteTopic(t *testing.T) {
 	withLite(t, "", func(r *rig) {
 		send := func(n int) error {

@@ -107,7 +107,6 @@ func (r *rig) awaitRetry(offset message.QueueOffset, delay time.Duration) messag
 	return r.last("%RETRY%G", 0)
 }
 
-// clients.md, row 8
 func TestRetryPolicyGovernsRetries(t *testing.T) {
 	const list, ms = `{"type":"CUSTOMIZED","customizedRetryPolicy":{"next":[2500,5000,7000]}}`, time.Millisecond
 	for name, c := range map[string]struct {

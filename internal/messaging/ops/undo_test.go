@@ -86,7 +86,6 @@ func (r *archiveRig) outliveLog() {
 	r.clean()
 }
 
-// operator.md, row 1
 func TestRestoreOfATopicThatItsProducerHasCreatedAgain(t *testing.T) {
 	for _, attributes := range []string{noArchive, forAYear} {
 		for _, deletions := range []int{1, 2} {
@@ -122,7 +121,6 @@ func TestRestoreOfATopicThatItsProducerHasCreatedAgain(t *testing.T) {
 	}
 }
 
-// operator.md, row 2
 func TestRestoreTakesBackAShortenedRetention(t *testing.T) {
 	for _, c := range []struct{ before, raised string }{{forAYear, forAYear}, {forAYear, ""}, {noArchive, ""}, {noArchive, forAYear}} {
 		withArchive(t, c.before, func(r *archiveRig) {

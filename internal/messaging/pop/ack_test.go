@@ -112,7 +112,7 @@ func TestAckIsFinalAfterARecordWasRefused(t *testing.T) {
 	}
 }
 
-// Row 21 of the replicas: the first handle still shows a time in the future.
+// The first handle still shows a time in the future.
 func TestHandleOutlivedByAShortenedTimeIsRefused(t *testing.T) {
 	for restarts := range 4 {
 		withRig(t, func(r *rig) {

@@ -41,7 +41,7 @@ func (r *rig) hoard(req Request) (held []popwire.Handle) {
 	}
 }
 
-// Case: 18 groups that are ordered by key held their jobs, and took a server past its limit.
+// Groups that are ordered by key and hold their jobs must not take a server past its limit.
 func TestStuckGroupsStayWithinTheQuotaAndStopNoOther(t *testing.T) {
 	const groups, messages, common = 40, 600, 6000
 	const own, reserve = common / 6, common / 6

@@ -84,7 +84,7 @@ func TestLostMessageHoldsUpNothing(t *testing.T) {
 	})
 }
 
-// Row 21 of the replicas. The copy has a longer topic, so it does not fit in a log file that the
+// The copy has a longer topic, so it does not fit in a log file that the
 // message fills.
 func TestMessageThatCannotBeCopiedIsRedeliveredInPlace(t *testing.T) {
 	const fileSize = 64 << 10

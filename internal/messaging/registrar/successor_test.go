@@ -12,7 +12,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// A Java client that fetched its route during a switchover had no master for 30 s.
+// A Java client that fetches its route during a switchover would otherwise have no master for 30 s.
 func TestFormerMasterStaysInTheRouteUntilItsSuccessorIsThere(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

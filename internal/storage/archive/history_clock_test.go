@@ -8,7 +8,6 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
-// keeping.md, row 8
 func TestSearchesAcrossCorrectedStoreTimes(t *testing.T) {
 	const n, wrongTime = 90, 1 << 40
 	for _, wrong := range [][2]offset{{3, 4}, {20, 47}, {41, 70}, {0, 88}} {

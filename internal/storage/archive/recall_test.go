@@ -72,7 +72,6 @@ func transferred(t testing.TB, p Part) (records, gaps []offset) {
 	return records, gaps
 }
 
-// keeping.md, row 17
 func TestLookUpCostsTheSameAmongManySegments(t *testing.T) {
 	calls := func(n offset) int64 {
 		ctx, mem := t.Context(), memfs.New()

@@ -272,7 +272,6 @@ var damages = []struct {
 		rel, off := d.record(20)
 		d.set64(rel, off+atStoreTime, startTime-5000)
 	}, found{"log.time": warn, "index.seconds": mayBe}, "", ""},
-	// clients.md, row 19
 	{"store times slightly out of order", func(d *damager) {
 		rel, off := d.record(20)
 		d.set64(rel, off+atStoreTime, startTime-5)

@@ -188,7 +188,6 @@ func TestCreateThatWasGivenUpLeavesNoObject(t *testing.T) {
 	})
 }
 
-// keeping.md, row 16
 func TestStaleHandleMeansLookAgain(t *testing.T) {
 	for _, op := range []faultfs.Op{faultfs.OpStat, faultfs.OpList, faultfs.OpOpen, faultfs.OpRead, faultfs.OpRename, faultfs.OpRemove, faultfs.OpSyncDir} {
 		synctest.Test(t, func(t *testing.T) {

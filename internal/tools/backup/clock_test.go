@@ -26,7 +26,6 @@ func (b *target) wantUnclear(ms int64, parts ...string) {
 	}
 }
 
-// keeping.md, row 8
 func TestRestoreAfterAClockThatWasAhead(t *testing.T) {
 	for _, isCopied := range []bool{false, true} {
 		t.Run(fmt.Sprint("a copy has the wrong time=", isCopied), func(t *testing.T) {

@@ -295,7 +295,6 @@ func TestEveryDamagedOrMissingObjectIsNoticed(t *testing.T) {
 	}
 }
 
-// keeping.md, row 5
 func TestRestoreOffersWhatIsLeft(t *testing.T) {
 	t.Parallel()
 	s, start := newSource(t), newTarget(t)
@@ -415,7 +414,6 @@ func TestRestoreFindsLostPartsInOtherPoints(t *testing.T) {
 	wantLines(t, contentsOn(t, disk, 0), want[1])
 }
 
-// keeping.md, row 23
 func TestInterruptedRestoreGoesOn(t *testing.T) {
 	t.Parallel()
 	k, b := keep(newSource(t), "DELETE"), newTarget(t)

@@ -189,7 +189,6 @@ func TestLastPointAfterAKillFitsIntoAShortShutdown(t *testing.T) {
 	}
 }
 
-// keeping.md, row 11
 func TestRestoredMasterTakesOverFromAnEmptyMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *source, old *target) {
 		s.put("T", 40)

@@ -14,7 +14,6 @@ const day = 24 * time.Hour
 
 func verifying(m *member) { m.verifyTime.Store(int64(day)) }
 
-// keeping.md, row 5
 func TestEveryObjectIsRepairedOrReported(t *testing.T) {
 	t.Parallel()
 	for i, names := 0, 1; i < names; i += tier.Pick(5, 1) {
@@ -63,7 +62,6 @@ func spoilAndRestart(t *testing.T, i int, how string) int {
 	return len(names)
 }
 
-// keeping.md, row 5
 func TestRunningBrokerRepairsItsBackup(t *testing.T) {
 	inBubble(t, func(t *testing.T, s *source, b *target) {
 		s.put("T", 30)

@@ -320,7 +320,6 @@ func FuzzRocksKeys(f *testing.F) {
 	})
 }
 
-// clients.md, row 18
 func TestRocksNamesTheRepeatedPops(t *testing.T) {
 	for name, want := range map[string]bool{rocksEngineStore: true, "5.1.4-rocksdb": false} {
 		t.Run(name, func(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 	"time"
 )
 
-// keeping.md, row 6
 func TestParseTime(t *testing.T) {
 	zone := time.FixedZone("UTC+2", 2*3600)
 	now := time.Date(2026, 11, 29, 12, 0, 0, 0, zone)

@@ -44,7 +44,6 @@ type endless string
 
 func (e endless) Read(p []byte) (int, error) { return copy(p, e), nil }
 
-// clients.md, row 22
 func TestEndlessRecordIsGivenUp(t *testing.T) {
 	filler := endless(strings.Repeat("x", 4000))
 	for head, rest := range map[string]endless{"": filler, `[{"body":"`: filler, "topic,body\nT,\"": filler + "\n"} {

@@ -36,7 +36,6 @@ func wantProtected(t *testing.T, store objects.Store) {
 	}
 }
 
-// keeping.md, rows 19 to 21
 func TestVendorsWorkFromTheirEndpoints(t *testing.T) {
 	for name, d := range dialects {
 		t.Run(name, func(t *testing.T) {
@@ -49,7 +48,6 @@ func TestVendorsWorkFromTheirEndpoints(t *testing.T) {
 	}
 }
 
-// keeping.md, row 20
 func TestVendorsThatHonourAnotherHeader(t *testing.T) {
 	for name, d := range dialects {
 		for _, condition := range []string{"If-None-Match: *", map[string]string{"obs": "x-amz-forbid-overwrite: true"}[name]} {
@@ -127,7 +125,6 @@ func TestEndpointsOfVendors(t *testing.T) {
 	}
 }
 
-// keeping.md, row 21
 func TestErrorsNameTheirCause(t *testing.T) {
 	refuse := func(status int, elements string) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<Error>"+elements+"</Error>", status) })
@@ -173,7 +170,6 @@ func TestWrongKeyAtAVendor(t *testing.T) {
 	}
 }
 
-// keeping.md, row 19
 func TestVersioningThatEndsTheConditionStopsWrites(t *testing.T) {
 	for _, d := range []s3test.Dialect{s3test.OSS, s3test.COS, s3test.OBS} {
 		for _, suspended := range []bool{false, true} {
@@ -201,7 +197,6 @@ func TestVersioningThatEndsTheConditionStopsWrites(t *testing.T) {
 	}
 }
 
-// keeping.md, row 22
 func TestVersioningIsRecognised(t *testing.T) {
 	for _, d := range []s3test.Dialect{s3test.Amazon, s3test.Google} {
 		for _, versioning := range []bool{false, true} {
@@ -231,7 +226,6 @@ func TestVersioningIsRecognised(t *testing.T) {
 	}
 }
 
-// keeping.md, row 17
 func TestLookUpTransfersNoLongListing(t *testing.T) {
 	for _, d := range []s3test.Dialect{s3test.Amazon, s3test.OBS} {
 		for _, n := range []int{100, 10_000} {

@@ -38,7 +38,6 @@ func (r *rig) first() message.PhysicalOffset {
 	return first
 }
 
-// keeping.md, row 10
 func TestFollowerFreesTheFilesOfItsLeader(t *testing.T) {
 	rollOn := func(r, f *rig) {
 		r.pass(time.Minute)
