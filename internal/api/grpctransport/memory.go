@@ -44,6 +44,7 @@ type memory struct {
 	connWindow              int // how much a connection may have on its way, and so may still send after it was narrowed
 
 	buffered, orphaned, running atomic.Int64
+	resumed                     atomic.Int64 // the workers of Server.Go
 	duplex                      atomic.Int64 // open streams of Duplex methods
 	waiting                     atomic.Int64 // requests that wait for a loan
 }
@@ -70,7 +71,7 @@ func (m *memory) isHalfFree() bool { return m.buffered.Load()+m.orphaned.Load() 
 
 // takesRuns reports whether there is room for calls that may wait without a worker, and then continue on one. Beyond
 // that they get a worker at once, and so are rejected before their connection would have to be closed.
-func (m *memory) takesRuns() bool { return m.isHalfFree() && m.running.Load() < m.maxRunning }
+func (m *memory) takesRuns() bool { return m.isHalfFree() && m.resumed.Load() < m.maxRunning/2 }
 
 // beginRunning counts a worker with a request of size bytes, unless there is no room for it.
 func (c *Conn) beginRunning(size int) bool {

@@ -131,11 +131,11 @@ func (s *Server) sweep() {
 }
 
 // Go runs f on a worker, whose stack has grown already. It is for calls that continue after a wait.
-// Those cannot be rejected any more, but their workers count against the calls that arrive meanwhile.
+// Those cannot be rejected any more, so too many of them end the runs from which further ones would come.
 func (s *Server) Go(f func()) {
-	s.memory.running.Add(workerCost)
+	s.memory.resumed.Add(workerCost)
 	s.workers.do(func() {
-		defer s.memory.running.Add(-workerCost)
+		defer s.memory.resumed.Add(-workerCost)
 		f()
 	})
 }
