@@ -160,6 +160,9 @@ func (l *life) leaveJava() {
 
 	l.operate("sed -i 's|"+besideJava+"||' gantry.env", l.adapt.Replace("sh install.sh broker-a mq{1,2,3}.example.com\nsh restart.sh mq{1,2,3}.example.com"))
 	l.check(l.javaNamesrv.p.stop())
+	// The restarts have made the new client turn to its next name server. Two of its four are in west, and do not
+	// exist yet, so it may spend a whole poll on them. It has to have a live one before the master changes.
+	time.Sleep(65 * time.Second)
 }
 
 func (l *life) rebootMaster() {
