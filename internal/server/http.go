@@ -66,6 +66,7 @@ func startHTTP(p *Process) (*httpServer, error) {
 		failed: make(chan error, 1), done: make(chan struct{}), log: o.Logger,
 	}
 	h.server = &http.Server{Handler: withClientAddress(o.Connections.TrustedProxies, p.closingWhileStopping(h.routes(p))), ReadTimeout: httpReadTimeout, WriteTimeout: httpWriteTimeout, MaxHeaderBytes: httpMaxHeader}
+	keepExtrasBrief(h.server, l)
 	if o.HTTP.Messages {
 		h.server.IdleTimeout, l = httpIdleTimeout, limitedListener{l, o.Memory}
 	}

@@ -523,7 +523,7 @@ func (g *grower) httpPolls() int {
 		}
 		return resp.Body.Close()
 	}
-	return g.repeat(15_000, func(int) error {
+	poll := func(int) error {
 		nc, err := elsewhere.DialContext(g.ctx, "tcp", g.s.HTTP)
 		if err != nil {
 			return err
@@ -538,7 +538,18 @@ func (g *grower) httpPolls() int {
 			}
 		}()
 		return nil
-	})
+	}
+	n := g.repeat(15_000, poll)
+
+	// The workers that do not fit must leave room for a probe, or the server would be restarted.
+	for i := range 100 {
+		_ = poll(i) // it is rejected
+	}
+	prober := http.Client{Transport: &http.Transport{DialContext: elsewhere.DialContext, DisableKeepAlives: true}}
+	if resp, err := prober.Get("http://" + g.s.HTTP + "/livez"); err != nil || resp.Body.Close() != nil || resp.StatusCode != http.StatusOK {
+		g.t.Errorf("a probe beside them: %v, %v", resp, err)
+	}
+	return n
 }
 
 func (g *grower) connections(send func(*client, context.Context, message.Message) error) int {

@@ -52,7 +52,13 @@ const (
 // because the files that are opened after clients have taken the rest would fill that range.
 type share struct {
 	mu      sync.Mutex
-	sockets []syscall.RawConn // some may be closed
+	sockets []extra // some may be closed
+}
+
+// An extra is a connection of a share.
+type extra struct {
+	raw    syscall.RawConn
+	remote net.Addr
 }
 
 var dialed share
@@ -67,19 +73,26 @@ func (s *share) admits(c net.Conn, most int) bool {
 	limit := Limit()
 	reserve := min(leastReserve+int(reserved.Load()), limit/4)
 	_ = raw.Control(func(fd uintptr) { ok = fd < uintptr(limit-reserve) }) // a closed connection holds none
-	return ok || s.add(raw, min(most, reserve/4))
+	return ok || s.add(extra{raw, c.RemoteAddr()}, min(most, reserve/4))
 }
 
 // add lists a socket, unless most are listed and still open.
-func (s *share) add(raw syscall.RawConn, most int) bool {
+func (s *share) add(socket extra, most int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.sockets = slices.DeleteFunc(s.sockets, isClosed)
+	s.sockets = slices.DeleteFunc(s.sockets, func(e extra) bool { return isClosed(e.raw) })
 	if len(s.sockets) >= most {
 		return false
 	}
-	s.sockets = append(s.sockets, raw)
+	s.sockets = append(s.sockets, socket)
 	return true
+}
+
+// has reports whether the open connection from an address is listed.
+func (s *share) has(remote net.Addr) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.sockets, func(e extra) bool { return e.remote.String() == remote.String() && !isClosed(e.raw) })
 }
 
 // socketOf returns false for a connection that is not the operating system's.
@@ -121,6 +134,12 @@ func Favour(l net.Listener, from func(netip.Addr) bool) {
 	if l, ok := l.(*listener); ok {
 		l.isFavoured, l.from = true, from
 	}
+}
+
+// IsExtra reports whether the connection of l from an address is one of the few that got in although the process was full.
+func IsExtra(l net.Listener, remote net.Addr) bool {
+	own, ok := l.(*listener)
+	return ok && (own.share.has(remote) || own.memory.beyond.has(remote))
 }
 
 type listener struct {

@@ -50,7 +50,7 @@ func (l *listener) fitsMemory(c net.Conn) bool {
 		return true
 	}
 	mayExceed := l.shareFor(c) > 0 || isFromThisMachine(c)
-	return mayExceed && l.memory.beyond.add(raw, listenerShare)
+	return mayExceed && l.memory.beyond.add(extra{raw, c.RemoteAddr()}, listenerShare)
 }
 
 func isFromThisMachine(c net.Conn) bool {

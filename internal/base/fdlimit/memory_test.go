@@ -38,6 +38,9 @@ func TestConnectionsStayWithinTheQuota(t *testing.T) {
 		}
 		connect(client, 10, 7)
 		connect(replica, 1, 1)
+		if IsExtra(l, open[0].RemoteAddr()) || !IsExtra(l, open[7].RemoteAddr()) {
+			t.Error("want only the replica's connection to be extra")
+		}
 		connect(thisMachine, 100, listenerShare-1)
 		open[0].Close()
 		connect(client, 2, 1)
