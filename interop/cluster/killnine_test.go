@@ -94,6 +94,7 @@ func TestKillNine(t *testing.T) {
 			t.Fatalf("the client did not get %d more acknowledgements", n)
 		}
 	}
+	wait(5) // the client sends four messages while it starts, and needs the broker until then
 	for range rounds {
 		wait(1 + rng.IntN(400))
 		p.last().kill(t)
