@@ -65,14 +65,15 @@ func TestMessageAndUserCommands(t *testing.T) {
 			soon("message search --topic Orders --key k", " k once$")
 			run("message get "+sent.MsgID, 0, "once$")
 			const pull, pop = "receive Orders --oneline --from-earliest --group pulls", "receive Orders --oneline --from-earliest --group pops --pop"
+			const onlyTheNote = `^gantry: group \w+ has begun Orders already, .* moves the group back$`
 			soon(pull+" --idle 8s", " k once$")
 			soon(pop+" --idle 3s", " k once$")
 			run("message redeliver "+sent.MsgID+" --group pops", 0, "%RETRY%pops_Orders")
 			run(pop+" -n 1 --idle 30s", 0, " k once$")
-			run(pull+" --idle 3s", 1, "^$")
+			run(pull+" --idle 3s", 1, onlyTheNote)
 			run("message redeliver "+sent.MsgID+" --group pulls", 0, "%RETRY%pulls")
 			run(pull+" -n 1 --idle 30s", 0, " k once$")
-			run(pop+" --idle 3s", 1, "^$")
+			run(pop+" --idle 3s", 1, onlyTheNote)
 			run("message trace k --topic Orders", 0, "stored")
 			run("deadletter list", 0, "RESENT$")
 			if k == gantry { // it has users only while it asks for credentials
