@@ -73,9 +73,9 @@ func TestConsoleWithJavaBroker(t *testing.T) {
 		} {
 			consolePage(t, base+path, "", texts...)
 		}
-		form := "topic=" + topic + "&group=" + group + "&body=ok&to=oldest&all=1" + consolePage(t, base+"send", "")
-		for _, change := range [][2]string{{"resend", "1 of 1"}, {"send", "on broker-java"}, {"reset", "seek is made in 4 queues"}} {
-			consolePage(t, base+"confirm", consolePage(t, base+change[0], form, "Nothing has been changed"), change[1])
+		form := "topic=" + topic + "&group=" + group + "&body=ok&all=1" + consolePage(t, base+"send", "")
+		for _, change := range [][3]string{{"resend", "", "1 of 1"}, {"send", "", "on broker-java"}, {"reset", "&to=oldest", "seek is made in 4 queues"}} {
+			consolePage(t, base+"confirm", consolePage(t, base+change[0], form+change[1], "Nothing has been changed"), change[2])
 		}
 	}).check(t)
 }

@@ -231,7 +231,7 @@ func (s *adminSite) ownVerbs() {
 	}
 	must(s.t, s.values["{broker}"], remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "G_admin", OriginTopic: "T_admin", Offset: m.CommitLogOffset, DelayLevel: -1}, nil)
 	s.until(`G_admin +1 `, "deadletter", "list")
-	s.until(`"lastkey","'=last"`, "deadletter", "export", "G_admin", "--format", "csv")
+	s.until(`,lastkey,'=last,`, "deadletter", "export", "G_admin", "--format", "csv")
 	s.until("sent to %RETRY%G_admin", "deadletter", "resend", "G_admin")
 	s.until(`%RETRY%G_admin +broker-a +0 +1 +1 `, "consumerProgress", "-g", "G_admin") // Java's consumer has taken it
 }

@@ -158,7 +158,6 @@ func FuzzCSV(f *testing.F) {
 	})
 }
 
-// The body =1+1 was exported as a formula.
 func FuzzCSVHasNoFormula(f *testing.F) {
 	for _, s := range []string{"=1+1", "-orders", "'-orders", "'=1", "@A1", "\t=1", " =1", "\r=1", "a;=1", "a\n+1", `a;"=1`, "＝1", "\xf8\x00", "\x1b[2J", "\ufffd"} {
 		f.Add(s)
