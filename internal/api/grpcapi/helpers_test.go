@@ -100,6 +100,7 @@ func withRig(t *testing.T, f func(*testing.T, *rig, *testClient)) {
 		r.group("G", func(*remoting.GroupConfig) {})
 		r.group("O", func(g *remoting.GroupConfig) { g.ConsumeMessageOrderly = true })
 		f(t, r, r.dial("client"))
+		synctest.Wait() // a receive can get a message before its sender has the response
 	})
 }
 
