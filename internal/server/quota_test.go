@@ -75,8 +75,8 @@ func TestWorkerWithTooManyReceivesIsToldToWait(t *testing.T) {
 			synctest.Wait()
 		}
 		rejected := len(replies)
-		if waiting := receives - rejected; waiting < 4 || waiting > 8 {
-			s.t.Fatalf("%d receives wait, want at most half of the 16 that fit", waiting)
+		if waiting := receives - rejected; waiting < 3 || waiting > 6 {
+			s.t.Fatalf("%d receives wait, want at most three eighths of the 16 that fit", waiting)
 		}
 		for range rejected {
 			r := <-replies
