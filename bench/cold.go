@@ -339,8 +339,8 @@ func (p *report) Shapes() string {
 			continue
 		}
 		lines += fmt.Sprintf("\n| `%s`: %s | %s | %s | %s | %s | %s | %s |", s.name, s.about,
-			p.Our(s.name, "throughput"), find(rows, rocketMQBroker.name).figure("throughput"), rows[len(rows)-1].figure("throughput"),
-			p.Our(s.name+besideLive, "throughput"), p.Our(s.name+besideLive, "p99"), p.Our(s.name+onLocalDisk, "throughput"))
+			p.our(s.name, "throughput"), find(rows, rocketMQBroker.name).figure("throughput"), rows[len(rows)-1].figure("throughput"),
+			p.our(s.name+besideLive, "throughput"), p.our(s.name+besideLive, "p99"), p.our(s.name+onLocalDisk, "throughput"))
 	}
 	if lines == "" {
 		return "Not measured."

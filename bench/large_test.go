@@ -91,7 +91,10 @@ func TestPageSaysWhatStaysLevel(t *testing.T) {
 			}
 		}
 	}
-	pageHas(nil, "\n\nNot measured.\n\n## Where Gantry is slower")
+	pageHas(nil)
+	if page := readPage(t, dir, developersPage); strings.Contains(page, "## A large store") {
+		t.Errorf("a step that has not run has a section in:\n%s", page)
+	}
 
 	results := []bench.Result{{Name: ourName, Mode: startTenthMode, Seconds: 2}, {Name: ourName, Mode: startFullMode, Seconds: 4}}
 	for i := range int64(8) {

@@ -78,14 +78,3 @@ func (p *report) noteLosses(modes string, columns []string) {
 		}
 	}
 }
-
-// Worst names the largest loss to a peer in a column of some modes.
-func (p *report) Worst(modes, column string) string {
-	text, worst := "no measured peer is faster", 0.0
-	for _, c := range p.Records.comparisons(modes) {
-		if factor := c.loss(column); c.other.kind == peer && factor > worst {
-			text, worst = fmt.Sprintf("%s is %.1f × as fast", c.otherName(), factor), factor
-		}
-	}
-	return text
-}

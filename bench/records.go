@@ -198,3 +198,19 @@ func (w row) median(f bench.Figure) float64 {
 	}
 	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
 }
+
+const noFigure = "no fair figure"
+
+// figure returns the median of a column, for use in a sentence.
+func (w row) figure(column string) string {
+	f := figures[column]
+	if w.median(f) == 0 {
+		return noFigure
+	}
+	return f.Format(w.median(f))
+}
+
+// our returns one of Gantry's figures.
+func (p *report) our(mode, column string) string {
+	return find(p.Records.rows(mode), ourName).figure(column)
+}

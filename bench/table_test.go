@@ -39,7 +39,7 @@ func TestTableOfBrokers(t *testing.T) {
 	if len(p.ToPeers) != 1 || !strings.HasSuffix(p.ToPeers[0], "Kafka 4.4.0: rate 2.0 ×") {
 		t.Errorf("losses: %q", p.ToPeers)
 	}
-	if got := p.Our("pull", "cpuTo"); got != "2.0 ×" {
+	if got := p.our("pull", "cpuTo"); got != "2.0 ×" {
 		t.Errorf("CPU to the floor's: %s", got)
 	}
 }

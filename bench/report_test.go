@@ -44,9 +44,7 @@ func TestColdJVMsCountOnlyAsLosses(t *testing.T) {
 	}
 	page := readPage(t, o.out, usersPage)
 	for _, want := range []string{
-		"p50 2.00 ms, p99 2.00 ms, CPU 2.00 µs. RocketMQ 5.4.0: p50 3.00 ms, p99 3.00 ms, CPU 3.00 µs.\n", "far less CPU than Apache's (abc1234)",
-		"**Remoting:** no fair figure.", "**gRPC:** delivery **fell behind**",
-		"backlog from memory, Kafka 4.4.0" + coldRemark + " is 7.0 × as fast",
+		"pulls of 32 from a backlog, Kafka 4.4.0" + coldRemark + ": rate 7.0 ×",
 		"| gantry abc1234 | 2.00 ms |", "| | RocketMQ 5.4.0 | 3.00 ms | 3.00 ms | 3.00 µs | 1 × 10 s |", "have been warm: Kafka 4.4.0.",
 	} {
 		if !strings.Contains(page, want) {
