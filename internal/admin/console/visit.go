@@ -156,7 +156,7 @@ func (v *visit) With(pairs ...any) string {
 // Posted reports whether the page is the response to a form, so that no link leads to it.
 func (v *visit) Posted() bool { return v.r.Method == http.MethodPost }
 
-// A rejection is an error of the visitor.
+// A refusal is an error of the visitor.
 type refusal struct {
 	status int
 	error

@@ -15,7 +15,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// A rejection is a series of requests that a server has turned away.
+// A refusal is a series of requests that a server has turned away.
 type refusal struct {
 	refused.Series
 	broker  string // "": a name server

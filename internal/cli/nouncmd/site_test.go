@@ -22,7 +22,7 @@ func withTwoSites(t *testing.T, third string, test func(*rig, *admintest.Sites))
 	})
 }
 
-// failsWith is rejects for a command whose output must match. Runs of white space count as one space.
+// failsWith is refuses for a command whose output must match. Runs of white space count as one space.
 func (r *rig) failsWith(line, text, pattern string) {
 	r.t.Helper()
 	if out := r.refuses(line, text); !regexp.MustCompile(pattern).MatchString(strings.Join(strings.Fields(out), " ")) {

@@ -15,7 +15,7 @@ import (
 // its position and its body.
 var checkedBytes = []int64{2, 3, 5, 34, 35, 88, 92}
 
-// A corruption is an inverted byte in one broker's copy of a message.
+// A damage is an inverted byte in one broker's copy of a message.
 type damage struct {
 	*model.Message
 	broker *host

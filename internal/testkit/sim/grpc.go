@@ -91,7 +91,7 @@ func (c *grpcClient) server() pb.MessagingServiceClient {
 // A grpcCall makes one call, and returns the status in its response.
 type grpcCall func(context.Context, pb.MessagingServiceClient) (*pb.Status, error)
 
-// A rejection is a status that reports a failure.
+// A refusal is a status that reports a failure.
 type refusal struct{ *pb.Status }
 
 func (r refusal) Error() string { return fmt.Sprintf("%v: %s", r.GetCode(), r.GetMessage()) }

@@ -106,7 +106,7 @@ func (b *bucket) client(keys credentials.Value, transport http.RoundTripper) (*m
 	return client, err
 }
 
-// A rejection is a server's error response.
+// A refusal is a server's error response.
 type refusal struct {
 	status int
 	code   string
