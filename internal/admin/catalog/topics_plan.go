@@ -222,7 +222,11 @@ func weighRetention(w *topicWeighing) {
 		return
 	}
 	if hours < before.Hours {
-		w.plan.note(phrase.Of("%s deletes the topic's messages when they are %s old, consumed or not", w.Broker.Name, HoursText(hours)))
+		if err != nil || hours < lifetime.Hours(reserved) {
+			w.plan.note(phrase.Of("%s deletes the topic's messages when they are %s old, consumed or not", w.Broker.Name, HoursText(hours)))
+		} else {
+			w.plan.note(phrase.Of("%s deletes the topic's messages when they are %s old, unless it keeps them for a group", w.Broker.Name, HoursText(hours)))
+		}
 		if w.Exists {
 			w.plan.note(phrase.Of(`"gantry topic restore %s" takes this back within a day, for the messages that the log or the archive still has`, admin.ShellWord(w.After.TopicName)))
 		}

@@ -193,6 +193,24 @@ func TestShorterRetentionNeedsForceForOlderMessages(t *testing.T) {
 	}, "fileReservedTime=1")
 }
 
+// Only a retention below the broker's deletes what a group in use has not read.
+func TestRetentionSaysWhetherUnreadMessagesExpire(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.fill("T", 1, 1)
+		r.prints("topic update T --retention 1y", "updated")
+		for _, step := range []struct{ retention, note string }{
+			{"30d", "30d old, unless it keeps them for a group"},
+			{"default", "3d old, unless it keeps them for a group"},
+			{"6h", "6h old, consumed or not"},
+		} {
+			r.prints("topic update T --retention "+step.retention, "updated")
+			if !strings.Contains(r.notes.String(), step.note) {
+				t.Errorf("%s: want %q in\n%s", step.retention, step.note, r.notes.String())
+			}
+		}
+	})
+}
+
 func TestHarmlessTopicUpdatesNeedNoForce(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.fill("T", 2, 1)
