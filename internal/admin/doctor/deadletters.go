@@ -56,7 +56,7 @@ func (e *exam) judgeDeadLetters(effort deadletters.Effort, g *group) error {
 	if kept := broker.retentionOf(last.Topic); kept < forEver && !outlastLog {
 		harm = textf("The group does not get these messages again, and they expire after %s.", span(kept))
 	}
-	e.add(Finding{
+	f := Finding{
 		Severity: severity, Group: g.name, others: append(slices.Clone(g.allTopics()), metadata.DLQTopic(g.name)),
 		Summary: textf("The dead letters of group %s grow.", g.name),
 		Evidence: []Text{
@@ -67,6 +67,11 @@ func (e *exam) judgeDeadLetters(effort deadletters.Effort, g *group) error {
 		Remedy:   textf("Look at them, fix what makes the listener fail, and resend them."),
 		Commands: []string{e.line("deadletter list", g.name), e.line("deadletter resend", g.name, "--all")},
 		Actions:  []Action{{Kind: ResendDeadLetters, Group: g.name}},
-	})
+	}
+	if broker.groups[g.name].ConsumeMessageOrderly {
+		f.Remedy = textf("Look at them, and fix what makes the listener fail. A group that pops in the order of its queues reads no retry topic, so resend its dead letters with --to-topic. Every group of their topic then gets them again.")
+		f.Commands, f.Actions = f.Commands[:1], nil
+	}
+	e.add(f)
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin/reading"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/message"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestDeadLettersThatWereResentAreNoFinding(t *testing.T) {
@@ -43,6 +44,22 @@ func TestDeadLettersThatWereResentAreNoFinding(t *testing.T) {
 		}
 		r.expect(resend(letters[:2]), DeadLettersGrow, "New in the last 10 min: 1,")
 		r.expectHealthy(resend(letters[2:]))
+	})
+}
+
+// A resend to the group alone would be rejected.
+func TestDeadLettersOfAnOrderedGroupAreResentToTheirTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.send(3, "a", 0)
+		r.join("m", options{Handler: func(context.Context, message.Ext) client.Result { return client.Retry(-1) }})
+		r.awaitEnd("%DLQ%G", 3)
+		g := remoting.NewGroupConfig("G")
+		g.ConsumeMessageOrderly = true
+		r.check(r.UpdateGroup(r.Context(), r.a.Addr(), g))
+		report := r.examine(nil)
+		report.Findings = slices.DeleteFunc(report.Findings, func(f Finding) bool { return f.Cause != DeadLettersGrow })
+		r.expect(report, DeadLettersGrow, "deadletter list G", "--to-topic", "not: deadletter resend", "not: "+string(ResendDeadLetters))
 	})
 }
 
