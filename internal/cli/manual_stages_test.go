@@ -39,7 +39,7 @@ var stages = map[string]func(r *pageReader){
 	"migrate/from-rocketmq.md":                                   stageJavaBrokers,
 	"troubleshoot/disk-and-corruption.md":                        stageFullDisk,
 	"troubleshoot/disk-and-corruption.md#Repair a corrupt store": stageDamage,
-	"deploy/custom-clusters.md#Two brokers: master and slave":    func(r *pageReader) { r.do("gantry namesrv --data names --listen 10.0.0.9:9876 --no-auth") },
+	"deploy/custom-clusters.md#Set up master-slave replication with two brokers":    func(r *pageReader) { r.do("gantry namesrv --data names --listen 10.0.0.9:9876 --no-auth") },
 	"operate/scaling.md#Keep the number of queues fixed with a static topic": func(r *pageReader) {
 		r.openShopWithSecondBroker()
 		r.before["gantry admin remapping"] = func() { time.Sleep(time.Minute) }

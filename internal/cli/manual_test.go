@@ -30,7 +30,7 @@ var runElsewhere = map[string]string{
 	"start/docker.md#Docker Compose":                             "interop/containers/manual_test.go",
 	"deploy/custom-clusters.md#Try it on one machine":            "interop/cluster/pages_test.go",
 	"deploy/custom-clusters.md#Try it without a clone":           "internal/cli/manual_stages_test.go",
-	"start/install.md#":                                          "interop/cluster/pages_test.go",
+	"start/install.md#Install on Linux":                          "interop/cluster/pages_test.go",
 	"start/install.md#Run as a systemd service":                  "interop/cluster/operator_test.go",
 	"deploy/kubernetes.md#Install":                               "interop/containers/deploy_chart_test.go",
 	"deploy/kubernetes.md#A standby site":                        "interop/containers/deploy_sites_test.go",

@@ -52,7 +52,7 @@ func TestPageReadme(t *testing.T) {
 
 func TestPageTutorial(t *testing.T) {
 	r := newReader(t, "start/tutorial.md")
-	r.installs = append(r.installs, manual.Scripts(t, "start/install.md#", 1)...)
+	r.installs = append(r.installs, manual.Scripts(t, "start/install.md#Install on Linux", 1)...)
 	r.install(filepath.Dir(manual.Dir(t)), "GOBIN="+r.bin)
 	r.follow(t, r.commands)
 }

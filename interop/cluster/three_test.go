@@ -234,7 +234,7 @@ func TestThreeMachinesFromOne(t *testing.T) {
 	f.run(`GANTRY_SECRET_KEY_FILE=root.password gantry context add alone --access-key root --tls-ca ca.pem --namesrv %s:9876
 		gantry send Orders --body 'from before'; gantry user create early --super --password earlysecret`, mq(1))
 
-	f.follow("deploy/cluster.md#Turn one server into a cluster", 1)
+	f.follow("deploy/cluster.md#Convert a single node into a cluster", 1)
 	f.awaitWhole()
 	f.run("ssh %s 'systemctl kill --signal KILL gantry'", mq(1))
 	await(t, time.Minute, "the old message at the new machines", func() (bool, error) {
