@@ -88,7 +88,7 @@ func (s *Server) keepRoster() {
 		select {
 		case <-s.stop:
 			return
-		case <-time.After(max(rosterInterval, 20*time.Since(began))): // sorting very many topics takes a while
+		case <-time.After(max(rosterInterval, base.Rest(began, 20))): // sorting very many topics takes a while
 		}
 	}
 }

@@ -25,6 +25,12 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
+// Rest returns how long to pause after work that began at a moment, so that the work takes a small share of the
+// time. A hang of the process or its disk looks like long work, so the pause is a minute at most.
+func Rest(began time.Time, factor time.Duration) time.Duration {
+	return min(factor*time.Since(began), time.Minute)
+}
+
 // Every calls f once per interval until stop is closed.
 func Every(stop <-chan struct{}, interval time.Duration, f func()) {
 	t := time.NewTicker(interval)

@@ -57,7 +57,7 @@ func (h *history) record(ctx context.Context, a *admin.Admin) {
 		brokers, brokersErr := brokerStatus(ctx, a)
 		groups, groupsErr := lags.GroupSummaries(ctx, a, false)
 		h.add(began, brokers, groups, errors.Join(brokersErr, groupsErr))
-		pause = min(max(sampleInterval, 20*time.Since(began)), time.Minute)
+		pause = max(sampleInterval, base.Rest(began, 20))
 	}
 }
 

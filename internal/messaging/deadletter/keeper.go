@@ -316,7 +316,7 @@ func (r *runner) round(ctx context.Context, dueTo message.PhysicalOffset) (rest 
 		r.warn(ctx, "", err)
 		return 0
 	}
-	rest = restFactor * time.Since(began)
+	rest = base.Rest(began, restFactor)
 	wasSpare := r.spare()
 	r.setSpare(s.spareTo)
 	for topic := range r.unfinished {

@@ -62,7 +62,7 @@ func (k *Keeper) Fullness() Fullness {
 	defer e.Unlock()
 	if began := time.Now(); !began.Before(e.validUntil) {
 		e.fullness = k.measureFullness()
-		e.validUntil = time.Now().Add(max(explanationValidity, reportReuse*time.Since(began)))
+		e.validUntil = time.Now().Add(max(explanationValidity, base.Rest(began, reportReuse)))
 	}
 	return e.fullness
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -79,7 +80,7 @@ func (k *Keeper) Holds() []Hold {
 	defer r.Unlock()
 	if began := time.Now(); !began.Before(r.validUntil) {
 		r.holds = append(k.describeHolds(), k.env.OnArchive()...)
-		r.validUntil = time.Now().Add(reportReuse * time.Since(began))
+		r.validUntil = time.Now().Add(base.Rest(began, reportReuse))
 	}
 	return r.holds
 }

@@ -113,7 +113,7 @@ func (k *Keeper) renewKeptForSlaves(ctx context.Context) {
 		} else if !k.env.IsMaster() {
 			k.slaves.kept.Store(nil)
 		}
-		pause = max(forSlavesInterval, forSlavesReuse*time.Since(began))
+		pause = max(forSlavesInterval, base.Rest(began, forSlavesReuse))
 	}
 }
 

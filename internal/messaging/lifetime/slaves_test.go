@@ -1,6 +1,7 @@
 package lifetime
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,6 +36,31 @@ func TestSlaveKeepsWhatItsMasterKeeps(t *testing.T) {
 		r.clean()
 		r.wantFirst("T", 4)
 		r.wantHolds("idle overdue, master overdue")
+	})
+}
+
+// The pause after a search follows the time that the search took, and a hang is such a time.
+func TestHangDuringASearchDoesNotStopTheNextOnes(t *testing.T) {
+	withRig(t, func(r *rig) {
+		var hangs atomic.Bool
+		r.env.KnowsInFlight = func() bool {
+			if hangs.Swap(false) {
+				time.Sleep(time.Hour)
+			}
+			return true
+		}
+		r.fill("T", 2)
+		r.reads("G", "T", 1)
+		before := r.KeepForSlave(false)
+		hangs.Store(true)
+		go r.renewKeptForSlaves(r.t.Context())
+		time.Sleep(time.Hour + time.Minute/2)
+		r.reads("G", "T", 2)
+		r.KeepForSlave(false)
+		time.Sleep(time.Minute)
+		if kept := r.KeepForSlave(false); kept.Needed <= before.Needed {
+			t.Errorf("the slaves still keep %+v", kept)
+		}
 	})
 }
 

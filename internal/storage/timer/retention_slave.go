@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -27,7 +28,7 @@ func (e *Engine) followCopies(ctx context.Context, r Range) error {
 	if rebuilds {
 		began := time.Now()
 		err := e.derive(ctx, "retention waits for timers that the master may have copied")
-		e.restUntil = time.Now().Add(rebuildRest * time.Since(began))
+		e.restUntil = time.Now().Add(base.Rest(began, rebuildRest))
 		if err != nil || !e.schedule.isSlave {
 			return err
 		}
