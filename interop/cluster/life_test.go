@@ -5,6 +5,7 @@ package cluster
 import (
 	"flag"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -16,9 +17,10 @@ import (
 
 var runLife = flag.Bool("life", false, "run one cluster's whole life (Linux; needs root, unshare, nsenter, ip, nft, openssl and haproxy)")
 
-// The streams of a life. The first ends with Java's name servers, and the second takes its place.
+// The streams of a life. The first three are deployments of one application, each with the name servers of its time.
 var (
 	streamOfJavaDays = stream{name: "remoting-java"}
+	streamOfOneSite  = stream{name: "remoting-east"}
 	streamDirect     = stream{name: "remoting"}
 	streamsBalanced  = []stream{{name: "relay"}, {name: "grpc-simple"}, {name: "grpc-push"}, {name: "http"}}
 )
@@ -37,6 +39,8 @@ type life struct {
 	javaStore               string
 	keptByJava              []storedMessage
 	restoreEast             func()
+	direct                  stream    // the present deployment of the application that uses no load balancer
+	directInput             io.Writer // its standard input
 }
 
 // TestLife takes one cluster through every step of the manual, with users and TLS, while Apache's Java clients of
@@ -65,6 +69,7 @@ func TestLife(t *testing.T) {
 		{sitePhase{name: "replace a machine", mayDuplicate: true}, l.replace},
 		{sitePhase{name: "add a second group", mayDuplicate: true}, l.addSecondGroup},
 		{sitePhase{name: "add a standby and a witness", mayDuplicate: true}, l.addStandby},
+		{sitePhase{name: "give the clients both sites", mayDuplicate: true}, l.addNameServersOfWest},
 		{sitePhase{name: "switch to west and back", mayDuplicate: true}, l.drill},
 		{sitePhase{name: "disaster", mayDuplicate: true, mayDiverge: true, mayFail: true}, l.disaster},
 		{sitePhase{name: "the way back", mayDuplicate: true}, l.goBack},
@@ -73,7 +78,7 @@ func TestLife(t *testing.T) {
 		step.run()
 		l.load.flow(30)
 	}
-	l.load.streams = slices.Insert(l.load.streams, 0, streamOfJavaDays)
+	l.load.streams = slices.Insert(l.load.streams, 0, streamOfJavaDays, streamOfOneSite)
 	l.load.conclude(l.kept)
 	l.compareStores()
 }
@@ -96,15 +101,28 @@ func (l *life) startWithJava() {
 	})
 	l.javaNamesrv = l.startJava("namesrv", "NamesrvStartup", map[string]string{"listenPort": "9876", "bindAddress": eastDeskIP})
 	l.javaBroker = l.startJava("broker", "BrokerStartup", set)
-	for _, s := range append([]stream{streamOfJavaDays, streamDirect}, streamsBalanced...) {
+	for _, s := range append([]stream{streamOfJavaDays, streamOfOneSite, streamDirect}, streamsBalanced...) {
 		await(l.t, time.Minute, "Java's broker to take the topic "+s.name, func() (bool, error) {
 			_, err := l.try("gantry topic create %s --queues 4 --context java; gantry group create %[1]s --context java", s.name)
 			return err == nil, err
 		})
 	}
 	l.load = l.newLoad()
-	l.startRemoting(streamOfJavaDays, "java.example.com:9876")
-	l.load.watch(streamOfJavaDays)
+	l.deploy(streamOfJavaDays, "java.example.com:9876")
+}
+
+// deploy starts the application that uses no load balancer, and stops its last deployment. All its name servers
+// must exist: Java's client spends a whole poll on each that does not, and then misses a switchover.
+func (l *life) deploy(s stream, namesrv string) {
+	l.startRemoting(s, namesrv)
+	input := l.load.inputs[len(l.load.inputs)-1]
+	l.load.watch(s)
+	if old := l.direct.name; old != "" {
+		l.load.active[old] = span{l.load.active[old].from, time.Now()}
+		fmt.Fprintln(l.directInput, "stop")
+		l.load.streams = slices.DeleteFunc(l.load.streams, func(s stream) bool { return s.name == old })
+	}
+	l.direct, l.directInput = s, input
 }
 
 func (l *life) startJava(role, class string, set map[string]string) *server {
@@ -149,20 +167,15 @@ func (l *life) drainJava() {
 	l.keptByJava = l.exported("gantry store export %q", l.javaStore)
 }
 
-// leaveJava first deploys the application that has Java's name server again, with the machines as its name servers.
+// leaveJava first deploys the application that has Java's name server again, with machines as its name servers.
 func (l *life) leaveJava() {
-	l.startRemoting(streamDirect, l.printedAddress(standbyPage, rowDirect))
-	l.load.watch(streamDirect)
-	old := l.load.active[streamOfJavaDays.name]
-	l.load.active[streamOfJavaDays.name] = span{old.from, time.Now()}
-	fmt.Fprintln(l.load.inputs[0], "stop")
-	l.load.streams = l.load.streams[1:]
-
+	l.deploy(streamOfOneSite, withPort([]string{mq(1), mq(2)}, ":9876"))
 	l.operate("sed -i 's|"+besideJava+"||' gantry.env", l.adapt.Replace("sh install.sh broker-a mq{1,2,3}.example.com\nsh restart.sh mq{1,2,3}.example.com"))
 	l.check(l.javaNamesrv.p.stop())
-	// The restarts have made the new client turn to its next name server. Two of its four are in west, and do not
-	// exist yet, so it may spend a whole poll on them. It has to have a live one before the master changes.
-	time.Sleep(65 * time.Second)
+}
+
+func (l *life) addNameServersOfWest() {
+	l.deploy(streamDirect, l.printedAddress(standbyPage, rowDirect))
 }
 
 func (l *life) rebootMaster() {
