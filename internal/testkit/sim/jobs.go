@@ -49,6 +49,7 @@ type jobTrial struct {
 type jobGroup struct {
 	*watcher
 	ledger *jobledger.Ledger
+	resent map[string]bool // the offset ids of the dead letters that were resent
 }
 
 // interruptJobs returns a trial in which something happens while workers hold the jobs of two keys. Behind
@@ -114,7 +115,7 @@ func (t *jobTrial) addGroup(what string, isOrdered bool) {
 	if isOrdered {
 		config.Attributes["+consume.order"] = "key"
 	}
-	t.groups = append(t.groups, &jobGroup{t.newWatcherOf(what, config), jobledger.New(jobledger.Rules{IsOrdered: isOrdered})})
+	t.groups = append(t.groups, &jobGroup{t.newWatcherOf(what, config), jobledger.New(jobledger.Rules{IsOrdered: isOrdered}), make(map[string]bool)})
 }
 
 func (t *jobTrial) eachLedger(f func(*jobledger.Ledger)) {
@@ -191,7 +192,10 @@ func (t *jobTrial) resend() {
 		g.ledger.Resend()
 		plan, err := deadletters.PlanResend(t.crew.ctx, a, deadletters.DeadLetterChoice{Group: g.Group}, false)
 		if err == nil {
-			err = plan.Run(t.crew.ctx, a, func(deadletters.Planned) error { return nil })
+			err = plan.Run(t.crew.ctx, a, func(p deadletters.Planned) error {
+				g.resent[p.OffsetID] = true
+				return nil
+			})
 		}
 		if err != nil {
 			t.fail(tools, err)
@@ -226,7 +230,10 @@ func (t *jobTrial) deadLettersOf(g *jobGroup) (names []string) {
 	a, closeAdmin := t.n.admin()
 	defer closeAdmin()
 	_, err := deadletters.Each(t.crew.ctx, a, deadletters.DeadLetterChoice{Group: g.Group}, func(d deadletters.DeadLetter) error {
-		names = append(names, idOf(d.Ext))
+		// A broker that has started since finds the marks of a resend only by its key index.
+		if !t.n.hasSkippedIndex || !g.resent[d.MsgID()] {
+			names = append(names, idOf(d.Ext))
+		}
 		return nil
 	})
 	if err != nil && !errors.Is(err, admin.ErrNotFound) {
