@@ -41,6 +41,11 @@ final class Kit {
 
     <C extends ClientConfig> C conf(C c, String instance) {
         c.setNamesrvAddr(namesrv);
+        try {
+            callIfPresent(c, "setMqClientApiTimeout", 30_000); // a cold client on a busy machine exceeds the 3 s of its first request
+        } catch (Exception e) {
+            throw new IllegalStateException(e);
+        }
         // The client id is address@instance: it must differ between scenarios.
         c.setInstanceName(instance + "-" + scenario + "-" + suffix);
         // A rebalance changes the subscription, and the client skips the heartbeat
