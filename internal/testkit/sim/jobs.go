@@ -15,6 +15,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/deadletters"
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/testkit/jobledger"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
@@ -81,6 +82,9 @@ func interruptJobs(interrupt func(*jobTrial)) func(*nemesis, *host) {
 		close(t.released)
 		t.awaitQuiet()
 		t.end()
+		for _, g := range t.groups { // the dead letters of a deleted group would keep the log while the disk has room
+			n.deleteEverywhere(reader{Topic: metadata.DLQTopic(g.Group), Group: g.Group})
+		}
 	}
 }
 
