@@ -187,15 +187,15 @@ func (g *Groups) Reconcile(topics *Topics, offsets *Offsets) {
 	names := namesIn(offsets.shards[:], func(p pair) (string, bool) {
 		return p.group, servable(p.group) && !IsSystemGroup(p.group) && !message.IsLight(p.group)
 	})
-	if g.file.missing {
-		names = append(names, topics.consumers()...)
-	}
 	for _, name := range slices.Compact(names) {
-		switch c, created := g.Find(name, g.file.missing); {
-		case created:
-			g.file.warn("group is missing from the file and is made with default values", "group", name)
-		case c == nil:
-			g.file.warn("group has offsets but is not in the file; make it with updateSubGroup unless it was deleted", "group", name)
+		g.reconcile(name)
+	}
+	if g.file.missing {
+		// A group comes before its retry topics for pops. One named after those would keep the log for its "retries".
+		for _, name := range topics.consumers() {
+			if !g.IsPopRetryTopic(topics, RetryTopic(name)) {
+				g.reconcile(name)
+			}
 		}
 	}
 	for name, e := range g.table.all() {
@@ -203,6 +203,34 @@ func (g *Groups) Reconcile(topics *Topics, offsets *Offsets) {
 			g.file.warn("group has no retry queue, so messages that it sends back are dropped", "group", name, "retryQueueNums", e.config.RetryQueueNums)
 		}
 	}
+}
+
+func (g *Groups) reconcile(name string) {
+	switch c, created := g.Find(name, g.file.missing); {
+	case created:
+		g.file.warn("group is missing from the file and is made with default values", "group", name)
+	case c == nil:
+		g.file.warn("group has offsets but is not in the file; make it with updateSubGroup unless it was deleted", "group", name)
+	}
+}
+
+// IsPopRetryTopic reports whether a retry topic is named after an existing group and topic, as POP
+// retry topics are, and not after a group alone.
+func (g *Groups) IsPopRetryTopic(topics *Topics, topic string) bool {
+	name := strings.TrimPrefix(topic, message.RetryPrefix)
+	if _, isGroup := g.Get(name); isGroup {
+		return false
+	}
+	for i, c := range name {
+		if c != '_' && c != '+' {
+			continue
+		}
+		_, isGroup := g.Get(name[:i])
+		if _, isTopic := topics.Get(name[i+1:]); isGroup && isTopic {
+			return true
+		}
+	}
+	return false
 }
 
 // Reconcile corrects offsets beyond the end of their queue, and notes which

@@ -179,6 +179,23 @@ func TestReconcileGroups(t *testing.T) {
 	r.wantBodies("T", "m")
 }
 
+// A group named after such a topic would never consume it, and so would keep the commit log.
+func TestRetryTopicOfPopsMakesNoGroup(t *testing.T) {
+	r := startRig(t, smallLog)
+	r.updateGroup("G", func(*remoting.GroupConfig) {})
+	r.sendTo("T", 0, "m")
+	r.commit("G", "T", 0, 0)
+	for _, name := range []string{"%RETRY%G_T", "%RETRY%H_T"} {
+		r.want(r.env.Topics.CreatePopRetry(name), nil)
+	}
+	r.restartWithFiles("subscriptionGroup.json", lostFile)
+	for name, want := range map[string]bool{"G": true, "G_T": false, "H_T": true} {
+		if _, exists := r.env.Groups.Get(name); exists != want {
+			t.Errorf("group %s exists: %t", name, exists)
+		}
+	}
+}
+
 // TestReconcileOffsets uses a queue whose first messages have expired, where a
 // group without an offset is told to begin at the end.
 func TestReconcileOffsets(t *testing.T) {

@@ -20,26 +20,6 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// isPopRetryTopic reports whether a retry topic is named after an existing group and topic, as POP
-// retry topics are, and not after a group alone. Administrators resend dead letters to such a
-// topic; a send to it is not subject to retryOrDeadLetter.
-func (b *Broker) isPopRetryTopic(topic string) bool {
-	name := strings.TrimPrefix(topic, message.RetryPrefix)
-	if _, isGroup := b.env.Groups.Get(name); isGroup {
-		return false
-	}
-	for i, c := range name {
-		if c != '_' && c != '+' {
-			continue
-		}
-		_, isGroup := b.env.Groups.Get(name[:i])
-		if _, isTopic := b.env.Topics.Get(name[i+1:]); isGroup && isTopic {
-			return true
-		}
-	}
-	return false
-}
-
 // SendBackRequest names a message that a consumer could not handle.
 type SendBackRequest struct {
 	Group string

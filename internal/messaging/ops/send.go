@@ -159,7 +159,8 @@ func (r *sendRun) addPhysical(ctx context.Context, req *SendRequest, o *SendOutc
 		// prepared message out of its consume queue.
 		m.SysFlag &^= message.TxRollback
 	}
-	if isRetry && !b.isPopRetryTopic(m.Topic) {
+	// Administrators resend dead letters to the retry topics of pops, and such a send is no retry.
+	if isRetry && !b.env.Groups.IsPopRetryTopic(b.env.Topics, m.Topic) {
 		if err := b.retryOrDeadLetter(ctx, m, req.MaxRetries); err != nil {
 			return err
 		}
