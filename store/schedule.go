@@ -45,7 +45,7 @@ func (s *Store) delay(m *message.Message, isNew bool) (timerDue int64, err error
 func (s *Store) loadScheduler() *delay.Scheduler {
 	return delay.Load(delay.Env{
 		FS: s.fs, Dir: s.dir, Queues: s.queues, Levels: s.format.delays, DropLevel: s.opts.DropDelayLevel,
-		CleanStop: s.recovery.CleanStop, Idle: s.opts.NoDelay || s.opts.NoDelivery,
+		CleanStop: s.recovery.CleanStop, Idle: s.opts.NoDelay || s.opts.NoDelivery, Follows: s.opts.Follower,
 		Now: s.opts.Now, LogEnd: s.log.End, Read: s.readDelayed, Ahead: s.log.Ahead(), StoreTime: s.storeTime,
 		IsCorrected: func(at message.PhysicalOffset, stored int64) bool { return s.SearchTimes()(at, stored) < stored },
 		Put:         s.putDelayed, Search: s.traceDelivery, Damage: s.reportDamage, Deleted: s.reportDeletedDelays,

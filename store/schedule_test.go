@@ -582,3 +582,36 @@ func TestDelayAfterClockSetBack(t *testing.T) {
 		})
 	}
 }
+
+// The saved offsets of a follower can lie before its log, although its leader has delivered those messages.
+func TestFollowerReportsLostDelayedMessagesOnlyWhenItLeads(t *testing.T) {
+	for wantLost, leadersOffset := range []message.QueueOffset{2, 1} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newSite(t, inMemory)
+			c.opts.CommitLogFileSize = 4096
+			c.opts.Now = func() int64 { return time.Now().UnixMilli() }
+			s := c.open()
+			mustPut(t, s, testMessage("delivered", "DELAY", "3"))
+			time.Sleep(time.Minute)
+			gone := mustPut(t, s, testMessage("gone", "DELAY", "3"))
+			for range 20 {
+				mustPut(t, s, testMessage(strings.Repeat("x", 400)))
+			}
+			mustPut(t, s, testMessage("kept", "DELAY", "3"))
+			c.stop(s, stopClean)
+			name, _ := c.logPlace(gone.PhysicalOffset)
+			c.remove(name)
+
+			var lost atomic.Int64
+			c.opts.Follower, c.opts.Events.DelayedLost = true, func(n int64) { lost.Add(n) }
+			s = c.open()
+			defer c.stop(s, stopClean)
+			s.Replication().SetDelayOffsets(map[int]message.QueueOffset{3: leadersOffset})
+			must(t, s.Replication().Lead(t.Context()))
+			time.Sleep(time.Minute)
+			if lost.Load() != int64(wantLost) {
+				t.Errorf("the leader was at %d, and %d messages are reported", leadersOffset, lost.Load())
+			}
+		})
+	}
+}

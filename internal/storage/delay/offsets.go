@@ -67,7 +67,10 @@ func Load(env Env, warn func(format string, args ...any)) *Scheduler {
 		if isWrong || !d.env.CleanStop {
 			d.doubts[level] = d.newDoubt(q, from, !isWrong)
 		}
-		d.next(level, q)
+		// A follower's file lags, also behind the start of its log. Its leader knows what was delivered there.
+		if !env.Follows {
+			d.next(level, q)
+		}
 	}
 	if len(misfits) > 0 {
 		warn("%s disagrees with the queues of delayed messages; what was not delivered yet will be: %s", d.file.Path, strings.Join(misfits, "; "))

@@ -30,6 +30,7 @@ type Env struct {
 	DropLevel bool // deliver without the properties of the delay
 	CleanStop bool // the store was closed in order
 	Idle      bool // Run will not be called
+	Follows   bool // the store begins as a follower
 
 	Now    func() int64 // ms
 	LogEnd func() message.PhysicalOffset
