@@ -50,7 +50,7 @@ public final class Steady {
             produce(only, p, (m, n) -> p.send(m));
             obeyInput();
         }
-        for (String stream : List.of("plain", "ordered", "delayed", "retried", "transaction")) consume(stream);
+        for (String stream : List.of("plain", "ordered", "delayed", "retried", "transaction")) consumeOnceWarm(stream);
 
         DefaultMQProducer plain = start(new DefaultMQProducer("plain", signer()));
         TransactionMQProducer transactional = new TransactionMQProducer("transaction", signer());
@@ -136,7 +136,7 @@ public final class Steady {
         }).start();
     }
 
-    /** On a busy machine, a cold JVM takes longer for its first TLS handshake than the client waits for a route. */
+    /** On a busy machine, a cold JVM takes longer for its first connection than the client waits for a route. */
     static void consumeOnceWarm(String stream) throws Exception {
         for (int attempt = 1; ; attempt++) {
             try {
