@@ -33,13 +33,13 @@ var stages = map[string]func(r *pageReader){
 		rewrite(r.t, "broker.conf", r.printedSettings())
 		r.openShop("--config broker.conf")
 	},
-	"operate/finding-messages.md":                                stageMessages,
-	"operate/monitoring.md":                                      stageMonitoring,
-	"deploy/networking.md#The relay: one port for all brokers":   func(r *pageReader) { r.placeholders = []string{"mq.example.com", "10.0.0.1"} },
-	"migrate/from-rocketmq.md":                                   stageJavaBrokers,
-	"troubleshoot/disk-and-corruption.md":                        stageFullDisk,
-	"troubleshoot/disk-and-corruption.md#Repair a corrupt store": stageDamage,
-	"deploy/custom-clusters.md#Set up master-slave replication with two brokers":    func(r *pageReader) { r.do("gantry namesrv --data names --listen 10.0.0.9:9876 --no-auth") },
+	"operate/finding-messages.md":                                                stageMessages,
+	"operate/monitoring.md":                                                      stageMonitoring,
+	"deploy/networking.md#The relay: one port for all brokers":                   func(r *pageReader) { r.placeholders = []string{"mq.example.com", "10.0.0.1"} },
+	"migrate/from-rocketmq.md":                                                   stageJavaBrokers,
+	"troubleshoot/disk-and-corruption.md":                                        stageFullDisk,
+	"troubleshoot/disk-and-corruption.md#Repair a corrupt store":                 stageDamage,
+	"deploy/custom-clusters.md#Set up master-slave replication with two brokers": func(r *pageReader) { r.do("gantry namesrv --data names --listen 10.0.0.9:9876 --no-auth") },
 	"operate/scaling.md#Keep the number of queues fixed with a static topic": func(r *pageReader) {
 		r.openShopWithSecondBroker()
 		r.before["gantry admin remapping"] = func() { time.Sleep(time.Minute) }
