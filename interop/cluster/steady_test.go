@@ -236,7 +236,8 @@ func (l *steadyLoad) checkVerdict(s stream, v verdict, p promise) {
 		l.t.Errorf("%s: lost %v, delivered after a rollback %v, out of order %v", s.name, v.lost, v.phantoms, v.overtaken)
 	}
 	if p.once && len(v.repeated) > 0 {
-		l.t.Errorf("%s: repeated %v", s.name, v.repeated)
+		ofFirst := slices.DeleteFunc(slices.Clone(l.ledger(s)), func(e event) bool { return e.rest != strconv.Itoa(v.repeated[0]) })
+		l.t.Errorf("%s: repeated %v; the steps began at %s, and the first has these events: %v", s.name, v.repeated, l.began.Format(time.TimeOnly), ofFirst)
 	}
 	if stall := max(v.sendStall, v.readStall); p.once && *stallLimit > 0 && stall > *stallLimit {
 		l.t.Errorf("%s: a stall of %v", s.name, stall)

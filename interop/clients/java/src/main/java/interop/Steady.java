@@ -166,7 +166,12 @@ public final class Steady {
                 return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
             });
         }
-        c.start();
+        try {
+            c.start();
+        } catch (IllegalStateException e) {
+            c.shutdown(); // it runs all the same, and would share the queues with the next attempt
+            throw e;
+        }
         watch(stream, "reads-at", c);
     }
 
