@@ -17,6 +17,8 @@ func (t *Tracker) SetMaster(master bool) {
 	t.read()
 	t.inquiries.restart()
 	t.writes.Store(master)
+	// It may have heard of a member as a slave, and other brokers ask for the table before the next Save.
+	t.writeEach(t.env.Groups.WaitingStrictly())
 }
 
 func (t *Tracker) read() {
@@ -138,11 +140,15 @@ func (t *Tracker) Save() error {
 		for group := range table.Table() {
 			groups[group] = true
 		}
-		for _, group := range slices.Sorted(maps.Keys(groups)) {
-			t.report(group, t.Write(group))
-		}
+		t.writeEach(groups)
 	}
 	return table.Save()
+}
+
+func (t *Tracker) writeEach(groups map[string]bool) {
+	for _, group := range slices.Sorted(maps.Keys(groups)) {
+		t.report(group, t.Write(group))
+	}
 }
 
 // Take takes over the stored subscriptions of another member, unless theirs is nil. They count

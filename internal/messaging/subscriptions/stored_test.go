@@ -71,3 +71,15 @@ func TestSlaveKeepsTheTableOfItsMaster(t *testing.T) {
 		r.wantCounting("a")
 	})
 }
+
+// A broker that has just got the topic asks this one only once.
+func TestNewMasterTellsAtOnceWhatItHasHeardAsASlave(t *testing.T) {
+	withRig(t, nil, func(r *rig) {
+		r.SetMaster(false)
+		r.Asked("G", subscription("b"), 0, true)
+		r.SetMaster(true)
+		if told := r.env.Stored.Table()["G"]; len(told) != 1 || told[0].Expression != "b" {
+			r.t.Errorf("other brokers are told %+v", told)
+		}
+	})
+}

@@ -34,9 +34,12 @@ func (n *nemesis) subscribeElsewhere(master *host) {
 	n.eventually(tools, func() error {
 		m := deployedMember{n.operator, name, newTags}
 		hb := m.heartbeat(r)
+		for _, b := range n.brokers { // consumers send their heartbeats to every member
+			_ = n.operator.ask(b.Addr, remoting.ReqHeartBeat, nil, encode(&hb), nil) // it may be down
+		}
 		return n.operator.ask(n.operator.master(), remoting.ReqHeartBeat, nil, encode(&hb), nil)
 	})
-	n.pause(10 * time.Second) // the slaves copy the subscription, and the name servers learn of the topic
+	n.pause(10 * time.Second) // the slaves may copy the subscription, and the name servers learn of the topic
 	switch n.random.IntN(3) {
 	case 1:
 		n.kill(master)
