@@ -2,11 +2,8 @@ package remoting
 
 // Workers are reused because a new goroutine has to grow its stack for each handler.
 // One flush can end all running requests of a connection at once, so as many workers
-// may be idle. Each sweep leaves keptWorkers of them.
-const (
-	maxIdleWorkers = defaultMaxInFlight
-	keptWorkers    = 64
-)
+// may be idle. They stay until the next sweep.
+const maxIdleWorkers = defaultMaxInFlight
 
 // A task is a request whose handler runs beside the reading goroutine.
 type task struct {
@@ -45,9 +42,9 @@ func (e *endpoint) work(t task) {
 	}
 }
 
-// dismissWorkers ends the idle workers beyond keptWorkers.
+// dismissWorkers ends the idle workers, so that a burst leaves none behind.
 func (e *endpoint) dismissWorkers() {
-	for range e.idle.Load() - keptWorkers {
+	for range e.idle.Load() {
 		select {
 		case e.tasks <- task{}:
 		default:

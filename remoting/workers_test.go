@@ -11,7 +11,7 @@ import (
 
 func TestIdleWorkersStayUntilTheNextSweep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const n = 4 * keptWorkers
+		const n = 256
 		gate := make(chan struct{})
 		m := NewMux()
 		m.Handle(func(context.Context, *Conn, *Command) (*Command, error) { <-gate; return nil, nil }, codeEcho)
@@ -27,7 +27,7 @@ func TestIdleWorkersStayUntilTheNextSweep(t *testing.T) {
 		}
 		synctest.Wait()
 		close(gate)
-		for _, want := range []int32{n, keptWorkers, keptWorkers} {
+		for _, want := range []int32{n, 0} {
 			synctest.Wait()
 			if got := s.ep.idle.Load(); got != want {
 				t.Errorf("%d idle workers, want %d", got, want)

@@ -124,6 +124,7 @@ func (s *Server) all() []*Conn {
 }
 
 func (s *Server) sweep() {
+	s.workers.dismiss()
 	now := time.Now()
 	for _, c := range s.all() {
 		c.checkTime(now)

@@ -56,6 +56,17 @@ func (w *workers) work(task func()) {
 	}
 }
 
+// dismiss ends the idle workers, so that a burst leaves none behind.
+func (w *workers) dismiss() {
+	for range w.idle.Load() {
+		select {
+		case w.tasks <- nil:
+		default:
+			return
+		}
+	}
+}
+
 func (w *workers) close() {
 	w.mu.Lock()
 	w.closed = true
