@@ -113,7 +113,9 @@ func (n *nemesis) expireAll(limit time.Duration, brokers []*host) error {
 	return n.poll(limit, func() error {
 		for _, b := range brokers {
 			if start := b.logStart(); b.isUp() && start <= first {
-				n.liftHoldsOfLeftovers(b)
+				for _, b := range n.brokers { // a slave keeps what its master keeps, and is not told for which group
+					n.liftHoldsOfLeftovers(b)
+				}
 				return fmt.Errorf("%s keeps its log from %d, although all before %d has expired", b.name, start, first)
 			}
 		}
