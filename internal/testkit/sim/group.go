@@ -19,6 +19,7 @@ type group struct {
 	ledger                 *model.Ledger
 	lastID                 atomic.Int64
 	contents               sync.Map // a content for each message id
+	lastElected            atomic.Pointer[host]
 	farTimers              atomic.Int64
 	starts                 atomic.Int64 // of its brokers
 	stopsBegun, stopsEnded atomic.Int64 // of its brokers, by SIGTERM

@@ -151,6 +151,7 @@ func (h *host) tellOfElection(addr string) {
 			if b.Addr == addr {
 				g.note(h.name, "elects", b.name)
 				g.ledger.SetMaster(b.name, true)
+				g.lastElected.Store(b)
 				g.checkElected(b)
 			}
 		}
