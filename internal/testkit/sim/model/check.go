@@ -29,6 +29,10 @@ func (l *Ledger) Pulled(r Reader, from, next int64, found []Found) error {
 		if m == nil || got[offset] || !l.awaitsLocked(r, m) {
 			continue
 		}
+		// A group that has yet to get the message may have it in its retry topic. That keeps it for no other group.
+		if m.At < l.expiredTo && !l.Keepers[r.Group] && !l.rules[m.Topic].Archived && !slices.ContainsFunc(m.Readers, func(of Reader) bool { return of.Group == r.Group }) {
+			continue
+		}
 		err := violation(Delivery, m, "%v is sent from offset %d to %d without an error, and skips", r, from, next)
 		if !l.isBeingCleaned {
 			return err
