@@ -123,9 +123,8 @@ func (q *queue) reachLog(ctx context.Context) error {
 	}
 	// A purge of the log or a deletion of the topic has ended these messages, so skipping them is no loss. If an operator
 	// has undone that, they are missing like any others.
-	_, err = q.s.Store.PhysicalOffsetOf(q.name, q.id, firstInLog-1)
-	wasPurged, wasUndone := errors.Is(err, store.ErrPurged), v.isRestored(from)
-	if wasPurged && !wasUndone {
+	wasUndone := v.isRestored(from)
+	if q.logIsPurgedBefore(firstInLog) && !wasUndone {
 		return q.noteLost(ctx, archive.Note{From: from, To: firstInLog}, nil)
 	}
 	if to := q.removedTo(firstInLog); from < to && !wasUndone {
@@ -146,6 +145,12 @@ func (q *queue) reachLog(ctx context.Context) error {
 	q.setState(state)
 	q.addHoles(archive.Gap{From: from, To: firstInLog, Err: errNotCopied})
 	return q.repair(ctx)
+}
+
+// logIsPurgedBefore reports whether a purge of the log has ended all messages before an offset.
+func (q *queue) logIsPurgedBefore(off message.QueueOffset) bool {
+	_, err := q.s.Store.PhysicalOffsetOf(q.name, q.id, off-1)
+	return errors.Is(err, store.ErrPurged)
 }
 
 // removedTo returns the offset before which a deletion of the topic has taken the queue's messages.

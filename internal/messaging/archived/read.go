@@ -250,6 +250,8 @@ func (r *reader) readArchive(firstInLog, end message.QueueOffset) (_ Wait, again
 		return r.collect(h)
 	case r.next < v.state.End:
 		r.next = min(v.state.End, end)
+	case r.logIsPurgedBefore(firstInLog) && !v.isRestored(r.next): // the archive notes that only in its next pass
+		r.next = firstInLog
 	case r.awaitsCopy(v), v.absent != nil:
 		return nil, false, errNotCopied
 	default:

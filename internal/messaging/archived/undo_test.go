@@ -3,6 +3,7 @@ package archived
 import (
 	"errors"
 	"fmt"
+	"math"
 	"path"
 	"slices"
 	"strings"
@@ -480,4 +481,16 @@ func TestOldGenerationOfAnEarlierReleaseIsErased(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The log's part of a purge comes second, and also ends the messages that have entered the queue meanwhile.
+func TestReadersPassWhatOnlyTheLogHasPurged(t *testing.T) {
+	withRig(t, forADay, func(r *rig) {
+		r.archiveNumbers(0, 3)
+		must(r.PurgeArchive(background, Purge{Topic: "T", Before: math.MaxInt64}))
+		r.send(3, 5)
+		must(r.Purge(background, store.Purge{Topic: "T", Before: math.MaxInt64}))
+		r.send(5, 7)
+		r.want(numbers(5, 7))
+	})
 }
