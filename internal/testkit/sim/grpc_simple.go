@@ -13,6 +13,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -149,6 +150,12 @@ func (g *group) pollSimply(r reader, keepsRoute bool) work {
 			if m.SystemProperties.GetDeliveryAttempt() == 1 && rand.IntN(20) == 0 {
 				return false
 			}
+			g.ledger.ExcuseLateCopy(string(m.Body), func() bool {
+				return len(g.recordsOf(string(m.Body), allFiles, func(stored *message.Ext) bool {
+					_, hasWaited := stored.Properties.Get("TIMER_OUT_MS")
+					return stored.Topic == r.Topic && string(stored.Body) == string(m.Body) && !hasWaited
+				})) > 0
+			})
 			g.receive(r, string(m.Body))
 			return true
 		}

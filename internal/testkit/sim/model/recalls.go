@@ -22,6 +22,20 @@ func (l *Ledger) Recalling(m *Message, delay time.Duration) (confirmed func()) {
 	}
 }
 
+// ExcuseLateCopy lets readers get a recalled timer if isStoredDirectly, which is asked only for such a timer. The first
+// attempt of a repeated send may arrive after the delivery time. It is then no timer, and no recall can cancel it.
+func (l *Ledger) ExcuseLateCopy(id string, isStoredDirectly func() bool) {
+	l.mu.Lock()
+	m := l.byID[id]
+	isRecalled := m != nil && l.isRecalledLocked(m)
+	l.mu.Unlock()
+	if isRecalled && isStoredDirectly() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		m.recall.lost, l.used[LateCopy] = true, true
+	}
+}
+
 // acceptLoss notes that the group may have gone back to a time. r may be nil.
 func (r *recall) acceptLoss(since time.Time) {
 	if r != nil && (r.confirmed.IsZero() || r.confirmed.UnixMilli() >= since.UnixMilli()) {
