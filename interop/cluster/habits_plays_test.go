@@ -245,7 +245,11 @@ func redeployWorkers(c *cell) {
 	c.run(role, "RECEIVERS=4", "BATCH=4")
 	replaced := time.Now()
 	load()
-	c.awaitAll("done", jobs, 2*pickUp)
+	success := "done"
+	if c.client.protocol == overHTTP { // the kill may come between a worker's ack and its "done"
+		success = "ran"
+	}
+	c.awaitAll(success, jobs, 2*pickUp)
 	c.note = fmt.Sprintf("%s, %d duplicates", seconds(time.Since(replaced)), len(c.duplicates()))
 	c.wantDeadLetters(0)
 }

@@ -42,6 +42,7 @@ def receive(topic: str, group: str, tag: str, wait: str = "5s") -> None:
 
     for m in post(topic, f"groups/{group}/receive", max=number("BATCH"), wait=wait, invisible=invisible, **only)["messages"]:
         if name := app.work(m["body"], partial(extend, m)):
+            say("ran", name)
             post(topic, f"groups/{group}/ack", receipt=m["receipt"])
             say("done", name)
         elif os.environ["ON_FAILURE"] == "nack":
