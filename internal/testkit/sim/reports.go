@@ -240,6 +240,13 @@ func (c *cluster) isOfOwnRetries(f doctor.Finding) bool {
 func (c *cluster) checkDoctor() {
 	a, done := c.admin()
 	defer done()
+	for _, g := range c.groups {
+		if g.wasPutBack { // that may have reopened the transaction of a step, whose producer has gone
+			crew := g.newCrew()
+			defer stopCrews(crew)
+			crew.start(worker, g.asProducer(answerIf(func(id string) bool { return strings.HasPrefix(id, waitingPrefix) })))
+		}
+	}
 	c.eventually(findings, func() error {
 		for _, g := range c.groups {
 			if err := g.giveUpLeftOut(); err != nil {

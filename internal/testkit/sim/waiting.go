@@ -30,8 +30,11 @@ type waiting struct {
 	awaited        []*model.Message // by popping
 }
 
+// waitingPrefix begins the name of the topic, and so the ids of its messages.
+const waitingPrefix = "Waiting-"
+
 func (n *nemesis) newWaiting(size int) *waiting {
-	name := fmt.Sprint("Waiting-", n.name, "-", n.lastID.Add(1))
+	name := fmt.Sprint(waitingPrefix, n.name, "-", n.lastID.Add(1))
 	w := &waiting{n: n, producer: n.newClient(root, nil), size: size, popping: reader{Topic: name, Group: name}}
 	w.retries = reader{Topic: message.RetryPrefix + name + "-pulling", Group: name + "-pulling"}
 	_, w.release = n.holdRetention()
