@@ -124,7 +124,9 @@ func (n *nemesis) switchSite(*host) {
 	n.plannedSwitch(func() { n.must(tools, n.move(sites.Switch, target)) })
 	n.settleAt(target)
 	n.must(standing, n.checkUndelayed()) // meanwhile the clients get the new route
-	n.must(model.Repeats, n.ledger.CheckNotRepeated(began, n.isSentBack))
+	n.must(model.Repeats, n.ledger.CheckNotRepeated(began, func(m *model.Message) bool {
+		return n.isSentBack(m) || m.Topic == deduplicated.Topic // its producers repeat their sends, and acceptOnce judges the copies
+	}))
 }
 
 // hasClosedForks fails for a minute after a lost site has returned, in which a switch is rejected.
