@@ -166,6 +166,9 @@ type reader struct {
 	env  *Env
 	buf  []byte
 	view message.View // of the record that was read last
+	// On a slave the master delivers, and its delivery and roll records arrive in the log. So a timer
+	// whose record is gone here is not lost.
+	isSlave bool
 }
 
 // read returns the timer or cancellation at a position. If the record is deleted or
@@ -192,7 +195,9 @@ func (d *reader) parse(at message.PhysicalOffset, err error) (r record, ok bool,
 	}
 	switch {
 	case errors.Is(err, base.ErrNotFound) && at < d.env.Log.Bounds().End:
-		d.env.Deleted(1)
+		if !d.isSlave {
+			d.env.Deleted(1)
+		}
 	case isLost(err):
 		d.env.Damage(fmt.Errorf("timer at %d lost: %w", at, err))
 	default:

@@ -16,7 +16,6 @@ const batchSize = 256
 type schedule struct {
 	env *Env
 	reader
-	isSlave bool // the master delivers, and its delivery and roll records arrive in the log
 
 	hadWheelFile bool // see Engine.RebuildIfLost
 
@@ -57,7 +56,7 @@ type schedule struct {
 }
 
 func newSchedule(env *Env, isSlave bool) *schedule {
-	return &schedule{env: env, reader: reader{env: env}, isSlave: isSlave, wheel: newWheel(env.Precision), loaded: env.Now()}
+	return &schedule{env: env, reader: reader{env: env, isSlave: isSlave}, wheel: newWheel(env.Precision), loaded: env.Now()}
 }
 
 // enqueue schedules the next batch of records of the timer topic, as far as they lie

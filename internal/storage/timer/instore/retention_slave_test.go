@@ -349,3 +349,32 @@ func TestSuccessorThatHasCutSlotsShortDeliversNoCancelledTimer(t *testing.T) {
 		r.want("a b")
 	})
 }
+
+// The leader delivers a timer whose file the follower has lost, unless the follower leads by then.
+func TestFollowerReportsADeletedTimerOnlyIfItLeadsWhenThatIsDue(t *testing.T) {
+	for wantLost, leads := range []bool{false, true} {
+		run(t, func(r *rig) {
+			f, lost := r.follower(), new(atomic.Int64)
+			f.opts.Events.DelayedLost = func(n int64) { lost.Add(n) }
+			r.open()
+			f.open()
+			r.send("a", time.Hour)
+			r.fill(3)
+			f.copyFrom(r)
+			f.stop()
+			r.must(f.fs.Remove("/s/commitlog/00000000000000000000"))
+			f.open()
+			if leads {
+				f.lead()
+			}
+			r.jump(2 * time.Hour)
+			if !leads {
+				r.fill(1)
+				f.copyFrom(r)
+			}
+			if lost.Load() != int64(wantLost) {
+				t.Errorf("leads %t: %d timers are reported as lost", leads, lost.Load())
+			}
+		})
+	}
+}
