@@ -124,9 +124,17 @@ func (n *nemesis) switchSite(*host) {
 	n.plannedSwitch(func() { n.must(tools, n.move(sites.Switch, target)) })
 	n.settleAt(target)
 	n.must(standing, n.checkUndelayed()) // meanwhile the clients get the new route
-	n.must(model.Repeats, n.ledger.CheckNotRepeated(began, func(m *model.Message) bool {
-		return n.isSentBack(m) || m.Topic == deduplicated.Topic // its producers repeat their sends, and acceptOnce judges the copies
-	}))
+	n.must(model.Repeats, n.ledger.CheckNotRepeated(began, n.mayComeAgain))
+}
+
+// mayComeAgain reports whether a message has a reason to be delivered twice that a switch does not give it.
+func (g *group) mayComeAgain(m *model.Message) bool {
+	isSetBack := func(r reader) bool {
+		_, ok := g.setBackGroups.Load(r.Group)
+		return ok
+	}
+	isSentAgain := m.Topic == deduplicated.Topic // acceptOnce judges those copies
+	return g.isSentBack(m) || isSentAgain || slices.ContainsFunc(m.Readers, isSetBack)
 }
 
 // hasClosedForks fails for a minute after a lost site has returned, in which a switch is rejected.

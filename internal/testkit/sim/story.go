@@ -70,13 +70,14 @@ func (c *cluster) note(what ...any) {
 
 // The lines of a server's log that a story tells.
 const (
-	masterElected = "master elected"
-	roleChanged   = "role changed"
-	quotaReached  = "memory quota reached"
-	storeOpened   = "store opened"
-	fileRemoved   = "removed commit log file"
-	logDiverged   = "the log has diverged from the master's, or ends before it; that part was quarantined"
-	logPassed     = "the master has already deleted the messages that follow this log, so this log was deleted"
+	masterElected   = "master elected"
+	roleChanged     = "role changed"
+	consumerIsAhead = "a consumer's offset may be from messages that a failover or a crash has lost"
+	quotaReached    = "memory quota reached"
+	storeOpened     = "store opened"
+	fileRemoved     = "removed commit log file"
+	logDiverged     = "the log has diverged from the master's, or ends before it; that part was quarantined"
+	logPassed       = "the master has already deleted the messages that follow this log, so this log was deleted"
 )
 
 // attributes are those of a line in a server's log.
@@ -122,6 +123,8 @@ func (h *host) logged(r slog.Record) {
 	case h.group == nil:
 	case r.Message == storedUnchecked:
 		h.group.ledger.StoredUnchecked(attrs["physicalOffset"].Int64())
+	case strings.HasPrefix(r.Message, consumerIsAhead):
+		h.group.setBackGroups.Store(attrs["group"].String(), true)
 	case r.Message == roleChanged:
 		h.isMaster = attrs["isMaster"].Bool()
 		h.group.ledger.SetMaster(h.name, h.isMaster)
