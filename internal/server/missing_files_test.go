@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -47,6 +48,7 @@ func withBacklog(t *testing.T, test func(*tamperSite), logDirs ...string) {
 		s.post(200, "T/messages?delay=3m", "late")
 		time.Sleep(time.Minute)
 		s.same(s.metric("gantry_store_missing_files_total"), 0)
+		synctest.Wait() // a file that is being saved has a temporary name
 		test(s)
 	})
 }
