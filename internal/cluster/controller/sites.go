@@ -156,24 +156,36 @@ func (s *Server) switchSite(ctx context.Context, _ *remoting.Conn, m sitewire.Mo
 	if err != nil || g.Home == m.Site {
 		return none, err
 	}
-	successor, err := s.awaitTarget(ctx, m, g.Epoch)
-	if err != nil {
-		return none, err
+	joining, cancel := context.WithTimeout(ctx, sitewire.JoinTimeout)
+	defer cancel()
+	for {
+		successor, err := s.awaitTarget(joining, m, g.Epoch)
+		if err != nil {
+			return none, err
+		}
+		// Under load, a distant successor can hold a send up and leave the in-sync set again. It soon rejoins.
+		if err = s.switchTo(ctx, g, successor); err == nil || !base.Sleep(joining, pauseLasts) {
+			return none, err
+		}
 	}
+}
+
+// switchTo pauses the master of g, and elects its successor in the other site.
+func (s *Server) switchTo(ctx context.Context, g *group, successor int64) error {
 	pausing, cancel := context.WithTimeout(ctx, sitewire.PauseTimeout+pauseLasts)
 	defer cancel()
 	master, _ := s.beats.lookup(g.brokerKey(g.Master))
 	if err := master.pause(pausing, &remoting.PauseMasterRequest{Epoch: g.Epoch, SuccessorID: successor}); err != nil {
-		return none, refusef("the master of %s could not complete the switchover, and stays: %v", g.Name, err)
+		return refusef("the master of %s could not complete the switchover, and stays: %v", g.Name, err)
 	}
 	paused := time.Now()
-	_, err = s.updateGroup(ctx, g.Name, func(now *group) error {
+	_, err := s.updateGroup(ctx, g.Name, func(now *group) error {
 		if time.Since(paused) > pauseLasts {
 			return refusef("the controllers were too slow for the switchover, so the master of %s stays", g.Name)
 		}
 		return s.election(now).endSwitch(g.Epoch, successor)
 	})
-	return none, err
+	return err
 }
 
 // endSwitch elects the successor. The old site leaves the in-sync set at once, which spares the sends that are
@@ -190,8 +202,6 @@ func (e election) endSwitch(epoch int32, successor int64) error {
 
 // awaitTarget waits until enough members of the target are in the in-sync set, and returns the best.
 func (s *Server) awaitTarget(ctx context.Context, m sitewire.Move, epoch int32) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, sitewire.JoinTimeout)
-	defer cancel()
 	for needed := max(m.Replicas, 1); ; {
 		e := s.election(groupIn(s.node().Local(), m.BrokerName))
 		joined := slices.DeleteFunc(e.candidatesAt(m.Site, e.Set), func(b heartbeat) bool { return b.MayLack })
