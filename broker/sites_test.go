@@ -263,6 +263,24 @@ func TestAbandonedSwitchEnds(t *testing.T) {
 	})
 }
 
+func TestSwitchIsRepeatedIfItsSuccessorFallsBehind(t *testing.T) {
+	withSites(t, func(t *testing.T, s *twoSites) {
+		east, west := s.startPairs("minInSyncReplicas=2")
+		switched := make(chan error)
+		go func() { switched <- s.switchTo(t.Context(), "west") }()
+		for east[0].b.replica.Status().InSyncSlaveNums < 3 {
+			time.Sleep(10 * time.Millisecond)
+		}
+		heal := s.cut("east", "west")
+		time.Sleep(8 * time.Second)
+		heal()
+		if err := <-switched; err != nil {
+			t.Fatal(err)
+		}
+		masterOf(west).sendLocally("two")
+	})
+}
+
 func TestLostSiteIsReplacedAndReturns(t *testing.T) {
 	withSites(t, func(t *testing.T, s *twoSites) {
 		east, west := s.startPairs("minInSyncReplicas=2")
