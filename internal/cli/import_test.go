@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	gocmp "github.com/google/go-cmp/cmp"
@@ -180,7 +181,10 @@ func TestImportMemory(t *testing.T) {
 	}
 	var stdout, stderr strings.Builder
 	a := &app{console: newConsole(&stdout, &stderr), stdin: in, fs: vfs.OS(), now: func() time.Time { return testNow }}
-	code := a.main(context.Background(), append([]string{"store", "import", t.TempDir(), "--set", "diskSpaceWarningLevelRatio=100"}, smallSizes...))
+	var code int
+	inBubble(t, func(t *testing.T) {
+		code = a.main(t.Context(), append([]string{"store", "import", t.TempDir(), "--set", "diskSpaceWarningLevelRatio=100"}, smallSizes...))
+	})
 	if code != exitOK || stdout.String() != "4,000 messages stored, 0 rejected\n" {
 		t.Fatalf("exit code %d, %q\n%s", code, stdout.String(), stderr.String())
 	}
@@ -204,6 +208,7 @@ func (r *heapReader) Read(p []byte) (int, error) {
 			return 0, io.EOF
 		}
 		if slices.Contains(r.sample, r.left) {
+			synctest.Wait() // until all that was read ahead is stored
 			var m runtime.MemStats
 			runtime.GC()
 			runtime.ReadMemStats(&m)
