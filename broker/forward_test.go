@@ -8,6 +8,7 @@ import (
 	"github.com/gantrymq/gantry/internal/access"
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -105,18 +106,70 @@ func TestRequestIsNotForwardedInACircle(t *testing.T) {
 	})
 }
 
+// guardedPair starts two members with access control. The first is the master, and has the topic T.
+func (g *replicaGroup) guardedPair() (a, b *groupMember) {
+	start := func() *groupMember {
+		o := g.options(nil, asControlled)
+		withUsers(&o)
+		m := g.startWith(o)
+		m.Peer = m.as("root")
+		return m
+	}
+	a, b = start(), start()
+	a.lead(1, 1)
+	a.CreateTopic("T", 1)
+	return a, b
+}
+
+func TestMasterChecksTheMessageThatAForwardingSlaveLacks(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.guardedPair()
+		a.CreateTopic("Secret", 1)
+		a.newUser("ann", "Topic:T Pub Sub Get", "Group:CG Sub")
+		b.follow(2, a)
+		ann := b.as("ann")
+		b.until("the copy of the users", func() bool {
+			return ann.Call(remoting.ReqGetMinOffset, &remoting.QueueRequest{Topic: "T"}, nil).Code == remoting.CodeSuccess
+		})
+		defer g.host.Block(int(netip.MustParseAddrPort(a.b.haAddr()).Port()))()
+		g.net.Reset(g.host, g.host)
+		copied := b.logEnd()
+
+		for topic, want := range map[string]int32{"T": remoting.CodeSuccess, "Secret": denied} {
+			_, at, err := message.ParseOffsetID(a.Send(topic, 0, "fails").MsgID)
+			a.must(err)
+			if resp := ann.Call(remoting.ReqConsumerSendMsgBack, &remoting.SendBackRequest{Group: "CG", Offset: int64(at), MaxReconsumeTimes: -1}, nil); resp.Code != want {
+				t.Errorf("a retry of a message of %s: %v", topic, resp)
+			}
+			if resp := ann.CommitTx(a.Begin(topic, "half")); resp.Code != want {
+				t.Errorf("a commit in %s: %v", topic, resp)
+			}
+		}
+		if end := b.logEnd(); end != copied {
+			t.Errorf("the slave has copied %d bytes more", end-copied)
+		}
+	})
+}
+
+// Without a master, the slave's own handler gets the request, as it would after a promotion.
+func TestSlaveThatCannotForwardChecksTheMessageItself(t *testing.T) {
+	withGroup(t, func(t *testing.T, g *replicaGroup) {
+		a, b := g.guardedPair()
+		a.newUser("ann", "Group:CG Sub")
+		tx := a.Begin("T", "half")
+		b.follow(2, a)
+		a.agree(1, 2)
+		b.awaitLogOf(a)
+		a.stop()
+		if resp := b.as("ann").CommitTx(tx); resp.Code != denied || !strings.Contains(resp.Remark, "of the message") {
+			t.Errorf("a commit without permission: %v", resp)
+		}
+	})
+}
+
 func TestMasterJudgesAForwardedRequestAsTheClients(t *testing.T) {
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
-		var members [2]*groupMember
-		for i := range members {
-			o := g.options(nil, asControlled)
-			withUsers(&o)
-			members[i] = g.startWith(o)
-			members[i].Peer = members[i].as("root")
-		}
-		a, b := members[0], members[1]
-		a.lead(1, 1)
-		a.CreateTopic("T", 1)
+		a, b := g.guardedPair()
 		a.newUser("ann")
 		fromOffice := strings.Replace(allowing("Topic:T Pub"), `"decision"`, `"sourceIps":["10.1.0.0/16"],"decision"`, 1)
 		a.Answered(0, access.ReqCreateACL, fromOffice, "subject", "User:ann")

@@ -50,7 +50,7 @@ func (b *Broker) serve(listeners ...net.Listener) (err error) {
 	b.metrics = exporter.NewSource(b.opts.Memory, nil, b.reporter)
 	b.api = remotingapi.New(remotingapi.Env{
 		Ops: b.ops, Store: b.store, Topics: b.topics, Groups: b.groups, Offsets: b.offsets, Filters: b.filters, Modes: b.modes, Static: b.static,
-		Clients: b.clients, Access: b.access, Addr: b.Addr, StoreHost: b.storeHost, HAAddr: b.haAddr, NoHAPort: !b.hasHAPort,
+		Clients: b.clients, Access: b.access, MessageAt: b.messageAt, Addr: b.Addr, StoreHost: b.storeHost, HAAddr: b.haAddr, NoHAPort: !b.hasHAPort,
 		Replica: b.replica, Roles: b.roles, Agent: b.agent, Forwarder: b.forwarder, WaitsForSlaves: func() bool { return b.config().waitsForSlaves() },
 		Invoke: call.Via(b.peers), NameServers: b.RouteNameServers,
 		Counters: b.counters, Requests: requests, Lag: &b.reporter.LagEnv, RuntimeInfo: b.reporter.RuntimeInfo, AddOwnInfo: b.reporter.AddOwnInfo, AddStanding: b.reporter.AddStanding, Memory: b.opts.Memory,
@@ -60,7 +60,7 @@ func (b *Broker) serve(listeners ...net.Listener) (err error) {
 	opts := b.serverOptions()
 	opts.Mux, opts.Inline, opts.OnClose, opts.Observe = b.api.Mux(), b.api.Inline, b.api.ConnectionClosed, requests.Observe
 	opts.Runs = b.api // it checks the rights itself
-	opts.Admit, opts.OnRefusal = b.api.Admit(b.messageAt), b.api.NoteRefusal
+	opts.Admit, opts.OnRefusal = b.api.Admit(), b.api.NoteRefusal
 	opts.GRPC, opts.Malformed = b.newGRPC(), &b.malformed
 	if b.server, err = remoting.NewServer(opts); err != nil {
 		b.stopGRPC(context.Background())

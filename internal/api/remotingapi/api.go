@@ -49,6 +49,8 @@ type Env struct {
 	Static  *statictopic.Table
 	Clients *membership.Registry
 	Access  *access.Control // nil: off
+	// MessageAt lets access control read the message that a request refers to.
+	MessageAt access.MessageAt
 
 	Addr      func() string  // of the broker, as routes have it
 	StoreHost netip.AddrPort // Addr at the start with the host resolved, as message ids have it

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/forward"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
@@ -37,21 +36,6 @@ func (a *API) BeginLinger(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// Admit returns the check of each request's permissions, or nil without access control. A broker
-// that lingers cannot read the message that a request refers to, and leaves that check to the master.
-func (a *API) Admit(messageAt access.MessageAt) func(*remoting.Conn, *remoting.Command) error {
-	if a.Access == nil {
-		return nil
-	}
-	withStore, withoutStore := a.Access.Admit(messageAt), a.Access.Admit(nil)
-	return func(c *remoting.Conn, cmd *remoting.Command) error {
-		if a.lingers.Load() {
-			return withoutStore(c, cmd)
-		}
-		return withStore(c, cmd)
-	}
 }
 
 // untilLinger returns a handler that calls usual until the broker lingers, and lingering from then on.
