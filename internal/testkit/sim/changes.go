@@ -75,6 +75,7 @@ func (s *subject) check(got entry) error {
 
 // mayHaveContinued reports whether a topic has the offsets of a deleted one after a creation that has failed. A slave
 // that is promoted during a creation may have the topic and not yet know that it begins at 0, so it continues them.
+// And a master continues the queues before it creates the topic, so its crash may leave them without one.
 func (s *subject) mayHaveContinued(got entry) bool {
 	n := len(s.changes)
 	if n < 3 || s.isUnknown || s.changes[n-1].done || s.changes[n-2].after != (entry{}) {
@@ -82,7 +83,7 @@ func (s *subject) mayHaveContinued(got entry) bool {
 	}
 	continued := s.changes[n-1].after
 	continued.offsets = s.changes[n-3].after.offsets
-	return got == continued
+	return got == continued || got == entry{offsets: continued.offsets}
 }
 
 // acceptLoss notes that the changes from a time on may be undone. One that has failed may have taken effect at any time.
