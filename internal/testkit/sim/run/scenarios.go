@@ -26,10 +26,11 @@ func scenarios(s *simulator, flags source) error {
 	}
 	failures := 0
 	for _, file := range files {
-		from := source{first: 1, file: filepath.Join(simDir, "scenarios", filepath.Base(file)), mutation: flags.mutation}
+		from := source{file: filepath.Join(simDir, "scenarios", filepath.Base(file)), mutation: flags.mutation}
 		if from.fixed, err = readPlan(file); err != nil {
 			return err
 		}
+		from.first = cmp.Or(from.fixed.Seed, 1)
 		if !s.runScenario(strings.TrimSuffix(filepath.Base(file), ".txt"), from) {
 			failures++
 		}
