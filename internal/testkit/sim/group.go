@@ -26,8 +26,7 @@ type group struct {
 	unreplicated           atomic.Int64 // counts the sends that have waited for a slave in vain
 	sentBack               atomic.Int64 // counts the messages that its consumer of Retried has failed
 	// sentBackIDs has the ids of those messages as keys.
-	sentBackIDs   sync.Map
-	setBackGroups sync.Map // the names of those that a master has set back after a fork
+	sentBackIDs sync.Map
 	// lastCopies has the model.Copy that a consumer has got last of each message of Deduplicated, by id.
 	lastCopies sync.Map
 	// The producers of the topics beside Faults hold this for reading while they send.

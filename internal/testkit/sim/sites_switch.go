@@ -128,13 +128,9 @@ func (n *nemesis) switchSite(*host) {
 }
 
 // mayComeAgain reports whether a message has a reason to be delivered twice that a switch does not give it.
-func (g *group) mayComeAgain(m *model.Message) bool {
-	isSetBack := func(r reader) bool {
-		_, ok := g.setBackGroups.Load(r.Group)
-		return ok
-	}
-	isSentAgain := m.Topic == deduplicated.Topic // acceptOnce judges those copies
-	return g.isSentBack(m) || isSentAgain || slices.ContainsFunc(m.Readers, isSetBack)
+func (g *group) mayComeAgain(m *model.Message, isCopy bool) bool {
+	isSentAgain := isCopy && m.Topic == deduplicated.Topic // acceptOnce judges those copies
+	return isSentAgain || g.isSentBack(m)
 }
 
 // hasClosedForks fails for a minute after a lost site has returned, in which a switch is rejected.

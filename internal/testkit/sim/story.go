@@ -124,7 +124,7 @@ func (h *host) logged(r slog.Record) {
 	case r.Message == storedUnchecked:
 		h.group.ledger.StoredUnchecked(attrs["physicalOffset"].Int64())
 	case strings.HasPrefix(r.Message, consumerIsAhead):
-		h.group.setBackGroups.Store(attrs["group"].String(), true)
+		h.group.ledger.SetBack(attrs["group"].String())
 	case r.Message == roleChanged:
 		h.isMaster = attrs["isMaster"].Bool()
 		h.group.ledger.SetMaster(h.name, h.isMaster)

@@ -169,20 +169,32 @@ func (l *Ledger) Events(m *Message) (events []Event) {
 	return events
 }
 
+// SetBack notes that a master has set a group back, because its offset may be from a history that was lost.
+func (l *Ledger) SetBack(group string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.setBack[group] = time.Now()
+}
+
 // CheckNotRepeated returns an error if a message that was sent since a time has come to a group again after
 // a commit, or after an ack within its invisible time. An ordered pop has its own rule; see Delivered.
-func (l *Ledger) CheckNotRepeated(since time.Time, isRetried func(*Message) bool) error {
+// mayRepeat leaves out a delivery, and is told whether that is of a copy at another offset.
+func (l *Ledger) CheckNotRepeated(since time.Time, mayRepeat func(m *Message, isCopy bool) bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range l.messages {
-		if m.Sent.Before(since) || isRetried(m) {
+		if m.Sent.Before(since) {
 			continue
 		}
 		first := map[string]*delivery{} // by group
 		for _, d := range m.deliveries {
-			if before := first[d.Group]; before == nil {
+			switch before := first[d.Group]; {
+			case before == nil:
 				first[d.Group] = d
-			} else if before.isSettledBy(d.Asked) {
+			case !before.isSettledBy(d.Asked) || mayRepeat(m, d.offset != before.offset):
+			case before.ack.isCommit && l.setBack[d.Group].After(since):
+				l.used[SetBack] = true
+			default:
 				return violation(Repeats, m, "%s has finished with a message, and gets it again from %s", d.Group, d.From)
 			}
 		}

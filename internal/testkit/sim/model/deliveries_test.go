@@ -15,11 +15,14 @@ func TestRepeatsAroundASwitch(t *testing.T) {
 			deliver()
 			between(h)
 			deliver()
-			h.note(h.CheckNotRepeated(time.Time{}, func(*Message) bool { return false }))
+			h.note(h.CheckNotRepeated(time.Time{}, func(*Message, bool) bool { return false }))
 		}
 	}
 	runCases(t, func(*history) {}, []ledgerCase{
 		{"after a commit", Repeats, nil, twice(func(h *history) { time.Sleep(time.Minute); h.Committed(ordered, 1, time.Now()) })},
+		{"after a commit that is set back", "", nil, twice(func(h *history) { h.Committed(ordered, 1, time.Now()); h.SetBack(ordered.Group) })},
+		{"after another group is set back", Repeats, nil, twice(func(h *history) { h.Committed(ordered, 1, time.Now()); h.SetBack("other") })},
+		{"after an ack in a group that is set back", Repeats, nil, twice(func(h *history) { h.ack("x", "a"); h.SetBack(ordered.Group) })},
 		{"after an earlier commit", "", nil, twice(func(h *history) { h.Committed(ordered, 0, time.Now()) })},
 		{"after an ack", Repeats, nil, twice(func(h *history) { h.ack("x", "a") })},
 		{"after a late ack", "", nil, twice(func(h *history) { time.Sleep(time.Minute); h.ack("x", "a") })},

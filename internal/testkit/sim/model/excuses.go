@@ -44,6 +44,7 @@ const (
 	LateCopy      Excuse = "late-copy"
 	HungLeader    Excuse = "hung-leader"
 	HalfCreated   Excuse = "half-created"
+	SetBack       Excuse = "set-back"
 )
 
 // A Ground says what allows an excuse.
@@ -82,6 +83,7 @@ var Excuses = map[Excuse]Ground{
 	LateCopy:       {OneFault, "reference/protocol.md#what-grpc-clients-notice-when-a-broker-fails"},
 	HungLeader:     {OneFault, "deploy/custom-clusters.md#run-controllers"},
 	HalfCreated:    {OneFault, "operate/topics-and-groups.md#a-deleted-topic-comes-back-or-its-offsets-do-not-begin-at-0"},
+	SetBack:        {ProtectedDay, "concepts/guarantees.md#after-a-loss-consumers-are-protected-for-a-day"},
 }
 
 // Cite returns the name of an excuse with its line of the fault model. It panics for one that Excuses lacks.
