@@ -53,6 +53,8 @@ type cluster struct {
 	isUndisturbed atomic.Bool
 	// hasReachedQuota says that a server has withheld or rejected something for its memory quota.
 	hasReachedQuota atomic.Bool
+	// isProved says for each of the plan's proofs whether the run has given it.
+	isProved []atomic.Bool
 
 	mu       sync.Mutex
 	outcome  Outcome
@@ -62,6 +64,7 @@ type cluster struct {
 // newCluster creates the machines.
 func newCluster(w World, p *Plan, o Options) *cluster {
 	c := &cluster{Options: o, plan: p, world: w, outcome: Outcome{Faults: Tally{}, Planned: Tally{}, Messages: Tally{}, Changes: Tally{}, Excused: Tally{}, ExcusedChecks: Tally{}}}
+	c.isProved = make([]atomic.Bool, len(p.Proofs))
 	size := sizes[p.Shape]
 	if p.isOfMachines() {
 		c.newMachines()

@@ -50,7 +50,7 @@ func (n *nemesis) startCopy(h *host) {
 func (n *nemesis) retireFromPair(gone *host) {
 	for _, b := range n.brokers {
 		n.eventually(tools, func() error {
-			err := n.operator.exchange(b.Addr, ownreq.RetireBroker.New(rosterwire.Retirement{Broker: n.name, Addr: gone.Addr}), nil)
+			err := n.operator.exchange(b.Addr, ownreq.New(ownreq.RetireBroker, rosterwire.Retirement{Broker: n.name, Addr: gone.Addr}), nil)
 			if call.Code(err) == remoting.CodeQueryNotFound {
 				return nil
 			}

@@ -122,7 +122,7 @@ func (n *nemesis) sendWithOldRoute(drainBegan time.Time) {
 }
 
 func (g *group) setDrain(mode drainwire.Mode) {
-	g.eventually(tools, func() error { return g.operator.exchange(g.operator.master(), ownreq.SetDrain.New(mode), nil) })
+	g.eventually(tools, func() error { return g.operator.exchange(g.operator.master(), ownreq.New(ownreq.SetDrain, mode), nil) })
 }
 
 func (g *group) sendToDraining() error {

@@ -157,7 +157,7 @@ func (g *group) sendProbe(epoch int32) (*probe, error) {
 	if err := g.send(g.operator, g.master.Addr, p.message, "", 0); err != nil {
 		// An accepted loss can undo the end of a drain. The operator reads the rejection, and ends it again.
 		if g.wasDrained && g.hasLost && call.Code(err) == remoting.CodeNoPermission {
-			err = errors.Join(err, g.operator.exchange(g.master.Addr, ownreq.SetDrain.New(drainwire.Off), nil))
+			err = errors.Join(err, g.operator.exchange(g.master.Addr, ownreq.New(ownreq.SetDrain, drainwire.Off), nil))
 		}
 		return nil, fmt.Errorf("a send to %s: %w", g.master.name, err)
 	}

@@ -29,6 +29,7 @@ type Plan struct {
 	Traits    []Trait         // "with"
 	Known     []Known         // "known": the kinds of known faults that are switched on
 	Breaks    []model.Promise // "breaks": the promises of which a known fault breaks one
+	Proofs    []Proof         // "reaches": what shows that a scenario has come to its case
 	Settings  []string
 	Workloads []string
 	Steps     []Step
@@ -117,6 +118,9 @@ func (p *Plan) String() string {
 	writeList(&text, "breaks", p.Breaks)
 	writeList(&text, "set", p.Settings)
 	writeList(&text, "work", p.Workloads)
+	for _, proof := range p.Proofs {
+		fmt.Fprintln(&text, "reaches", proof)
+	}
 	for _, s := range p.Steps {
 		fmt.Fprintln(&text, s)
 	}
@@ -164,6 +168,10 @@ func (p *Plan) parseLine(name string, words []string) (err error) {
 		p.Known, err = AddKnown(p.Known, words)
 	case "breaks":
 		p.Breaks, err = addWords(p.Breaks, words, promises)
+	case "reaches":
+		var proof Proof
+		proof, err = parseProof(words)
+		p.Proofs = append(p.Proofs, proof)
 	case "set":
 		p.Settings = append(p.Settings, words...)
 	case "work":
@@ -179,7 +187,7 @@ func (p *Plan) parseLine(name string, words []string) (err error) {
 // parseStep lets the seed be left out.
 func parseStep(name string, words []string) (s Step, err error) {
 	if s.Fault, err = oneOf(name, namesOf(faults, func(f fault) string { return f.name })); err != nil {
-		return s, fmt.Errorf("%w, nor of seed, shape, with, known, breaks, set and work", err)
+		return s, fmt.Errorf("%w, nor of seed, shape, with, known, breaks, reaches, set and work", err)
 	}
 	takes := "no target"
 	if targets := faultNamed(name).targets; len(targets) > 0 {

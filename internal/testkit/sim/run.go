@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 )
 
@@ -66,6 +67,8 @@ type Outcome struct {
 	Excused Tally
 	// ExcusedChecks has a 1 for each other excuse that the run has needed.
 	ExcusedChecks Tally
+	// Unproved has the plan's proofs that the run has not given.
+	Unproved []Proof
 
 	// Planned counts the steps that an operator or an application takes in a cluster without any fault.
 	Planned Tally
@@ -92,6 +95,9 @@ var errEnded = errors.New("the run has failed")
 // After a failure, servers may still run.
 func Run(w World, p *Plan, o Options) (outcome Outcome) {
 	c := newCluster(w, p, o)
+	if len(p.Proofs) > 0 { // only the simulator has such plans, and it has a process for each run
+		base.OnReached = func(name string) { c.noteProof(ByCounter, name) }
+	}
 	defer func() {
 		if r := recover(); r != nil && r != errEnded {
 			panic(r)
@@ -103,11 +109,14 @@ func Run(w World, p *Plan, o Options) (outcome Outcome) {
 			c.outcome.Checked += checked
 			for e, count := range excused {
 				c.outcome.Excused[model.Excuse(e).Cite()] += count
+				c.noteProof(ByExcuse, e)
 			}
 			for _, e := range g.ledger.Used() {
 				c.outcome.ExcusedChecks[e.Cite()] = 1
+				c.noteProof(ByExcuse, string(e))
 			}
 		}
+		c.outcome.Unproved = c.unproved()
 		outcome = c.outcome
 		c.mu.Unlock()
 		for _, g := range c.groups {

@@ -96,6 +96,7 @@ func (a attributes) fileStart() int64 {
 
 // logged tells of elections and of cuts of the log, and passes on what a broker reports as lost.
 func (h *host) logged(r slog.Record) {
+	h.cluster.noteProof(ByLog, r.Message)
 	if h.cluster.leaders != nil {
 		h.noteLeadership(r.Message)
 	}

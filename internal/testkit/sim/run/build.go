@@ -15,8 +15,10 @@ import (
 
 const simDir = "internal/testkit/sim"
 
-// build builds the test binary of package virtual in dir, with the overlay and the invariants.
-func build(dir string, withMutations bool) (*simulator, error) {
+// build builds the test binary of package virtual in dir, with the overlay and the invariants. The binary
+// has all mutations, switched off, so that the tree is compiled only once for all uses. Go's coverage
+// does not read an overlay, so with -cover it has none.
+func build(dir string) (*simulator, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -29,7 +31,7 @@ func build(dir string, withMutations bool) (*simulator, error) {
 		return nil, fmt.Errorf("go env GOROOT: %w", err)
 	}
 	files, err := seeded.Overlay(strings.TrimSpace(string(goroot)), filepath.Join(root, simDir, "seeded"))
-	if err == nil && withMutations {
+	if err == nil && *coverFile == "" {
 		err = mutate(files, root)
 	}
 	if err != nil {
@@ -40,9 +42,6 @@ func build(dir string, withMutations bool) (*simulator, error) {
 		return nil, err
 	}
 	s := &simulator{root: root, binary: filepath.Join(dir, "sim.test")}
-	if withMutations {
-		s.binary = filepath.Join(dir, "mutant.test")
-	}
 	args := []string{"test", "-c", "-vet=off", "-tags", "invariants,sim", "-overlay", overlay}
 	if *coverFile != "" {
 		s.binary, s.coverage = filepath.Join(dir, "covering.test"), newCoverage()

@@ -2,11 +2,11 @@
 //
 // Usage:
 //
-//	go run ./internal/testkit/sim/run [flags] [search | scenarios | table [NAME...] | print]
+//	go run ./internal/testkit/sim/run [flags] [search | scenarios [NAME...] | table [NAME...] | print]
 //
 // search runs the plans of seeds until one fails, and then drops the steps that the failure does
-// not need. scenarios runs those in the directory of that name. table measures how soon a search
-// finds each mutation and known fault. print prints a plan.
+// not need. scenarios runs those in the directory of that name, and checks that each comes to its case.
+// table measures how soon a search finds each mutation and known fault. print prints a plan.
 package main
 
 import (
@@ -54,7 +54,7 @@ var errFailed = errors.New("FAILED")
 
 func main() {
 	flag.Usage = func() {
-		fmt.Fprintf(os.Stderr, "Usage: %s [flags] [search | scenarios | table [NAME...] | print]\nSee docs/internals/simulator.md.\n", command)
+		fmt.Fprintf(os.Stderr, "Usage: %s [flags] [search | scenarios [NAME...] | table [NAME...] | print]\nSee docs/internals/simulator.md.\n", command)
 		flag.PrintDefaults()
 	}
 	flag.Parse()
@@ -76,7 +76,7 @@ func run(verb string) error {
 		return err
 	case *jobs < 1 || *runs < 0:
 		return errors.New("-jobs must be 1 or more, and -runs not negative")
-	case verb != "table" && flag.NArg() > 1:
+	case verb != "table" && verb != "scenarios" && flag.NArg() > 1:
 		return fmt.Errorf("%s takes no arguments; flags come before it", verb)
 	case *coverFile != "" && (plans.mutation != "" || verb == "table"): // Go's coverage reads a file from the disk, and not from the overlay
 		return errors.New("-cover cannot be used with mutations")
@@ -101,7 +101,7 @@ func run(verb string) error {
 		defer os.RemoveAll(dir)
 	}
 	fmt.Fprintln(os.Stderr, "sim: building; the first time takes some minutes")
-	s, err := build(dir, plans.mutation != "" || verb == "table")
+	s, err := build(dir)
 	if err != nil {
 		return err
 	}

@@ -157,6 +157,8 @@ func printTrial(from source, t trial) {
 		verdict, t.seed, p.Shape, p.Traits, t.place(), t.Faults.Sum(), t.Planned.Sum(), t.Simulated.Round(time.Second), t.cpu.Seconds(), t.Trace, describeExcused(t.Checked, t.Excused, t.ExcusedChecks))
 	if t.failed() {
 		fmt.Printf("     %s: %.400s\n", t.Broken, strings.Join(strings.Fields(t.Failure), " "))
+	} else if len(t.Unproved) > 0 {
+		fmt.Printf("     does not reach %v\n", t.Unproved)
 	} else if t.Waived != "" {
 		fmt.Printf("     not promised: %.200s\n", strings.Join(strings.Fields(t.Waived), " "))
 	}

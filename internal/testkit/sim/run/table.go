@@ -72,7 +72,7 @@ func (s *simulator) tryScenario(name, mutation string) (verdict string, err erro
 	if from.fixed, err = readPlan(filepath.Join(s.root, simDir, "scenarios", name+".txt")); err != nil {
 		return "", err
 	}
-	for t := range s.trials(from, seedsOfKnown) {
+	for t := range s.trials(from, seedsForCase) {
 		if t.failed() && t.isInside() {
 			return "finds it", nil
 		}
