@@ -49,13 +49,13 @@ func ExportAt(ctx context.Context, a *admin.Admin, b admin.Broker) (Export, erro
 			e.LeftOut = append(e.LeftOut, fmt.Sprintf(`topic %s, which is static; "gantry admin updateStaticTopic" creates it`, name))
 		case policy.Asked > 0 && policy.Own == 0:
 			e.LeftOut = append(e.LeftOut, fmt.Sprintf("the retention of topic %s, which has no effect and would get one", name))
-			TopicKind.export(&e, e.Topics, name, portableTopic(t))
+			exportEntry(TopicKind, &e, e.Topics, name, portableTopic(t))
 		default:
-			TopicKind.export(&e, e.Topics, name, t)
+			exportEntry(TopicKind, &e, e.Topics, name, t)
 		}
 	}
 	for name, g := range h.Groups {
-		GroupKind.export(&e, e.Groups, name, g)
+		exportEntry(GroupKind, &e, e.Groups, name, g)
 	}
 	for _, g := range h.builtIn {
 		if changed := Differences(GroupKind.Defaults(g.GroupName), g); len(changed) > 0 {
@@ -80,10 +80,10 @@ func ExportAt(ctx context.Context, a *admin.Admin, b admin.Broker) (Export, erro
 	return e, nil
 }
 
-// export adds the entry of a configuration. It tries each text on a new topic or group, and takes
+// exportEntry adds the entry of a configuration. It tries each text on a new topic or group, and takes
 // only those that store exactly what the configuration has. So applying the entry changes nothing,
 // also where an attribute has a spelling that no property would choose.
-func (k *Kind[T]) export(e *Export, entries map[string]Entry, name string, config T) {
+func exportEntry[T Config](k *Kind[T], e *Export, entries map[string]Entry, name string, config T) {
 	leaveOut := func(err error) { e.LeftOut = append(e.LeftOut, fmt.Sprintf("of %s %s: %v", k.Noun, name, err)) }
 	if err := k.Valid(name); err != nil {
 		leaveOut(fmt.Errorf("everything: %w", err))

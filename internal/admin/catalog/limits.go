@@ -58,7 +58,7 @@ func ClusterLimits[T Config](copies []Copy[T]) []ClusterLimit {
 
 // planLimits rejects a plan that gives a limit to a Java broker. If the plan sets a rate, it notes
 // what that makes together with the cluster's other copies.
-func (k *Kind[T]) planLimits(ctx context.Context, a *admin.Admin, p *Plan[T]) error {
+func (k planner[T]) planLimits(ctx context.Context, a *admin.Admin, p *Plan[T]) error {
 	var copies []Copy[T]
 	setsRate := false
 	for _, s := range p.Steps {

@@ -28,7 +28,7 @@ func nameCheck(noun string, valid func(string) error) func(string) error {
 }
 
 // Suggest returns the end of a sentence that names another topic or group with a similar name, or "".
-func (k *Kind[T]) Suggest(ctx context.Context, a *admin.Admin, name string) string {
+func (k planner[T]) Suggest(ctx context.Context, a *admin.Admin, name string) string {
 	names, _ := k.Names(ctx, a) // they are only for a hint
 	if like := spelling.Closest(name, slices.DeleteFunc(names, func(other string) bool { return other == name })); like != "" {
 		return fmt.Sprintf("; did you mean %q?", like)

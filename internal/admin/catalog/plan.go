@@ -42,7 +42,7 @@ func copiesAt[T Config](brokers []admin.Broker, defaults T, read func(addr strin
 }
 
 // CopiesAt is Copies for some brokers.
-func (k *Kind[T]) CopiesAt(ctx context.Context, a *admin.Admin, brokers []admin.Broker, name string) ([]Copy[T], error) {
+func (k planner[T]) CopiesAt(ctx context.Context, a *admin.Admin, brokers []admin.Broker, name string) ([]Copy[T], error) {
 	return copiesAt(brokers, k.Defaults(name), func(addr string) (T, bool, error) { return k.configAt(a, ctx, addr, name) })
 }
 
@@ -70,7 +70,7 @@ type Plan[T Config] struct {
 }
 
 // Plan returns what an edit would do to some copies, and changes nothing.
-func (k *Kind[T]) Plan(ctx context.Context, a *admin.Admin, copies []Copy[T], edit Edit[T]) (p Plan[T], err error) {
+func (k planner[T]) Plan(ctx context.Context, a *admin.Admin, copies []Copy[T], edit Edit[T]) (p Plan[T], err error) {
 	if p.Steps, err = k.Steps(copies, edit); err != nil || len(copies) == 0 {
 		return p, err
 	}
@@ -116,7 +116,7 @@ func (p *Plan[T]) note(note phrase.Phrase) {
 }
 
 // Steps edits each copy, and asks no server. It fails unless all brokers could take the change.
-func (k *Kind[T]) Steps(copies []Copy[T], edit Edit[T]) (steps []Revision[T], err error) {
+func (k planner[T]) Steps(copies []Copy[T], edit Edit[T]) (steps []Revision[T], err error) {
 	if err := admin.RequireMasters(BrokersOf(copies)); err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (k *Kind[T]) Steps(copies []Copy[T], edit Edit[T]) (steps []Revision[T], er
 
 // CarryOut writes each step of a plan, whatever its stakes, and reads it back. It returns the steps
 // that were written, with what the brokers have now.
-func (k *Kind[T]) CarryOut(ctx context.Context, a *admin.Admin, steps []Revision[T]) ([]Revision[T], error) {
+func (k planner[T]) CarryOut(ctx context.Context, a *admin.Admin, steps []Revision[T]) ([]Revision[T], error) {
 	write := func(s Revision[T]) error {
 		finish, err := k.Write(ctx, a, s)
 		if finish != nil {
@@ -174,7 +174,7 @@ func carryOut[T Config](steps []Revision[T], write func(Revision[T]) error, read
 
 // ReadBack checks the steps for many names that one broker has taken. It reads the broker's table
 // once, because asking for a single group reads the whole table too.
-func (k *Kind[T]) ReadBack(ctx context.Context, a *admin.Admin, b admin.Broker, steps []Revision[T]) error {
+func (k planner[T]) ReadBack(ctx context.Context, a *admin.Admin, b admin.Broker, steps []Revision[T]) error {
 	table, err := k.TableAt(a, ctx, b.Addr)
 	if err != nil {
 		return notReadBack(b, err)

@@ -36,7 +36,7 @@ func (s Revision[T]) ChangesNothing() bool {
 //
 // A broker saves and registers its whole table for each request, so the steps go in lists. Those that a list has
 // not carried out are then written one by one. That gives each its own error, and serves brokers that know no lists.
-func (k *Kind[T]) WriteAll(ctx context.Context, a *admin.Admin, steps []Revision[T]) []func() error {
+func (k planner[T]) WriteAll(ctx context.Context, a *admin.Admin, steps []Revision[T]) []func() error {
 	taken, listErr := k.writeLists(ctx, a, slices.DeleteFunc(slices.Clone(steps), func(s Revision[T]) bool { return s.beginsGroups || s.isForced }))
 	return admin.Map(steps, func(s Revision[T]) func() error {
 		var finish func() error
@@ -55,7 +55,7 @@ func (k *Kind[T]) WriteAll(ctx context.Context, a *admin.Admin, steps []Revision
 
 // writeLists returns the names that need no write of their own. An error concerns all of those, as when the
 // broker has made the changes and its slaves have not acknowledged them.
-func (k *Kind[T]) writeLists(ctx context.Context, a *admin.Admin, steps []Revision[T]) (taken map[string]bool, err error) {
+func (k planner[T]) writeLists(ctx context.Context, a *admin.Admin, steps []Revision[T]) (taken map[string]bool, err error) {
 	if len(steps) < 2 {
 		return nil, nil
 	}

@@ -1,7 +1,7 @@
 // Package catalog has the topics and groups of a cluster: their properties, the copies that the brokers
 // have of them, and the plans that change them.
 //
-// A property is one row of [TopicKind] or [GroupKind]. Every change goes through [Kind.Plan], which finds its
+// A property is one row of [TopicKind] or [GroupKind]. Every change goes through [Operations.Plan], which finds its
 // harms. [Holdings] are all that one broker has, and an [Extension] brings topics to further brokers.
 package catalog
 
@@ -74,6 +74,8 @@ const (
 
 // A Kind is topics or groups, with the table of their properties.
 type Kind[T Config] struct {
+	Operations[T]
+
 	Noun       string
 	Properties []*Property[T]
 	Valid      func(name string) error

@@ -106,7 +106,7 @@ func TestExportNamesWhatCannotBeSet(t *testing.T) {
 	g := GroupKind.Defaults("G")
 	g.RetryMaxTimes, g.Attributes = -1, map[string]string{"colour": "red", "keep.unread": "TRUE", "consume.rate": "5"}
 	e, entries := new(Export), make(map[string]Entry)
-	GroupKind.export(e, entries, "G", g)
+	exportEntry(GroupKind, e, entries, "G", g)
 	want := Entry{
 		Settings:   []Setting{{Name: "ordered", Value: "false"}, {Name: "consume", Value: "true"}, {Name: "rate", Value: "5"}},
 		Attributes: map[string]string{"keep.unread": "TRUE"},
@@ -141,7 +141,7 @@ func wantExported[T Config](t *testing.T, k *Kind[T], word string, texts ...stri
 			t.Fatalf("%s %s: %v", word, text, err)
 		}
 		e, entries := new(Export), make(map[string]Entry)
-		k.export(e, entries, "X", steps[0].After)
+		exportEntry(k, e, entries, "X", steps[0].After)
 		if !slices.ContainsFunc(entries["X"].Settings, func(s Setting) bool { return s.Name == word }) {
 			t.Errorf("%s %s is exported as %+v; left out: %q", word, text, entries["X"], e.LeftOut)
 		}

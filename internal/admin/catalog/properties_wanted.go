@@ -104,7 +104,7 @@ func (w Wanted[T]) Creating(copies []Copy[T]) Edit[T] {
 }
 
 // Initial returns what a topic or group has if an administrator creates it and names nothing.
-func (k *Kind[T]) Initial(name string) T {
+func (k planner[T]) Initial(name string) T {
 	steps, err := k.Steps([]Copy[T]{{Config: k.Defaults(name)}}, Wanted[T]{}.Creating(nil))
 	base.Assert(err == nil, "the initial values are invalid: %v", err)
 	return steps[0].After

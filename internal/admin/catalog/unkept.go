@@ -97,7 +97,7 @@ func (h *Holdings) Unkept() []Unkept {
 }
 
 // Unkept returns what the copies of a topic or group ask for, and a replica of their brokers does not enforce.
-func (k *Kind[T]) Unkept(ctx context.Context, a *admin.Admin, copies []Copy[T]) (all []Unkept) {
+func (k planner[T]) Unkept(ctx context.Context, a *admin.Admin, copies []Copy[T]) (all []Unkept) {
 	for _, c := range Existing(copies) {
 		all = append(all, unkeptAt(ctx, a, c.Broker, WishesIn(k.name(&c.Config), c.Config)...)...)
 	}
