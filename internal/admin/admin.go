@@ -37,7 +37,7 @@ type Admin struct {
 	c        *client.Client
 	producer func() (*client.Producer, error) // made by the first send, closed with c
 	only     []Broker                         // see Within; nil: all brokers
-	known    *sync.Map                        // see Remembering; may be nil
+	known    answers                          // see Remembering; may be nil
 }
 
 // New returns the Admin of c. It is usable until c is closed.

@@ -11,6 +11,12 @@ func (a *Admin) Remembering() *Admin {
 	return &once
 }
 
+// answers has the result of each question. It is a sync.Map, whose generic code every package that names an Admin
+// would compile again if the field had that type.
+type answers interface {
+	LoadOrStore(key, value any) (actual any, loaded bool)
+}
+
 // A question names what an Admin may remember: the result of a request, or something that follows from one.
 type question struct {
 	addr    string

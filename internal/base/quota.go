@@ -57,11 +57,20 @@ type Quota struct {
 	used, refusals [numUses]atomic.Int64
 	log            atomic.Pointer[slog.Logger]
 	warnings       RefusalLog
-	meters         sync.Map // by name
+
+	// meters is no sync.Map, because each of the many packages that name a Quota would compile that type's generic code again.
+	meters struct {
+		sync.Mutex
+		byName map[string]*Meter
+	}
 }
 
 // NewQuota returns a quota of size bytes.
-func NewQuota(size int64) *Quota { return &Quota{own: size / 2 / int64(numUses), common: size / 2} }
+func NewQuota(size int64) *Quota {
+	q := &Quota{own: size / 2 / int64(numUses), common: size / 2}
+	q.meters.byName = map[string]*Meter{}
+	return q
+}
 
 // LogTo has q warn when a use has reached its bound.
 func (q *Quota) LogTo(log *slog.Logger) {
@@ -77,9 +86,12 @@ func (q *Quota) Meter(use Use, name string) *Meter {
 		return nil
 	}
 	m := &Meter{quota: q, use: use}
-	if earlier, ok := q.meters.Swap(name, m); ok {
-		earlier.(*Meter).Set(0)
+	q.meters.Lock()
+	defer q.meters.Unlock()
+	if earlier := q.meters.byName[name]; earlier != nil {
+		earlier.Set(0)
 	}
+	q.meters.byName[name] = m
 	return m
 }
 
