@@ -21,7 +21,7 @@ func TestDefaultWindowHoldsAcrossAFailover(t *testing.T) {
 
 func (m *groupMember) endByHand(id string, commit bool) *remoting.Command {
 	m.t.Helper()
-	resp, err := m.Invoke(m.t.Context(), ownreq.EndTransaction.New(waitwire.Outcome{ID: id, Commit: commit}))
+	resp, err := m.Invoke(m.t.Context(), ownreq.New(ownreq.EndTransaction, waitwire.Outcome{ID: id, Commit: commit}))
 	m.must(err)
 	return resp
 }

@@ -175,7 +175,7 @@ func (s *Server) mux() *remoting.Mux {
 	m.Handle(s.getUnitTopics, remoting.ReqGetUnitTopicList, remoting.ReqGetHasUnitSubTopicList, remoting.ReqGetHasUnitSubUnunitTopicList)
 	m.Handle(handler.WithRequest(s.deleteTopic), remoting.ReqDeleteTopicInNamesrv)
 	m.Handle(handler.WithRequest(s.registerTopic), remoting.ReqRegisterTopicInNamesrv)
-	m.Handle(ownreq.RetireBroker.Serve(s.retireBroker))
+	m.Handle(ownreq.Serve(ownreq.RetireBroker, s.retireBroker))
 	m.Handle(s.updateConfig, remoting.ReqUpdateNamesrvConfig)
 	m.Handle(s.getConfig, remoting.ReqGetNamesrvConfig)
 	return m

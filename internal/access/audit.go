@@ -3,6 +3,7 @@ package access
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
@@ -76,9 +77,9 @@ var changes = withOwnChanges(map[int32]change{
 
 func withOwnChanges(all map[int32]change) map[int32]change {
 	for _, row := range ownreq.Rows {
-		if row.Has(ownreq.Audited) {
+		if slices.Contains(row.Traits, ownreq.Audited) {
 			all[row.Code] = change{}
-		} else if row.Has(ownreq.AuditedUnlessDryRun) {
+		} else if slices.Contains(row.Traits, ownreq.AuditedUnlessDryRun) {
 			all[row.Code] = change{onlyIf: isNoDryRun}
 		}
 	}

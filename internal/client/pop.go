@@ -111,7 +111,7 @@ func AckRequest(group, topic string, h popwire.Handle) *remoting.Command {
 // DeadLetterRequest returns the request that moves a popped message to the dead letters. Only a
 // Gantry broker knows it.
 func DeadLetterRequest(group, topic string, h popwire.Handle) *remoting.Command {
-	return ownreq.DeadLetterPopped.New(ackHeader(group, topic, h))
+	return ownreq.New(ownreq.DeadLetterPopped, ackHeader(group, topic, h))
 }
 
 // ChangeRequest returns the request that makes a popped message visible after d.
@@ -125,12 +125,12 @@ func ChangeRequest(group, topic string, h popwire.Handle, d time.Duration) *remo
 func RenewRequest(group, topic string, pop popwire.Handle, handles []popwire.Handle, d, keep time.Duration) *remoting.Command {
 	h := remoting.RenewPopRequest{Offsets: popwire.JoinOffsets(handles), Keep: keep.Milliseconds()}
 	h.AckMessageRequest, h.InvisibleTime = ackHeader(group, topic, pop), d.Milliseconds()
-	return ownreq.RenewPop.New(h)
+	return ownreq.New(ownreq.RenewPop, h)
 }
 
 // DecodeRenewal returns the renewed handles from a successful answer to a RenewRequest.
 func DecodeRenewal(resp *remoting.Command, pop popwire.Handle) ([]popwire.Handle, error) {
-	renewed, err := ownreq.RenewPop.Result(resp)
+	renewed, err := ownreq.Result(ownreq.RenewPop, resp)
 	if err != nil {
 		return nil, err
 	}

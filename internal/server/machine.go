@@ -27,7 +27,7 @@ type machineServer struct{ p *Process }
 
 // AddHandlers implements machinewire.Server.
 func (m machineServer) AddHandlers(mux *remoting.Mux) {
-	mux.Handle(ownreq.GetMachine.Serve(m.get))
+	mux.Handle(ownreq.Serve(ownreq.GetMachine, m.get))
 	for _, code := range []int32{remoting.ReqGetBrokerClusterInfo, remoting.ReqGetControllerMetadata} {
 		mux.Wrap(code, func(next remoting.Handler) remoting.Handler {
 			return func(ctx context.Context, c *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {

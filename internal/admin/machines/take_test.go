@@ -37,7 +37,7 @@ func (c *fakeCluster) invoke(ctx context.Context, addr string, req *remoting.Com
 		<-ctx.Done()
 		return nil, ctx.Err()
 	case req.Code == ownreq.GetMachine.Code && isMachine:
-		return ownreq.GetMachine.Respond(m, nil)
+		return ownreq.Respond(ownreq.GetMachine, m, nil)
 	case req.Code == ownreq.GetMachine.Code:
 		c.mu.Lock()
 		defer c.mu.Unlock()

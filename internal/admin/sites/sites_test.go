@@ -45,17 +45,17 @@ func (c *fakeCluster) invoke(ctx context.Context, addr string, req *remoting.Com
 	defer c.mu.Unlock()
 	switch req.Code {
 	case ownreq.GetSites.Code:
-		return ownreq.GetSites.Respond(sitewire.View{
+		return ownreq.Respond(ownreq.GetSites, sitewire.View{
 			ID: site, Site: site, IsLeader: site == c.leader, Groups: []sitewire.Group{c.group},
 			Controllers: []sitewire.Controller{{ID: "east", Addr: "east:9878", Site: "east"}, {ID: "west", Addr: "west:9878", Site: "west"}},
 		}, nil)
 	case ownreq.GetSiteReport.Code:
 		report := *healthyGroup().At(site)[0].Report
 		report.IsMaster = site == c.group.Home
-		return ownreq.GetSiteReport.Respond(report, nil)
+		return ownreq.Respond(ownreq.GetSiteReport, report, nil)
 	case ownreq.SwitchSite.Code:
 		c.switches++
-		return ownreq.SwitchSite.Respond(ownreq.None{}, c.onSwitch(c.switches))
+		return ownreq.Respond(ownreq.SwitchSite, ownreq.None{}, c.onSwitch(c.switches))
 	}
 	return nil, errors.New("unexpected request")
 }

@@ -126,7 +126,7 @@ func (c *Cluster) createAt(ctx context.Context, template remoting.QueueData, t o
 	if err != nil {
 		return err
 	}
-	_, err = b.call(ctx, ownreq.CreateOnFirstUse.New(ownreq.NewTopic{Topic: t.Name, Ordered: t.Ordered}))
+	_, err = b.call(ctx, ownreq.New(ownreq.CreateOnFirstUse, ownreq.NewTopic{Topic: t.Name, Ordered: t.Ordered}))
 	if ownreq.IsUnknown(err) {
 		return b.createBySend(ctx, t.Name, template.WriteQueueNums)
 	}
@@ -155,14 +155,14 @@ func (c *Cluster) awaitRoute(ctx context.Context, topic string, brokers []string
 func (b remote) CreateOrderedGroup(ctx context.Context, name string) (*remoting.GroupConfig, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookUpTimeout) // a silent broker leaves time for the call
 	defer cancel()
-	resp, err := b.call(ctx, ownreq.CreateOrderedGroup.New(remoting.GroupRequest{Group: name}))
+	resp, err := b.call(ctx, ownreq.New(ownreq.CreateOrderedGroup, remoting.GroupRequest{Group: name}))
 	if ownreq.IsUnknown(err) {
 		return nil, fmt.Errorf("broker %s cannot create an ordered group on first use: %w", b.name, ops.ErrNoGroup)
 	}
 	if err != nil {
 		return nil, err
 	}
-	g, err := ownreq.CreateOrderedGroup.Result(resp)
+	g, err := ownreq.Result(ownreq.CreateOrderedGroup, resp)
 	if err != nil {
 		return nil, err
 	}

@@ -55,7 +55,7 @@ func (c *Cluster) leaveWithAMaster(ctx context.Context, report, turnedAway strin
 		if masters[name] == "" {
 			continue
 		}
-		req := ownreq.ReportMalformed.New(ownreq.Refusals{Malformed: report, Clients: turnedAway})
+		req := ownreq.New(ownreq.ReportMalformed, ownreq.Refusals{Malformed: report, Clients: turnedAway})
 		resp, err := c.remoteAt(name, masters[name]).request(ctx, req, lookUpTimeout)
 		if err == nil {
 			return true

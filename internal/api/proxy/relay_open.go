@@ -140,7 +140,7 @@ func (s *session) begin(ctx context.Context, broker, addr string, named bool) (*
 	var err error
 	if up.conn, err = up.client.Conn(ctx, addr); err == nil {
 		h := remoting.BeginRelayingRequest{ClientAddr: from.String(), RelayAddr: r.Advertised(s.conn.LocalAddr().Addr())}
-		resp, err = up.conn.Invoke(ctx, ownreq.BeginRelaying.New(h))
+		resp, err = up.conn.Invoke(ctx, ownreq.New(ownreq.BeginRelaying, h))
 	}
 	if err != nil {
 		up.close()

@@ -43,7 +43,7 @@ var forMaster = withOwnForwarded(map[int32]forward.Kind{
 
 func withOwnForwarded(all map[int32]forward.Kind) map[int32]forward.Kind {
 	for _, row := range ownreq.Rows {
-		if row.Has(ownreq.Forwarded) {
+		if slices.Contains(row.Traits, ownreq.Forwarded) {
 			all[row.Code] = forward.Change
 		}
 	}

@@ -28,44 +28,44 @@ type none = ownreq.None
 // handleOwn registers the handlers of Gantry's own requests, apart from those by which a slave copies tables.
 func (a *API) handleOwn(handle func(remoting.Handler, ...int32)) {
 	handle(a.Forwarder.Begin, ownreq.BeginForwarding.Code)
-	handle(ownreq.BeginRelaying.Serve(a.beginRelaying))
-	handle(ownreq.RenewPop.Serve(a.renewPop))
-	handle(ownreq.CreateOnFirstUse.Serve(a.createOnFirstUse))
+	handle(ownreq.Serve(ownreq.BeginRelaying, a.beginRelaying))
+	handle(ownreq.Serve(ownreq.RenewPop, a.renewPop))
+	handle(ownreq.Serve(ownreq.CreateOnFirstUse, a.createOnFirstUse))
 	handle(a.deadLetterPopped, ownreq.DeadLetterPopped.Code)
-	handle(ownreq.CreateOrderedGroup.Serve(a.createOrderedGroup))
-	handle(ownreq.PurgeTopic.Serve(a.purgeTopic))
-	handle(ownreq.RestoreTopic.Serve(a.restoreTopic))
-	handle(ownreq.GiveUpArchive.Serve(a.giveUpArchive))
-	handle(ownreq.OwnArchive.Serve(a.ownArchive))
-	handle(ownreq.EraseTopic.Serve(a.eraseTopic))
-	handle(ownreq.CorrectStoreTimes.Serve(a.correctStoreTimes))
-	handle(ownreq.RetireBroker.Serve(a.retireMember))
-	handle(ownreq.ForgetMaster.Serve(a.forgetMaster))
-	handle(ownreq.SetDrain.Serve(a.setDrain))
+	handle(ownreq.Serve(ownreq.CreateOrderedGroup, a.createOrderedGroup))
+	handle(ownreq.Serve(ownreq.PurgeTopic, a.purgeTopic))
+	handle(ownreq.Serve(ownreq.RestoreTopic, a.restoreTopic))
+	handle(ownreq.Serve(ownreq.GiveUpArchive, a.giveUpArchive))
+	handle(ownreq.Serve(ownreq.OwnArchive, a.ownArchive))
+	handle(ownreq.Serve(ownreq.EraseTopic, a.eraseTopic))
+	handle(ownreq.Serve(ownreq.CorrectStoreTimes, a.correctStoreTimes))
+	handle(ownreq.Serve(ownreq.RetireBroker, a.retireMember))
+	handle(ownreq.Serve(ownreq.ForgetMaster, a.forgetMaster))
+	handle(ownreq.Serve(ownreq.SetDrain, a.setDrain))
 	handle(listing(a, ownreq.ListDelayed, a.Ops.ListDelayed))
 	handle(listing(a, ownreq.FindDelayed, a.Ops.FindDelayed))
-	handle(ownreq.RecallDelayed.Serve(a.recallDelayed))
+	handle(ownreq.Serve(ownreq.RecallDelayed, a.recallDelayed))
 	handle(listing(a, ownreq.ListTransactions, a.Ops.ListTransactions))
 	handle(listing(a, ownreq.ListInFlight, a.Ops.ListInFlight))
-	handle(ownreq.ReleasePops.Serve(a.releasePops))
-	handle(ownreq.EndRetries.Serve(a.endRetries))
-	handle(ownreq.GiveUpTransactions.Serve(a.giveUpTransactions))
-	handle(ownreq.EndTransaction.Serve(a.endTransactionByHand))
-	handle(ownreq.ForgetSubscription.Serve(a.forgetSubscription))
-	handle(ownreq.ResendDeadLetters.Serve(a.resendDeadLetters))
+	handle(ownreq.Serve(ownreq.ReleasePops, a.releasePops))
+	handle(ownreq.Serve(ownreq.EndRetries, a.endRetries))
+	handle(ownreq.Serve(ownreq.GiveUpTransactions, a.giveUpTransactions))
+	handle(ownreq.Serve(ownreq.EndTransaction, a.endTransactionByHand))
+	handle(ownreq.Serve(ownreq.ForgetSubscription, a.forgetSubscription))
+	handle(ownreq.Serve(ownreq.ResendDeadLetters, a.resendDeadLetters))
 	handle(listing(a, ownreq.TallyDeadLetters, a.tallyDeadLetters))
-	handle(ownreq.GetSiteReport.Serve(a.siteReport))
-	handle(ownreq.GetReads.Serve(a.reads))
-	handle(ownreq.GetTransactionState.Serve(a.transactionState))
+	handle(ownreq.Serve(ownreq.GetSiteReport, a.siteReport))
+	handle(ownreq.Serve(ownreq.GetReads, a.reads))
+	handle(ownreq.Serve(ownreq.GetTransactionState, a.transactionState))
 
 	// These have a large request or a large response.
-	handle(a.gated(ownreq.ReportMalformed.Handler(a.reportMalformed)), ownreq.ReportMalformed.Code)
-	handle(a.building(tableMemory, ownreq.SummarizeTopics.Handler(a.summarizeTopics)), ownreq.SummarizeTopics.Code)
-	handle(a.building(tableMemory, ownreq.SummarizeGroups.Handler(a.summarizeGroups)), ownreq.SummarizeGroups.Code)
-	handle(a.building(tableMemory, ownreq.GetGroupUsage.Handler(a.groupUsage)), ownreq.GetGroupUsage.Code)
-	handle(a.building(queryMemory, ownreq.TopicsWithKey.Handler(a.topicsWithKey)), ownreq.TopicsWithKey.Code)
-	handle(a.building(listingMemory, ownreq.ListSubscriptions.Handler(a.listSubscriptions)), ownreq.ListSubscriptions.Code)
-	handle(a.adminGated(a.building(tableMemory, ownreq.GetDrain.Handler(a.getDrain))), ownreq.GetDrain.Code)
+	handle(a.gated(ownreq.Handler(ownreq.ReportMalformed, a.reportMalformed)), ownreq.ReportMalformed.Code)
+	handle(a.building(tableMemory, ownreq.Handler(ownreq.SummarizeTopics, a.summarizeTopics)), ownreq.SummarizeTopics.Code)
+	handle(a.building(tableMemory, ownreq.Handler(ownreq.SummarizeGroups, a.summarizeGroups)), ownreq.SummarizeGroups.Code)
+	handle(a.building(tableMemory, ownreq.Handler(ownreq.GetGroupUsage, a.groupUsage)), ownreq.GetGroupUsage.Code)
+	handle(a.building(queryMemory, ownreq.Handler(ownreq.TopicsWithKey, a.topicsWithKey)), ownreq.TopicsWithKey.Code)
+	handle(a.building(listingMemory, ownreq.Handler(ownreq.ListSubscriptions, a.listSubscriptions)), ownreq.ListSubscriptions.Code)
+	handle(a.adminGated(a.building(tableMemory, ownreq.Handler(ownreq.GetDrain, a.getDrain))), ownreq.GetDrain.Code)
 }
 
 func (a *API) renewPop(ctx context.Context, _ *remoting.Conn, req remoting.RenewPopRequest) (resp remoting.RenewPopResponse, _ error) {
@@ -157,7 +157,7 @@ const listingMemory = 4 << 20
 // listing serves a request for what waits.
 func listing[Q, T any](a *API, r *ownreq.Request[Q, T], list func(context.Context, Q) (T, error)) (remoting.Handler, int32) {
 	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-		q, err := r.Decode(cmd)
+		q, err := ownreq.Decode(r, cmd)
 		if err != nil {
 			return nil, err
 		}
@@ -167,7 +167,7 @@ func listing[Q, T any](a *API, r *ownreq.Request[Q, T], list func(context.Contex
 			return nil, err
 		}
 		return a.building(listingMemory, func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
-			return r.Respond(found, nil)
+			return ownreq.Respond(r, found, nil)
 		})(ctx, c, cmd)
 	}, r.Code
 }

@@ -47,7 +47,7 @@ func (a *API) ackMessage(ctx context.Context, req *remoting.AckMessageRequest) (
 
 // deadLetterPopped handles 60203 GANTRY_DEAD_LETTER_POPPED.
 func (a *API) deadLetterPopped(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	req, err := ownreq.DeadLetterPopped.Decode(cmd)
+	req, err := ownreq.Decode(ownreq.DeadLetterPopped, cmd)
 	if err != nil {
 		return nil, err
 	}

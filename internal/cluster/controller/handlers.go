@@ -29,8 +29,8 @@ func (s *Server) handlers() *remoting.Mux {
 	m.Handle(s.getConfig, remoting.ReqGetControllerConfig)
 	m.Handle(s.updateConfig, remoting.ReqUpdateControllerConfig)
 	m.Handle(s.fromPeer, ownreq.ControllerRaft.Code)
-	m.Handle(ownreq.GetSites.Serve(s.siteView))
-	m.Handle(ownreq.GetClusterRecord.Serve(s.machineView))
+	m.Handle(ownreq.Serve(ownreq.GetSites, s.siteView))
+	m.Handle(ownreq.Serve(ownreq.GetClusterRecord, s.machineView))
 	// Only the leader serves these requests.
 	m.Handle(handler.WithHeader(s.nextID), remoting.ReqGetNextBrokerID)
 	m.Handle(handler.WithHeader(s.applyID), remoting.ReqApplyBrokerID)
@@ -40,13 +40,13 @@ func (s *Server) handlers() *remoting.Mux {
 	m.Handle(handler.WithHeader(s.clean), remoting.ReqCleanBrokerData)
 	m.Handle(s.alterSet, remoting.ReqAlterSyncStateSet)
 	m.Handle(s.syncStateData, remoting.ReqGetSyncStateData)
-	m.Handle(ownreq.SwitchSite.Serve(s.switchSite))
-	m.Handle(ownreq.PromoteSite.Serve(s.promoteSite))
-	m.Handle(ownreq.JoinCluster.Serve(s.admitMachine))
-	m.Handle(ownreq.RetireMachine.Serve(s.retireMachine))
-	m.Handle(ownreq.BalanceSites.Serve(s.balanceSites))
-	m.Handle(ownreq.AssignSite.Serve(s.assignSite))
-	m.Handle(ownreq.EvacuateGroup.Serve(s.evacuateGroup))
+	m.Handle(ownreq.Serve(ownreq.SwitchSite, s.switchSite))
+	m.Handle(ownreq.Serve(ownreq.PromoteSite, s.promoteSite))
+	m.Handle(ownreq.Serve(ownreq.JoinCluster, s.admitMachine))
+	m.Handle(ownreq.Serve(ownreq.RetireMachine, s.retireMachine))
+	m.Handle(ownreq.Serve(ownreq.BalanceSites, s.balanceSites))
+	m.Handle(ownreq.Serve(ownreq.AssignSite, s.assignSite))
+	m.Handle(ownreq.Serve(ownreq.EvacuateGroup, s.evacuateGroup))
 	return m
 }
 
@@ -93,7 +93,8 @@ func (s *Server) fromPeer(ctx context.Context, _ *remoting.Conn, req *remoting.C
 	if err := s.checkMayUseRaft(); err != nil {
 		return nil, err
 	}
-	return ownreq.ControllerRaft.Respond(s.node().Receive(ctx, req.Body))
+	body, err := s.node().Receive(ctx, req.Body)
+	return ownreq.Respond(ownreq.ControllerRaft, body, err)
 }
 
 func (s *Server) nextID(ctx context.Context, h *remoting.ReplicaGroup) (*remoting.Command, error) {

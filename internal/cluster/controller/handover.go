@@ -63,7 +63,7 @@ func (b heartbeat) pause(ctx context.Context, h *remoting.PauseMasterRequest) er
 	if b.back == nil {
 		return errors.New("it is a Java broker")
 	}
-	resp, err := b.back.Invoke(ctx, ownreq.PauseMaster.New(*h))
+	resp, err := b.back.Invoke(ctx, ownreq.New(ownreq.PauseMaster, *h))
 	if err != nil {
 		return err
 	}

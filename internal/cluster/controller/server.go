@@ -174,7 +174,7 @@ func (s *Server) callPeer(ctx context.Context, id string, body []byte) ([]byte, 
 	if err := s.checkMayUseRaft(); err != nil {
 		return nil, err
 	}
-	req := ownreq.ControllerRaft.New(body)
+	req := ownreq.New(ownreq.ControllerRaft, body)
 	if s.Record().IsStored() {
 		req.Ext.Set(ownfield.RecordAt, s.machine.host)
 	}

@@ -18,7 +18,7 @@ const pauseTime = 2 * time.Second
 // so these requests are believed as the controller's responses are.
 func (a *Agent) handlers() *remoting.Mux {
 	m := remoting.NewMux()
-	m.Handle(ownreq.PauseMaster.Serve(a.pauseMaster))
+	m.Handle(ownreq.Serve(ownreq.PauseMaster, a.pauseMaster))
 	m.Handle(a.roleChanged, remoting.ReqNotifyBrokerRoleChanged)
 	return m
 }

@@ -158,7 +158,7 @@ func notMaster() *remoting.Command {
 // Begin handles GANTRY_BEGIN_FORWARDING. The member may have heard of the election first, so the
 // response waits until this broker has reached that epoch.
 func (f *Forwarder) Begin(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-	h, err := ownreq.BeginForwarding.Decode(cmd)
+	h, err := ownreq.Decode(ownreq.BeginForwarding, cmd)
 	if err != nil {
 		return nil, err
 	}

@@ -173,7 +173,7 @@ func (f *Forwarder) open(ctx context.Context, dialer *remoting.Client, to replic
 		return conn.Invoke(ctx, req)
 	})
 	addr, _ := client.MarshalText() // never fails
-	begin := ownreq.BeginForwarding.New(remoting.BeginForwardingRequest{Epoch: to.Epoch, ClientAddr: string(addr)})
+	begin := ownreq.New(ownreq.BeginForwarding, remoting.BeginForwardingRequest{Epoch: to.Epoch, ClientAddr: string(addr)})
 	if clientID != "" {
 		begin.Ext.Set(ownfield.ClientID, clientID)
 	}

@@ -42,7 +42,7 @@ func (p Peer) Ask(ctx context.Context, code int32, h remoting.Header, body remot
 
 // AskOwn sends one of Gantry's own requests, and decodes the response into what out points to.
 func (p Peer) AskOwn(ctx context.Context, r ownreq.Row, in, out any) error {
-	return r.Exchange(ctx, p.Invoke.Within(requestTimeout), p.Addr, in, out)
+	return ownreq.Exchange(ctx, p.Invoke.Within(requestTimeout), p.Addr, r, in, out)
 }
 
 // A profile is what a broker says about itself: its settings, its replication address and

@@ -36,7 +36,7 @@ func (o OtherBrokers) Absent(ctx context.Context) ([]rosterwire.Broker, time.Dur
 // VersionsAt implements subscriptions.OtherBrokers. A broker that does not know the request has none.
 func (o OtherBrokers) VersionsAt(ctx context.Context, addr string) (metadata.VersionTable, error) {
 	var c Changes
-	err := ownreq.GetTableChanges.Exchange(ctx, o.Invoke.Within(otherBrokerTimeout), addr, ChangesRequest{Versions: new(uint64)}, &c)
+	err := ownreq.Exchange(ctx, o.Invoke.Within(otherBrokerTimeout), addr, ownreq.GetTableChanges.Row, ChangesRequest{Versions: new(uint64)}, &c)
 	switch code := call.Code(err); {
 	case err == nil, ownreq.IsUnknown(err):
 		return c.Versions, nil

@@ -7,14 +7,13 @@
 // remoting.Body in RocketMQ's JSON, a type with the method Encode or Decode as that method says,
 // and any other as a body of plain JSON.
 //
-// Every importer compiles the generic methods again, and a wrapper for each method of Row. So they
-// leave all work to code that is not generic, and Row has few methods.
+// A package that names a request compiles all methods of its type again, but only those generic functions
+// that it calls. So Request has one method and Row has none, and all work is left to code that is not generic.
 package ownreq
 
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/remoting"
@@ -62,9 +61,6 @@ type Row struct {
 // Rows has all requests. It must not be changed.
 var Rows []Row
 
-// Has reports whether r has a trait.
-func (r Row) Has(t Trait) bool { return slices.Contains(r.Traits, t) }
-
 // A Request is a row with the types of the request and of its response.
 type Request[In, Out any] struct{ Row }
 
@@ -74,45 +70,46 @@ func define[In, Out any](code int32, name string, traits ...Trait) *Request[In, 
 }
 
 // New returns the command that asks for in.
-func (r *Request[In, Out]) New(in In) *remoting.Command { return request(&r.Row, &in) }
+func New[In, Out any](r *Request[In, Out], in In) *remoting.Command { return request(&r.Row, &in) }
 
 // Call sends in to the server at addr and returns its response. See whenUnknown for a server that
 // does not know the request.
 func (r *Request[In, Out]) Call(ctx context.Context, invoke call.Invoker, addr string, in In) (out Out, err error) {
-	err = r.Exchange(ctx, invoke, addr, &in, &out)
+	err = Exchange(ctx, invoke, addr, r.Row, &in, &out)
 	return out, err
 }
 
 // Result decodes a successful response, for a caller that has sent the result of New itself.
-func (r *Request[In, Out]) Result(resp *remoting.Command) (out Out, err error) {
+func Result[In, Out any](_ *Request[In, Out], resp *remoting.Command) (out Out, err error) {
 	err = decode(resp, &out)
 	return out, err
 }
 
 // Decode is the inverse of New, for a handler that needs more of the command than In has.
-func (r *Request[In, Out]) Decode(cmd *remoting.Command) (in In, err error) {
+func Decode[In, Out any](_ *Request[In, Out], cmd *remoting.Command) (in In, err error) {
 	err = decode(cmd, &in)
 	return in, err
 }
 
 // Respond is the inverse of Result. It returns err unless that is nil.
-func (r *Request[In, Out]) Respond(out Out, err error) (*remoting.Command, error) {
+func Respond[In, Out any](_ *Request[In, Out], out Out, err error) (*remoting.Command, error) {
 	return response(&out, err)
 }
 
 // Serve returns the arguments for remoting.Mux.Handle with which f serves the request.
-func (r *Request[In, Out]) Serve(f func(context.Context, *remoting.Conn, In) (Out, error)) (remoting.Handler, int32) {
-	return r.Handler(f), r.Code
+func Serve[In, Out any](r *Request[In, Out], f func(context.Context, *remoting.Conn, In) (Out, error)) (remoting.Handler, int32) {
+	return Handler(r, f), r.Code
 }
 
 // Handler is Serve without the code, for a server that wraps the handler.
-func (r *Request[In, Out]) Handler(f func(context.Context, *remoting.Conn, In) (Out, error)) remoting.Handler {
+func Handler[In, Out any](r *Request[In, Out], f func(context.Context, *remoting.Conn, In) (Out, error)) remoting.Handler {
 	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
-		in, err := r.Decode(cmd)
+		in, err := Decode(r, cmd)
 		if err != nil {
 			return nil, err
 		}
-		return r.Respond(f(ctx, c, in))
+		out, err := f(ctx, c, in)
+		return response(&out, err)
 	}
 }
 
@@ -133,7 +130,7 @@ func response(out any, err error) (*remoting.Command, error) {
 }
 
 // Exchange is Request.Call for types that this package cannot import. out is a pointer.
-func (r Row) Exchange(ctx context.Context, invoke call.Invoker, addr string, in, out any) error {
+func Exchange(ctx context.Context, invoke call.Invoker, addr string, r Row, in, out any) error {
 	resp, err := invoke.Call(ctx, addr, request(&r, in), nil)
 	if IsUnknown(err) {
 		return whenUnknown(r.Code, addr, err)

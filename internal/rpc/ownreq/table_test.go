@@ -56,19 +56,19 @@ func TestRequestsKeepTheirEncoding(t *testing.T) {
 		code int32
 		want string // fields and body
 	}{
-		{ControllerRaft.New(Bytes("raw")), remoting.ReqControllerRaft, `[] raw`},
-		{ReportMalformed.New(Refusals{"[1]", "[2]"}), remoting.ReqReportMalformed, `[{gantryRefused [2]}] [1]`},
-		{CreateOrderedGroup.New(remoting.GroupRequest{Group: "G"}), remoting.ReqCreateOrderedGroup, `[{group G}] `},
-		{OwnArchive.New(None{}), remoting.ReqOwnArchive, `[] `},
-		{CorrectStoreTimes.New(remoting.CorrectStoreTimesRequest{Now: 7}), remoting.ReqCorrectStoreTimes, `[{timestamp 7}] `},
-		{ListDelayed.New(waitwire.Query{Topic: "T"}), remoting.ReqListDelayed, `[{topic T} {group } {maxNum 100}] `},
-		{SummarizeTopics.New([]string{"T", "U"}), remoting.ReqSummarizeTopics, `[] ["T","U"]`},
-		{SummarizeGroups.New(false), remoting.ReqSummarizeGroups, `[{ages false}] `},
-		{TopicsWithKey.New("k"), remoting.ReqTopicsWithKey, `[{key k}] `},
-		{RetireBroker.New(rosterwire.Retirement{Broker: "b", Addr: "h:1"}), remoting.ReqRetireBroker, `[{brokerName b} {brokerAddr h:1}] `},
-		{RetireBroker.New(rosterwire.Retirement{Broker: "b", Shrink: true}), remoting.ReqRetireBroker, `[{brokerName b} {members 0}] `},
-		{SetDrain.New(drainwire.Forced), remoting.ReqSetDrain, `[{mode forced}] `},
-		{GetDrain.New(drainwire.Readers{"T": {"G"}}), remoting.ReqGetDrain, `[] {"T":["G"]}`},
+		{New(ControllerRaft, Bytes("raw")), remoting.ReqControllerRaft, `[] raw`},
+		{New(ReportMalformed, Refusals{"[1]", "[2]"}), remoting.ReqReportMalformed, `[{gantryRefused [2]}] [1]`},
+		{New(CreateOrderedGroup, remoting.GroupRequest{Group: "G"}), remoting.ReqCreateOrderedGroup, `[{group G}] `},
+		{New(OwnArchive, None{}), remoting.ReqOwnArchive, `[] `},
+		{New(CorrectStoreTimes, remoting.CorrectStoreTimesRequest{Now: 7}), remoting.ReqCorrectStoreTimes, `[{timestamp 7}] `},
+		{New(ListDelayed, waitwire.Query{Topic: "T"}), remoting.ReqListDelayed, `[{topic T} {group } {maxNum 100}] `},
+		{New(SummarizeTopics, []string{"T", "U"}), remoting.ReqSummarizeTopics, `[] ["T","U"]`},
+		{New(SummarizeGroups, false), remoting.ReqSummarizeGroups, `[{ages false}] `},
+		{New(TopicsWithKey, "k"), remoting.ReqTopicsWithKey, `[{key k}] `},
+		{New(RetireBroker, rosterwire.Retirement{Broker: "b", Addr: "h:1"}), remoting.ReqRetireBroker, `[{brokerName b} {brokerAddr h:1}] `},
+		{New(RetireBroker, rosterwire.Retirement{Broker: "b", Shrink: true}), remoting.ReqRetireBroker, `[{brokerName b} {members 0}] `},
+		{New(SetDrain, drainwire.Forced), remoting.ReqSetDrain, `[{mode forced}] `},
+		{New(GetDrain, drainwire.Readers{"T": {"G"}}), remoting.ReqGetDrain, `[] {"T":["G"]}`},
 	} {
 		if got := fmt.Sprintf("%v %s", tc.req.Ext, tc.req.Body); tc.req.Code != tc.code || got != tc.want {
 			t.Errorf("got %d %s, want %d %s", tc.req.Code, got, tc.code, tc.want)
@@ -81,7 +81,7 @@ func responding(resp *remoting.Command) call.Invoker {
 }
 
 func TestCallDecodesWhatIsServed(t *testing.T) {
-	serve, _ := GetTransactionState.Serve(func(_ context.Context, _ *remoting.Conn, h remoting.ViewMessageRequest) (waitwire.State, error) {
+	serve, _ := Serve(GetTransactionState, func(_ context.Context, _ *remoting.Conn, h remoting.ViewMessageRequest) (waitwire.State, error) {
 		return waitwire.State(fmt.Sprint("at ", h.Offset)), nil
 	})
 	invoke := func(ctx context.Context, _ string, req *remoting.Command) (*remoting.Command, error) {
