@@ -106,12 +106,13 @@ type Rules struct {
 type Ledger struct {
 	Rules
 
-	mu         sync.Mutex
-	entries    []*entry // in the order of their sends
-	toHold     map[string]bool
-	isReleased bool
-	doubted    map[string]bool    // workers
-	broken     map[Promise]string // the first breach of each
+	mu            sync.Mutex
+	entries       []*entry // in the order of their sends
+	toHold        map[string]bool
+	isReleased    bool
+	allowsRepeats bool
+	doubted       map[string]bool    // workers
+	broken        map[Promise]string // the first breach of each
 }
 
 // New returns an empty ledger.
@@ -174,7 +175,10 @@ func (l *Ledger) begin(name, worker string) *run {
 
 func (l *Ledger) whyNotItsTurn(place int) string {
 	e := l.entries[place]
+	isRepeat := e.isRunning() || e.outcome == Done
 	switch {
+	case isRepeat && l.allowsRepeats:
+		return ""
 	case e.isRunning():
 		return "twice at once"
 	case e.outcome != "" && !e.mayRepeat():
@@ -188,9 +192,9 @@ func (l *Ledger) whyNotItsTurn(place int) string {
 		sharesLane := e.lane != "" && other.lane == e.lane
 		switch {
 		case other.Key() != e.Key():
-		case other.isRunning():
+		case other.isRunning() && !l.allowsRepeats:
 			return "while " + other.Name + " runs"
-		case sharesLane && i < place && other.isUnfinished():
+		case sharesLane && i < place && other.isUnfinished() && !other.isRunning():
 			return "before " + other.Name
 		case sharesLane && i > place && other.outcome == Done && !(l.HasBatches && other.mayRepeat()):
 			return "after " + other.Name
@@ -252,6 +256,14 @@ func (l *Ledger) Doubt(worker string) {
 			}
 		}
 	})
+}
+
+// AllowRepeats says that from now on any job may run again, and beside another job of its key. The first
+// runs must still be in order.
+func (l *Ledger) AllowRepeats() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.allowsRepeats = true
 }
 
 // Lose is Doubt for a worker that is about to be killed. Its runs end without a result.

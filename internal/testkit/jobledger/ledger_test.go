@@ -16,6 +16,7 @@ func play(rules Rules, script string) *Ledger {
 	calls := map[string]func(){
 		"lose": func() { l.Lose("old") }, "doubt": func() { l.Doubt("old") }, "replay": func() { l.Replay("a/0", "a/1") },
 		"hold": func() { l.Hold("a") }, "settle": l.Settle, "resend": l.Resend, "skip": l.Skip, "release": l.Release,
+		"repeats": l.AllowRepeats,
 	}
 	for word := range strings.FieldsSeq(script) {
 		switch name, worker, _ := strings.Cut(word[1:], "@"); word[0] {
@@ -37,6 +38,8 @@ func TestRunsOutOfTurn(t *testing.T) {
 		"+a/0 +a/1":                                 "while a/0 runs",
 		"+a/1":                                      "before a/0",
 		"+a/0 -a/0 +a/0":                            "although it is done",
+		"repeats +a/0 +a/0 +a/1 -a/1 -a/0 +a/0":     "",
+		"repeats +a/1":                              "before a/0",
 		"+a/0@old lose +a/0":                        "",
 		"+a/0@old doubt +a/0":                       "twice at once",
 		"+a/0@old -a/0 lose +a/0 -a/0":              "",

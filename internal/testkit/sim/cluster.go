@@ -51,6 +51,8 @@ type cluster struct {
 	lastClient                  atomic.Int32
 	// isUndisturbed says that a virtual cluster has been healthy since its start. Clients then check more.
 	isUndisturbed atomic.Bool
+	// hasHadFault says that the story has told of the first fault; see noteFault.
+	hasHadFault atomic.Bool
 	// hasReachedQuota says that a server has withheld or rejected something for its memory quota.
 	hasReachedQuota atomic.Bool
 	// isProved says for each of the plan's proofs whether the run has given it.

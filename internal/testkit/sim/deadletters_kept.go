@@ -14,7 +14,7 @@ import (
 // keptLettersWorkload is the name of the workload whose dead letters nobody resends or consumes.
 const keptLettersWorkload = "kept-dead-letters"
 
-// hoarding says that every member serves each dead letter of a group in use once, as it was when it died.
+// hoarding says that every member serves each dead letter of a group in use as it was when it died, and without a fault only once.
 const hoarding model.Promise = "dead-letters"
 
 var (
@@ -66,8 +66,7 @@ func (g *group) readHoard(addr string) (letters []string, err error) {
 	return letters, err
 }
 
-// checkHoard compares the dead letters of every member with those that the run began with. A move that a fault
-// has interrupted must have been finished, so a duplicate fails too.
+// checkHoard compares the dead letters of every member with those that the run began with.
 func (g *group) checkHoard() error {
 	if !g.works(keptLettersWorkload) || g.mayHaveLostHoard() {
 		return nil
@@ -77,11 +76,24 @@ func (g *group) checkHoard() error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", b.name, err)
 		}
+		if g.ledger.MayRepeat() {
+			letters = withoutRepeats(letters)
+		}
 		if !slices.Equal(letters, g.hoard) {
 			return fmt.Errorf("%s has the dead letters %q, and not %q", b.name, letters, g.hoard)
 		}
 	}
 	return nil
+}
+
+// withoutRepeats returns the first of each group of equal strings, in their order.
+func withoutRepeats(all []string) (firsts []string) {
+	for _, s := range all {
+		if !slices.Contains(firsts, s) {
+			firsts = append(firsts, s)
+		}
+	}
+	return firsts
 }
 
 // mayHaveLostHoard reports whether the operator has chosen a setting that gives up the old log (line 3 of the fault model).

@@ -31,14 +31,10 @@ var retries = reader{Topic: message.RetryPrefix + retried.Group, Group: retried.
 
 func (g *group) newIndirect(r reader) *model.Message {
 	m := g.newMessage(r)
-	m.Indirect, m.Once = true, r == timers || r == farTimers || r == delayed && g.plan.findsDeliveries()
+	// Without keepDelayLevel, a broker cannot always tell from its log that a delay level has delivered a message.
+	findsDeliveries := !slices.Contains(g.plan.Settings, "keepDelayLevel=false")
+	m.Indirect, m.Once = true, r == timers || r == farTimers || (r == delayed && findsDeliveries)
 	return m
-}
-
-// findsDeliveries reports whether a broker can always tell from its log that a delay level has delivered a message.
-func (p *Plan) findsDeliveries() bool {
-	return !slices.Contains(p.Settings, "keepDelayLevel=false") &&
-		!slices.ContainsFunc(p.Steps, func(s Step) bool { return strings.HasPrefix(s.Fault, "clock-") })
 }
 
 func startTimers(g *group, c *crews) {

@@ -107,6 +107,7 @@ func Draw(seed uint64, known []Known) *Plan {
 		p.drawMachines(rand.New(rand.NewPCG(seed, 5)))
 		p.drawLinger(rand.New(rand.NewPCG(seed, 7)))
 		p.drawJobs(rand.New(rand.NewPCG(seed, 12)))
+		p.drawFaultFreeStart(rand.New(rand.NewPCG(seed, 21)))
 	}
 	if r := rand.New(rand.NewPCG(seed, 6)); r.IntN(outsideOneIn) == 0 {
 		p.pileUp(r)

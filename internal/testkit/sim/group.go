@@ -79,8 +79,6 @@ type group struct {
 	purged    []purgedMessage
 	reports   reports
 	newcomers []newcomer
-	// unsyncedAcks has the periods whose acks a master may have lost with its power.
-	unsyncedAcks []period
 }
 
 func (c *cluster) newGroup(name string, size size) *group {

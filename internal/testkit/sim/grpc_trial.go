@@ -15,7 +15,7 @@ import (
 )
 
 // A trial is an episode in which gRPC applications use a new topic of a healthy cluster. No other
-// fault happens meanwhile, so it can check times and repeats. The workloads stop for it, because
+// fault happens meanwhile, so it can check times. The workloads stop for it, because
 // a minute under load would cost as much as the rest of the run.
 type trial struct {
 	n       *nemesis
@@ -28,9 +28,7 @@ type trial struct {
 	mu       sync.Mutex
 	watchers []*watcher
 	expected []expected // in the order of sending
-	// hasCrashed says that a master was killed. It may have lost acks and leases, so messages may come twice.
-	hasCrashed bool
-	failure    *model.Violation
+	failure  *model.Violation
 }
 
 // An expected is an acknowledged message of a trial.
@@ -168,12 +166,13 @@ func (t *trial) startPush(w *watcher, nextLoss func() loss, work func(*pushConsu
 }
 
 // arrive checks a message that a member has got. In an ordered group, all earlier messages of its
-// queue must have come, and no other member may still have one.
+// queue must have come, and without a fault no other member may still have one.
 func (t *trial) arrive(w *watcher, member, id string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	i := slices.IndexFunc(t.expected, func(e expected) bool { return e.id == id })
-	if w.got[id] && !t.hasCrashed && i >= 0 && t.expected[i].queue != "" { // a commit that is repeated may repeat its message
+	mayRepeat := t.n.ledger.MayRepeat()
+	if w.got[id] && !mayRepeat && i >= 0 && t.expected[i].queue != "" { // a commit that is repeated may repeat its message
 		t.failLocked(model.Holding, "%s gets %s a second time", w.what, id)
 	}
 	w.got[id], w.holders[id] = true, member
@@ -185,7 +184,7 @@ func (t *trial) arrive(w *watcher, member, id string) {
 		case earlier.queue != t.expected[i].queue:
 		case !w.got[earlier.id]:
 			t.failLocked(model.Order, "%s gets %s before %s", w.what, id, earlier.id)
-		case holder != "" && holder != member && !t.hasCrashed:
+		case holder != "" && holder != member && !mayRepeat:
 			t.failLocked(model.Holding, "%s: %s gets %s while %s has %s of the same queue", w.what, member, id, holder, earlier.id)
 		}
 	}
@@ -256,9 +255,6 @@ func (t *trial) crash(master *host) bool {
 		return false
 	}
 	t.judge()
-	t.mu.Lock()
-	t.hasCrashed = true
-	t.mu.Unlock()
 	n.kill(master)
 	n.pause(6 * time.Second) // in some runs the slave is elected, and in others the master returns
 	n.recover()

@@ -34,9 +34,7 @@ type host struct {
 	ended <-chan error // nil while it is down
 	// mayEnd, unless nil, reports whether the server has a reason to end by itself with an error.
 	mayEnd    func(error) bool
-	isFull    bool      // its disk
-	isSlow    bool      // its disk
-	slowUntil time.Time // when its disk last stopped being slow
+	isFull    bool // its disk
 	impaired  [resources]bool
 	skew      time.Duration // of its clock, for good
 	snapshots []snapshot    // the oldest first
@@ -132,7 +130,9 @@ func isDiskFull(err error) bool {
 }
 
 func (h *host) kill() {
-	h.hasEnded()
+	if !h.hasEnded() && h.isUp() {
+		h.cluster.noteFault()
+	}
 	h.machine.Kill()
 	h.setEnded(nil)
 }
@@ -163,7 +163,8 @@ func (h *host) awaitExit(limit time.Duration) error {
 		return nil
 	}))
 	err := <-h.ended
-	h.kill()
+	h.machine.Kill()
+	h.setEnded(nil)
 	return err
 }
 

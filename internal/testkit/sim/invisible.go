@@ -13,7 +13,7 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// hiding promises that a popped message does not come again before its invisible time ends, nor after its ack.
+// hiding promises that, without a fault, a popped message does not come again before its invisible time ends, nor after its ack.
 const hiding model.Promise = "hiding"
 
 var hidden = reader{Topic: "Hidden", Group: "hiding"}
@@ -45,11 +45,8 @@ type delivery struct {
 	// visibleAt is when its invisible time ends at the earliest, by the wall clock.
 	visibleAt   time.Time
 	ackAt       time.Time // zero if the consumer leaves it
-	ack         period    // from the request to the response; zero until an ack has succeeded
+	isAcked     bool      // within its invisible time
 	isSuspended bool      // its redelivery counts as no attempt
-	// isChanged and isAckConfirmed say that a broker has confirmed a change or an ack. No fault may undo
-	// those, but a power loss takes the last acks. A pop waits for neither disk nor slave.
-	isChanged, isAckConfirmed bool
 }
 
 func wallClock() time.Time { return time.UnixMilli(time.Now().UnixMilli()) }
@@ -123,37 +120,34 @@ func (h *hider) change(addr string, d *delivery, to time.Duration, byRenewal boo
 	if err == nil && len(changed) != 1 {
 		err = fmt.Errorf("it is not renewed: code %d", resp.Code)
 	}
-	if h.group.mustWork("a change of the invisible time", err); err != nil {
+	if h.group.mustWork("a change of the invisible time", err); err != nil || !d.isHidden() {
 		h.forget(d)
 		return
 	}
-	d.isChanged, d.visibleAt, d.handles = h.isInTime(d), began.Add(to), append(d.handles, changed[0])
+	d.visibleAt, d.handles = began.Add(to), append(d.handles, changed[0])
 }
 
 // forget leaves a message to the ledger, which only asks that it comes.
 func (h *hider) forget(d *delivery) { h.byID[idOf(d.decoded)] = &delivery{} }
 
-// isInTime reports whether no broker can have begun to redeliver a message.
-func (h *hider) isInTime(d *delivery) bool {
-	return wallClock().Add(h.group.ledger.ClockError()).Before(d.visibleAt)
-}
+// isHidden reports whether the invisible time lasts, so that no broker can have begun to redeliver the message.
+func (d *delivery) isHidden() bool { return wallClock().Before(d.visibleAt) }
 
-// acknowledge uses any handle of the delivery. The response to a batch of acks does not tell of a stale one.
+// acknowledge uses any handle of the delivery.
 func (h *hider) acknowledge(addr string, d *delivery) {
 	h.group.receive(hidden, idOf(d.decoded))
-	handle, isTold := d.handles[rand.IntN(len(d.handles))], rand.IntN(3) > 0
-	began := time.Now()
+	handle := d.handles[rand.IntN(len(d.handles))]
 	var err error
-	if isTold {
+	if rand.IntN(3) > 0 {
 		err = h.ack(addr, handle)
 	} else {
 		err = h.ask(addr, remoting.ReqBatchAckMessage, nil, batchAck(hidden, handle), nil)
 	}
-	if h.group.mustWork("an ack", err); err != nil || !h.isInTime(d) {
+	if h.group.mustWork("an ack", err); err != nil || !d.isHidden() {
 		h.forget(d)
 		return
 	}
-	d.ack, d.isAckConfirmed = period{began, time.Now()}, isTold
+	d.isAcked = true
 }
 
 func (h *hider) ack(addr string, handle popwire.Handle) error {
@@ -164,41 +158,22 @@ func (h *hider) ack(addr string, handle popwire.Handle) error {
 	return gantry.DecodeAck(resp)
 }
 
-// takeAgain acknowledges a redelivery. first is nil if the first delivery was lost. A master that
-// has been replaced may still serve pops, so a redelivery counts only if its broker can confirm the ack.
+// takeAgain acknowledges a redelivery. first is nil if the first delivery was lost.
 func (h *hider) takeAgain(addr string, f flight, first *delivery, arrived time.Time) {
 	g, id := h.group, idOf(f.decoded)
 	g.receive(hidden, id)
-	if err := h.ack(addr, f.Handle); err != nil || first == nil {
-		g.mustWork("an ack", err)
+	g.mustWork("an ack", h.ack(addr, f.Handle))
+	if first == nil {
 		return
 	}
 	h.forget(&delivery{flight: f})
-	isAcked := !first.ack.to.IsZero()
-	isPromised := first.isChanged || first.isAckConfirmed
-	if isAcked && isPromised && g.mayBeUnsynced(first.ack) {
-		g.use(model.UnsyncedAck)
-		isAcked, isPromised = false, first.isChanged // a changed invisible time still holds
-	}
-	if !isPromised && !g.isUndisturbed.Load() {
-		return
-	}
-	var err error
 	switch early := first.visibleAt.Sub(arrived); {
-	case first.handles == nil:
-	case isAcked:
-		err = fmt.Errorf("%s has come again after its ack", id)
-	case early > g.ledger.ClockError():
-		err = fmt.Errorf("%s has come again %v before the end of its invisible time", id, early)
+	case first.handles == nil || g.ledger.MayRepeat():
+	case first.isAcked:
+		g.fail(hiding, fmt.Errorf("without a fault, %s has come again after its ack", id))
+	case early > 0:
+		g.fail(hiding, fmt.Errorf("without a fault, %s has come again %v before the end of its invisible time", id, early))
 	case (f.decoded.ReconsumeTimes == 0) != first.isSuspended && g.isUndisturbed.Load():
-		err = fmt.Errorf("the second delivery of %s has reconsumeTimes %d; suspended: %t", id, f.decoded.ReconsumeTimes, first.isSuspended)
-	}
-	if err == nil {
-		return
-	}
-	if mayBeLost := g.plan.has(Async) || len(g.ledger.Joins()) > 0 || !g.ledger.MustKeep(id); mayBeLost && !g.isUndisturbed.Load() {
-		g.use(model.LostAck)
-	} else if _, notMaster := h.masterStatus(addr); notMaster == nil {
-		g.fail(hiding, err)
+		g.fail(hiding, fmt.Errorf("the second delivery of %s has reconsumeTimes %d; suspended: %t", id, f.decoded.ReconsumeTimes, first.isSuspended))
 	}
 }

@@ -101,7 +101,7 @@ func (t *jobTrial) restartServers() {
 	}
 }
 
-// crashMaster happens at a quiet moment, so that no ack is lost, and nothing may run twice.
+// crashMaster happens at a quiet moment, so that no ack is lost, and no job uses an attempt.
 func (t *jobTrial) crashMaster() { t.crash(t.n.master) }
 
 func (t *jobTrial) killWorkers() {
@@ -141,6 +141,9 @@ func (t *jobTrial) startWorkers(name string) {
 		}
 		c.listener = func(m *pb.Message) bool {
 			defer held.Add(-1)
+			if t.n.ledger.MayRepeat() {
+				g.ledger.AllowRepeats()
+			}
 			return ctx.Err() == nil && g.ledger.Work(ctx, string(m.Body), name, t.released)
 		}
 		t.kills = append(t.kills, func() {

@@ -112,7 +112,6 @@ func (n *nemesis) keepKeysInPlace(master *host) {
 	time.Sleep(startTime)
 	t.sendKeys(chats.Topic)
 	t.judge()
-	t.hasCrashed = true // no application runs yet
 	n.takeMasterAway(master)
 	for range 2 { // the second time, the servers know that the master is away
 		t.sendKeys(chats.Topic)

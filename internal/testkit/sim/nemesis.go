@@ -90,11 +90,19 @@ func (n *nemesis) play() {
 		if f.class == episode {
 			n.awaitOlderMessagesArchived()
 		}
-		f.cause(n, n.target(s.Target))
+		n.beginStep(f, n.target(s.Target))
 		if f.class == outage {
 			n.pause(pick(n.random, 50*time.Millisecond, 50*time.Millisecond, time.Second))
 		}
 	}
+}
+
+// beginStep causes a fault or a planned action. h is nil for one without targets.
+func (n *nemesis) beginStep(f fault, h *host) {
+	if allowsRepeats(f.name) {
+		n.noteFault()
+	}
+	f.cause(n, h)
 }
 
 func (n *nemesis) target(t Target) *host {

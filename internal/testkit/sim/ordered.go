@@ -121,9 +121,9 @@ func (g *group) consumeLocked(r reader, member string) work {
 			if granted, _ := c.lock(addr, r, member); granted {
 				g.fail("", g.ledger.Locked(r, member, g.nameOf(addr), asked))
 				g.takeTurn(ctx, c, addr, r)
+				g.ledger.Unlocking(r, member)
 				// If this fails the member keeps the lock, and has the next turn too.
-				answered := g.ledger.Unlocking(r, member)
-				answered(c.ask(addr, remoting.ReqUnlockBatchMQ, nil, g.lockBody(r, member), nil))
+				_ = c.ask(addr, remoting.ReqUnlockBatchMQ, nil, g.lockBody(r, member), nil)
 			}
 		}
 	}

@@ -37,8 +37,8 @@ func (n *nemesis) switchOff(h *host) {
 
 func (n *nemesis) pullPlug(h *host) {
 	h.hasEnded()
+	n.noteFault()
 	h.machine.CutPower(n.random)
-	h.notePowerLoss()
 	h.setEnded(nil)
 }
 
@@ -97,9 +97,6 @@ func (n *nemesis) partition(h *host) {
 
 func (n *nemesis) resetConnections(h *host) {
 	n.count(h)
-	for _, g := range n.groups { // a gRPC client uses the servers of all
-		g.ledger.ConnectionsReset()
-	}
 	for _, ip := range append(ipsOf(n.hosts()), "") {
 		if n.chance(2) {
 			h.virtual().ResetConnections(ip)
@@ -169,6 +166,6 @@ func (n *nemesis) slowDisk(h *host) {
 	most := pick(n.random, 50*time.Millisecond, 500*time.Millisecond, 2*time.Second)
 	n.impair(h, disk, func() func() {
 		n.count(h, "by up to", most)
-		return h.slowDisk(most)
+		return h.virtual().SlowDisk(most)
 	})
 }

@@ -75,6 +75,13 @@ func TestSharesOfPlans(t *testing.T) {
 			return (len(own) == 1 || len(own) == 2 && p.works(forwardedSends)) && len(p.Steps) < stepsOfARun
 		}},
 		{"have two sites", 6, 11, (*Plan).hasSites},
+		{"restart a server or switch the master before their first fault", 35, 50, func(p *Plan) bool {
+			isFault := func(s Step) bool { return allowsRepeats(s.Fault) }
+			i := slices.IndexFunc(p.Steps, func(s Step) bool {
+				return hasWord(plannedChanges+" terminated elected lingered site-switched jobs-outlast-restart", s.Fault)
+			})
+			return i >= 0 && !slices.ContainsFunc(p.Steps[:i], isFault)
+		}},
 		{"have a learner", 3, 8, func(p *Plan) bool { return p.has(Learner) }},
 		{"have a spread", 4, 20, func(p *Plan) bool { return has(p, "spread-interrupted") }},
 		{"have a drain", 10, 35, func(p *Plan) bool { return has(p, "drained drained-under-consumers") }},

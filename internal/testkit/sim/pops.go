@@ -52,14 +52,15 @@ type flight struct {
 // a few messages only when they count several tries, so a count that stands still keeps them away for ever.
 func (g *group) pop(r reader, paces int) work {
 	return g.gathering(func(ctx context.Context, c *client) {
+		const invisible = 2 * time.Second
 		tries := map[string]int32{} // of the messages that it has ignored
 		isAcked := map[string]bool{}
 		for g.rest(ctx, paces) {
-			if !g.isUndisturbed.Load() { // no check needs them then, and a long run must not collect them
+			addr, visibleAt := c.master(), wallClock().Add(invisible)
+			flights := g.popOnce(c, addr, r, invisible)
+			if g.ledger.MayRepeat() {
 				clear(isAcked)
 			}
-			addr := c.master()
-			flights := g.popOnce(c, addr, r, 2*time.Second)
 			if r == jobs {
 				g.fail(model.Order, checkPriorities(flights))
 			}
@@ -69,17 +70,21 @@ func (g *group) pop(r reader, paces int) work {
 				if before, ok := tries[id]; ok && count != before && g.isUndisturbed.Load() {
 					g.fail(contents, fmt.Errorf("without a fault, %s comes after %d tries, and counts %d", id, before, count))
 				}
-				if isAcked[id] && g.isUndisturbed.Load() {
+				if isAcked[id] {
 					g.fail(hiding, fmt.Errorf("without a fault, %s has come again after its ack", id))
 				}
 				delete(tries, id)
 				if count < leastTries(id) || count == 0 && rand.IntN(5) == 0 {
 					tries[id] = count + 1
 				} else {
-					done, isAcked[id] = append(done, f), true
+					done = append(done, f)
 				}
 			}
-			g.mustWork("an ack of "+r.Group, anyOf(g.acknowledgeAll, g.acknowledgeAtOnce)(c, addr, r, done))
+			err := anyOf(g.acknowledgeAll, g.acknowledgeAtOnce)(c, addr, r, done)
+			g.mustWork("an ack of "+r.Group, err)
+			for _, f := range done {
+				isAcked[idOf(f.decoded)] = err == nil && wallClock().Before(visibleAt)
+			}
 		}
 	})
 }

@@ -33,7 +33,7 @@ func (n *nemesis) cutPowerBehindSlaves(master *host) {
 		return
 	}
 	slaves, first := n.slavesOf(master), pick(n.random, n.peersOf(master)...)
-	hurry := master.slowDisk(time.Hour)
+	hurry := master.virtual().SlowDisk(time.Hour)
 	awaitProbes := n.beginProbes(master)
 	time.Sleep(200 * time.Millisecond) // the slaves sync, and get the next confirm offset
 	for _, h := range slaves {

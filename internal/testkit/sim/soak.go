@@ -116,7 +116,7 @@ func (n *nemesis) causeOneFault(survivor *host, hitsMaster bool) string {
 	n.stepNumber++
 	n.step = Step{Fault: name, Target: role}
 	end := time.Now().Add(shortestOutage + time.Duration(n.random.Int64N(int64(longestOutage-shortestOutage))))
-	faultNamed(name).cause(n, victim)
+	n.beginStep(faultNamed(name), victim)
 	time.Sleep(time.Until(end))
 	n.recover()
 	return fmt.Sprint(name, " ", role, " ", victim.name)

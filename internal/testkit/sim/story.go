@@ -70,14 +70,13 @@ func (c *cluster) note(what ...any) {
 
 // The lines of a server's log that a story tells.
 const (
-	masterElected   = "master elected"
-	roleChanged     = "role changed"
-	consumerIsAhead = "a consumer's offset may be from messages that a failover or a crash has lost"
-	quotaReached    = "memory quota reached"
-	storeOpened     = "store opened"
-	fileRemoved     = "removed commit log file"
-	logDiverged     = "the log has diverged from the master's, or ends before it; that part was quarantined"
-	logPassed       = "the master has already deleted the messages that follow this log, so this log was deleted"
+	masterElected = "master elected"
+	roleChanged   = "role changed"
+	quotaReached  = "memory quota reached"
+	storeOpened   = "store opened"
+	fileRemoved   = "removed commit log file"
+	logDiverged   = "the log has diverged from the master's, or ends before it; that part was quarantined"
+	logPassed     = "the master has already deleted the messages that follow this log, so this log was deleted"
 )
 
 // attributes are those of a line in a server's log.
@@ -120,12 +119,10 @@ func (h *host) logged(r slog.Record) {
 	case r.Message == quotaReached:
 		h.cluster.hasReachedQuota.Store(true)
 	case r.Message == masterElected:
-		h.tellOfElection(attrs["addr"].String())
+		h.tellOfElection(attrs["addr"].String(), attrs["reason"].String())
 	case h.group == nil:
 	case r.Message == storedUnchecked:
 		h.group.ledger.StoredUnchecked(attrs["physicalOffset"].Int64())
-	case strings.HasPrefix(r.Message, consumerIsAhead):
-		h.group.ledger.SetBack(attrs["group"].String())
 	case r.Message == roleChanged:
 		h.isMaster = attrs["isMaster"].Bool()
 		h.group.ledger.SetMaster(h.name, h.isMaster)
@@ -149,13 +146,16 @@ func (h *host) tellOfRecord(line string) {
 }
 
 // tellOfElection also begins the reign of the elected broker, which may serve before it logs its role.
-func (h *host) tellOfElection(addr string) {
+// A failover counts as a fault, also if its cause is a slow disk, or a stop at which no slave could take over.
+func (h *host) tellOfElection(addr, reason string) {
 	for _, g := range h.cluster.groups {
 		for _, b := range g.machines {
 			if b.Addr == addr {
-				g.note(h.name, "elects", b.name)
+				g.note(h.name, "elects", b.name+":", reason)
+				if last := g.lastElected.Swap(b); last != nil && last != b && !strings.Contains(reason, "switchover") {
+					g.noteFault()
+				}
 				g.ledger.SetMaster(b.name, true)
-				g.lastElected.Store(b)
 				g.checkElected(b)
 			}
 		}

@@ -35,9 +35,7 @@ func (n *nemesis) setTrap(h *host, w Write, power *rand.Rand) <-chan struct{} {
 	crashed := make(chan struct{})
 	h.virtual().CrashAt(w, power, func(write string) {
 		n.note(h.name, "dies before its", w.Kind, "number", w.Nth, "from then:", write)
-		if power != nil {
-			h.notePowerLoss()
-		}
+		n.noteFault()
 		close(crashed)
 	})
 	return crashed

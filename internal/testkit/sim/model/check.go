@@ -46,14 +46,7 @@ func (l *Ledger) checkPlaceLocked(q *queue, f Found) error {
 	if m := q.acknowledged[f.Offset]; m != nil && m.ID != f.ID && !l.mayBeLostLocked(m) {
 		return violationOfTwo(Offsets, m, l.byID[f.ID], "%s is served in place of", f.ID)
 	}
-	// After a loss the message is pending again, and may get another offset.
-	if m := l.byID[f.ID]; m != nil && m.Once && l.atRiskSince.IsZero() {
-		if m.seenAt > 0 && m.seenAt != f.Offset+1 {
-			return violation(Repeats, m, "the offsets %d and %d both have", m.seenAt-1, f.Offset)
-		}
-		m.seenAt = f.Offset + 1
-	}
-	return nil
+	return l.checkOnceLocked(f)
 }
 
 // awaitsLocked reports whether a reader has yet to get a message. One that is not among the

@@ -56,7 +56,6 @@ func (l *Ledger) ClockSet(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ahead, l.behind = max(l.ahead, d), max(l.behind, -d)
-	l.clockSet = time.Now()
 }
 
 // ClockFarWrong notes that a broker's clock is wrong by more than a minute, until right is called
@@ -65,7 +64,7 @@ func (l *Ledger) ClockFarWrong(by time.Duration) (right func(lastFile int64)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := &wrongClock{by: by, from: time.Now(), lastFile: math.MaxInt64, standsAt: l.lastStoreTimeLocked(time.Now())}
-	l.wrongClocks, l.clockSet = append(l.wrongClocks, c), time.Now()
+	l.wrongClocks = append(l.wrongClocks, c)
 	return func(lastFile int64) {
 		l.mu.Lock()
 		defer l.mu.Unlock()

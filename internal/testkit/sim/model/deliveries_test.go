@@ -5,24 +5,26 @@ import (
 	"time"
 )
 
+// deliverA gives a to a member for ten seconds.
+func (h *history) deliverA() {
+	h.DeliveredByPull(ordered, &Response{Group: ordered.Group, Member: "x", Asked: time.Now(), Invisible: 10 * time.Second, Found: found("a")})
+}
+
 func TestRepeatsAroundASwitch(t *testing.T) {
-	// twice delivers a for ten seconds, lets something happen, and delivers it again.
+	// twice delivers a, lets something happen, and delivers it again.
 	twice := func(between func(*history)) func(*history) {
 		return func(h *history) {
-			deliver := func() {
-				h.DeliveredByPull(ordered, &Response{Group: ordered.Group, Member: "x", Asked: time.Now(), Invisible: 10 * time.Second, Found: found("a")})
-			}
-			deliver()
+			h.deliverA()
 			between(h)
-			deliver()
+			h.deliverA()
 			h.note(h.CheckNotRepeated(time.Time{}, func(*Message, bool) bool { return false }))
 		}
 	}
 	runCases(t, func(*history) {}, []ledgerCase{
 		{"after a commit", Repeats, nil, twice(func(h *history) { time.Sleep(time.Minute); h.Committed(ordered, 1, time.Now()) })},
-		{"after a commit that is set back", "", nil, twice(func(h *history) { h.Committed(ordered, 1, time.Now()); h.SetBack(ordered.Group) })},
-		{"after another group is set back", Repeats, nil, twice(func(h *history) { h.Committed(ordered, 1, time.Now()); h.SetBack("other") })},
-		{"after an ack in a group that is set back", Repeats, nil, twice(func(h *history) { h.ack("x", "a"); h.SetBack(ordered.Group) })},
+		{"after a commit and a fault", "", nil, twice(func(h *history) { h.Committed(ordered, 1, time.Now()); h.NoteFault() })},
+		{"after a commit and a switchover", Repeats, nil, twice(func(h *history) { h.Committed(ordered, 1, time.Now()); h.switchOver() })},
+		{"after the ack of a redelivery", Repeats, nil, twice(func(h *history) { time.Sleep(time.Minute); h.deliverA(); h.ack("x", "a") })},
 		{"after an earlier commit", "", nil, twice(func(h *history) { h.Committed(ordered, 0, time.Now()) })},
 		{"after an ack", Repeats, nil, twice(func(h *history) { h.ack("x", "a") })},
 		{"after a late ack", "", nil, twice(func(h *history) { time.Sleep(time.Minute); h.ack("x", "a") })},

@@ -7,6 +7,7 @@ import (
 
 func TestTwoCopiesNeedTheEndOfTheWindowOrAWrongClock(t *testing.T) {
 	l := New()
+	l.NoteFault() // it allows no second copy
 	l.Sending(&Message{ID: "m", Topic: "T"})
 	check := func(apart int64) error {
 		return l.CheckCopies("m", Copy{Stored: 1000 + apart}, Copy{Stored: 1000}, 30*time.Second)

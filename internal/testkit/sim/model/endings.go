@@ -189,7 +189,6 @@ func (l *Ledger) AcceptLossOf(e Excuse, since time.Time, match func(*Message) bo
 			m.endedBy = cmp.Or(m.endedBy, LeftOut)
 		}
 		m.recall.acceptLoss(since)
-		m.seenAt = 0
 		if m.goneAt.UnixMilli() >= since.UnixMilli() {
 			m.goneAt = time.Time{}
 		}
@@ -198,7 +197,7 @@ func (l *Ledger) AcceptLossOf(e Excuse, since time.Time, match func(*Message) bo
 	for _, q := range l.queues {
 		clear(q.served)
 	}
-	l.confirmed, l.expiredTo = 0, 0
+	l.confirmed, l.expiredTo, l.hasHadFault = 0, 0, true
 	l.undoClockRemediesLocked(since)
 	return lastKept
 }

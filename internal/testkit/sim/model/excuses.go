@@ -28,23 +28,17 @@ const (
 
 	// These excuse another check than that for a lost message.
 
-	OtherMaster   Excuse = "other-master"
-	ClockJump     Excuse = "clock-jump"
-	LostPing      Excuse = "lost-ping"
 	LateFailOver  Excuse = "late-fail-over"
 	MasterRefuses Excuse = "master-refuses"
 	DamageAtStart Excuse = "damage-at-start"
 	FullAtStart   Excuse = "full-at-start"
 	BackupBreak   Excuse = "backup-break"
 	WrongClock    Excuse = "wrong-clock"
-	LostAck       Excuse = "lost-ack"
-	UnsyncedAck   Excuse = "unsynced-ack"
 	TrueFinding   Excuse = "true-finding"
 	UnknownFork   Excuse = "unknown-fork"
 	LateCopy      Excuse = "late-copy"
 	HungLeader    Excuse = "hung-leader"
 	HalfCreated   Excuse = "half-created"
-	SetBack       Excuse = "set-back"
 )
 
 // A Ground says what allows an excuse.
@@ -73,17 +67,11 @@ var Excuses = map[Excuse]Ground{
 	FullAtStart:    {OneFault, "internals/crash-safety.md"},
 	BackupBreak:    {AcceptedLoss, "operate/backup.md#the-backup-has-a-break-a-gap"},
 	WrongClock:     {OneFault, "troubleshoot/symptoms.md#the-brokers-clock-was-wrong-clock-jump-ntp"},
-	LostAck:        {AcceptedLoss, "reference/protocol.md#messages-in-flight-after-a-failover"},
-	UnsyncedAck:    {OneFault, "reference/protocol.md#messages-in-flight-after-a-failover"},
 	TrueFinding:    {AcceptedLoss, "operate/monitoring.md#find-the-cause-of-a-problem-with-gantry-doctor"},
 	UnknownFork:    {AcceptedLoss, "concepts/replication.md#a-slave-has-quarantined-messages-in-diverged"},
-	OtherMaster:    {OneFault, "reference/protocol.md#messages-in-flight-after-a-failover"},
-	ClockJump:      {OneFault, "reference/protocol.md#messages-in-flight-after-a-failover"},
-	LostPing:       {OneFault, "reference/protocol.md#when-the-response-to-a-receive-is-lost"},
-	LateCopy:       {OneFault, "reference/protocol.md#what-grpc-clients-notice-when-a-broker-fails"},
+	LateCopy:       {OneFault, "develop/delayed-messages.md#a-recalled-message-was-delivered"},
 	HungLeader:     {OneFault, "deploy/custom-clusters.md#run-controllers"},
 	HalfCreated:    {OneFault, "operate/topics-and-groups.md#a-deleted-topic-comes-back-or-its-offsets-do-not-begin-at-0"},
-	SetBack:        {ProtectedDay, "concepts/guarantees.md#after-a-loss-consumers-are-protected-for-a-day"},
 }
 
 // Cite returns the name of an excuse with its line of the fault model. It panics for one that Excuses lacks.

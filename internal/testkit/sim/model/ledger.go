@@ -23,9 +23,10 @@ type Ledger struct {
 	last        map[producerName]*Message // the last that was acknowledged
 	receipts    map[Reader]map[string]int // the number of the first receipt, by id
 	lastReceipt int
-	setBack     map[string]time.Time   // when a master has last set a group back
 	uncommitted map[Reader][]*delivery // what pulls have delivered
 	used        map[Excuse]bool        // see Use
+
+	hasHadFault bool // see MayRepeat
 
 	unchecked map[int64]bool // see StoredUnchecked
 
@@ -57,8 +58,8 @@ func New() *Ledger {
 	return &Ledger{
 		Ordered: map[Reader]bool{}, Keepers: map[string]bool{}, rules: map[string]Rules{}, byID: map[string]*Message{},
 		queues: map[queueName]*queue{}, last: map[producerName]*Message{}, receipts: map[Reader]map[string]int{},
-		uncommitted: map[Reader][]*delivery{}, used: map[Excuse]bool{}, setBack: map[string]time.Time{},
-		holds:   holds{popped: map[stream][]*delivery{}, locks: map[Reader]*lock{}, unlockFailed: map[string]time.Time{}},
+		uncommitted: map[Reader][]*delivery{}, used: map[Excuse]bool{},
+		holds:   holds{popped: map[stream][]*delivery{}, locks: map[Reader]*lock{}},
 		endings: endings{purgedBefore: map[string]int64{}}, clocks: clocks{began: time.Now()},
 	}
 }

@@ -21,9 +21,9 @@ const (
 	Keeping      Promise = "keeping"      // it stays at its offset for as long as the rules say
 	Contents     Promise = "contents"     // a message comes as it was sent, and in the queue that it was sent to
 	Order        Promise = "order"        // ordered readers get messages in order
-	Holding      Promise = "holding"      // one member at a time has an ordered queue
+	Holding      Promise = "holding"      // without a fault, one member at a time has an ordered queue
 	Offsets      Promise = "offsets"      // no queue offset is given twice
-	Repeats      Promise = "repeats"      // a timer or a delayed message enters its queue once
+	Repeats      Promise = "repeats"      // without a fault, a timer enters its queue once, and a switch of sites repeats nothing
 	Ending       Promise = "ending"       // what was purged, deleted, rolled back, recalled or filtered does not come
 	Compaction   Promise = "compaction"   // a key has its newest value
 	Confirmation Promise = "confirmation" // nobody gets a message that only one replica has

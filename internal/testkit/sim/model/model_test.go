@@ -65,6 +65,13 @@ func (h *history) recallB(delay time.Duration) (confirmed func()) {
 	return h.Recalling(h.byID["b"], delay)
 }
 
+// receiveRecalledB delivers b after its recall, from a record that has waited as a timer or from one that has not.
+func (h *history) receiveRecalledB(isStoredDirectly bool) {
+	h.recallB(time.Minute)()
+	h.ExcuseLateCopy("b", func() bool { return isStoredDirectly })
+	h.receive(puller, "b")
+}
+
 // found reads ids by offset, separated by commas.
 func found(ids string) (all []Found) {
 	for offset, id := range strings.Split(ids, ",") {
@@ -128,8 +135,12 @@ func TestLedger(t *testing.T) {
 
 		{"a timer is read twice", "", nil, func(h *history) { h.Sending(&Message{ID: "t", Once: true}); h.stored("a,b,t"); h.stored("a,b,t") }},
 		{"a timer is delivered twice", Repeats, nil, func(h *history) { h.Sending(&Message{ID: "t", Once: true}); h.stored("a,b,t,t") }},
+		{"which a fault allows", "", nil, func(h *history) { h.Sending(&Message{ID: "t", Once: true}); h.NoteFault(); h.stored("a,b,t,t") }},
 
 		{"a recalled timer comes", Ending, nil, func(h *history) { h.recallB(time.Minute)(); h.receive(puller, "b") }},
+		{"a late copy needs a fault", Ending, nil, func(h *history) { h.receiveRecalledB(true) }},
+		{"a late copy after a fault", "", nil, func(h *history) { h.NoteFault(); h.receiveRecalledB(true) }},
+		{"a fault undoes no recall", Ending, nil, func(h *history) { h.NoteFault(); h.receiveRecalledB(false) }},
 		{"a recall spares other timers", Delivery, []Reader{puller}, func(h *history) { h.recallB(time.Minute)(); h.receive(puller, "") }},
 		{"a failed recall may work", "", []Reader{puller}, func(h *history) { h.recallB(time.Minute); h.receive(puller, "a") }},
 		{"a failed recall may not work", "", nil, func(h *history) { h.recallB(time.Minute); h.receive(puller, "b") }},

@@ -10,13 +10,9 @@ import (
 
 // holds is what the ledger knows about the members that have an ordered queue.
 type holds struct {
-	popped       map[stream][]*delivery // that may still be invisible
-	locks        map[Reader]*lock       // the latest
-	unlockFailed map[string]time.Time   // by member
-
-	reigns           []*reign
-	clockSet         time.Time // the last time for any broker
-	connectionsReset time.Time
+	popped map[stream][]*delivery // that may still be invisible
+	locks  map[Reader]*lock       // the latest
+	reigns []*reign
 }
 
 // A stream is the messages of one producer for one group.
@@ -24,8 +20,8 @@ type stream struct{ group, topic, producer string }
 
 // A lock is a queue lock that a member has been granted, and has not given back.
 type lock struct {
-	member, from string
-	asked        time.Time
+	member string
+	asked  time.Time
 }
 
 // lockTrust is how long a client relies on a lock. A broker keeps it for twice as long.
@@ -63,28 +59,6 @@ func (l *Ledger) hasOneMasterLocked(since time.Time) bool {
 		}
 	}
 	return masters == 1
-}
-
-// ConnectionsReset notes that connections of clients may have broken.
-func (l *Ledger) ConnectionsReset() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.connectionsReset = time.Now()
-}
-
-// excusesOverlapLocked reports whether two members may have one queue, the first of which asked at a time.
-func (l *Ledger) excusesOverlapLocked(since time.Time, isGRPC bool) bool {
-	switch {
-	case !l.hasOneMasterLocked(since):
-		l.used[OtherMaster] = true
-	case !l.clockSet.Before(since):
-		l.used[ClockJump] = true
-	case isGRPC && !l.connectionsReset.Before(since):
-		l.used[LostPing] = true
-	default:
-		return false
-	}
-	return true
 }
 
 // lasts reports whether less than a duration has passed by the wall clock, which brokers go by.
@@ -126,14 +100,17 @@ func (l *Ledger) mustComeLocked(group string, m *Message) bool {
 
 // checkOrderedLocked checks the deliveries of one ordered pop.
 func (l *Ledger) checkOrderedLocked(all []*delivery) error {
-	originals := slices.DeleteFunc(slices.Clone(all), (*delivery).isLateCopy)
-	if len(originals) < len(all) {
-		l.used[LateCopy] = true
+	originals := all
+	if l.mayRepeatLocked() {
+		originals = slices.DeleteFunc(slices.Clone(all), (*delivery).isLateCopy)
 	}
 	for i := range originals {
 		if err := l.checkEarlierLocked(originals, i); err != nil {
 			return err
 		}
+	}
+	if l.mayRepeatLocked() {
+		return nil
 	}
 	for _, d := range all {
 		if err := l.checkNotHeldLocked(d); err != nil {
@@ -200,15 +177,11 @@ func (l *Ledger) checkNotHeldLocked(d *delivery) error {
 	l.popped[s] = slices.DeleteFunc(l.popped[s], func(held *delivery) bool {
 		return !held.isHeld() || !l.mustComeLocked(held.Group, held.message)
 	})
-	if !d.isHeld() {
+	if !d.isHeld() || len(l.popped[s]) == 0 {
 		return nil
 	}
-	for _, held := range l.popped[s] {
-		if !l.excusesOverlapLocked(earlier(held.Asked, d.Asked), d.Attempt != "") {
-			return violationOfTwo(Holding, d.message, held.message, "%s of %s has %s for %v, and %s gets of the same queue", held.Member, d.Group, held.message.ID, held.heldFor, d.Member)
-		}
-	}
-	return nil
+	held := l.popped[s][0]
+	return violationOfTwo(Holding, d.message, held.message, "%s of %s has %s for %v, and %s gets of the same queue", held.Member, d.Group, held.message.ID, held.heldFor, d.Member)
 }
 
 func earlier(a, b time.Time) time.Time { return slices.MinFunc([]time.Time{a, b}, time.Time.Compare) }
@@ -222,38 +195,25 @@ func (l *Ledger) Left(member string) {
 	}
 }
 
-// Locked notes that a server has granted a member the lock of a queue. No other member may have that.
+// Locked notes that a server has granted a member the lock of a queue. No other member may have a lock of
+// that queue from the same master. A master keeps its locks only in memory, so a restart ends them.
 func (l *Ledger) Locked(r Reader, member, from string, asked time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	// An unlock that has failed may still arrive, and end the lock that follows it.
-	if lasts(l.unlockFailed[member], 2*lockTrust) {
-		return nil
-	}
 	held := l.locks[r]
-	l.locks[r] = &lock{member, from, asked}
-	switch {
-	case held == nil || held.member == member || !lasts(held.asked, lockTrust):
-	case held.from != from: // one of them has the route of an old master, and a slave of a pair grants locks itself
-		l.used[OtherMaster] = true
-	case !l.excusesOverlapLocked(earlier(held.asked, asked), false):
+	l.locks[r] = &lock{member, asked}
+	isTaken := held != nil && held.member != member && lasts(held.asked, lockTrust)
+	if isTaken && !l.mayRepeatLocked() && l.hasOneMasterLocked(earlier(held.asked, asked)) {
 		return violation(Holding, nil, "%s grants %s the lock of %v, which %s has had since %s", from, member, r, held.member, held.asked.Format(Clock))
 	}
 	return nil
 }
 
-// Unlocking notes that a member gives a lock back. Call answered with the result.
-func (l *Ledger) Unlocking(r Reader, member string) (answered func(error)) {
+// Unlocking notes that a member gives a lock back.
+func (l *Ledger) Unlocking(r Reader, member string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if held := l.locks[r]; held != nil && held.member == member {
 		delete(l.locks, r)
-	}
-	return func(err error) {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if err != nil {
-			l.unlockFailed[member] = time.Now()
-		}
 	}
 }

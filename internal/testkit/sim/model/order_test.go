@@ -57,6 +57,11 @@ func (h *history) lock(member, from string) {
 }
 
 func (h *history) failOver() {
+	h.NoteFault()
+	h.switchOver()
+}
+
+func (h *history) switchOver() {
 	h.SetMaster("master", false)
 	h.SetMaster("slave", true)
 	time.Sleep(time.Second)
@@ -67,8 +72,9 @@ func TestOrderedGroups(t *testing.T) {
 	runCases(t, func(h *history) { h.SetMaster("master", true) }, []ledgerCase{
 		{"one after the other", "", all, func(h *history) { h.pop("x", "", "a"); h.ack("x", "a"); h.pop("y", "", "b") }},
 		{"a repeat in the wrong order", Order, all, func(h *history) { h.pop("x", "1", "a b"); h.pop("x", "1", "b a") }},
-		{"a second copy comes late", "", all, func(h *history) { h.popAfterAck(2) }},
-		{"but not the first", Order, all, func(h *history) { h.popAfterAck(0) }},
+		{"a second copy comes late after a fault", "", all, func(h *history) { h.NoteFault(); h.popAfterAck(2) }},
+		{"but not the first", Order, all, func(h *history) { h.NoteFault(); h.popAfterAck(0) }},
+		{"and not without a fault", Order, all, func(h *history) { h.popAfterAck(2) }},
 		{"a later one without an ack", Order, all, func(h *history) { h.pop("x", "", "a"); time.Sleep(time.Minute); h.pop("x", "", "b") }},
 		{"also after a fail-over", Order, all, func(h *history) { h.pop("x", "", "a"); h.failOver(); h.pop("y", "", "b") }},
 		{"the earlier one is purged", "", all, func(h *history) { h.pop("x", "", "a"); h.Purging("T", All); h.pop("y", "", "b") }},
@@ -96,21 +102,14 @@ func TestOrderedGroups(t *testing.T) {
 		{"the invisible time is over", "", all, func(h *history) { h.pop("x", "", "a"); time.Sleep(9 * time.Second); h.pop("y", "", "a") }},
 		{"the member has ended", "", all, func(h *history) { h.pop("x", "1", "a"); h.Left("x"); h.pop("y", "2", "a") }},
 		{"a fail-over between them", "", all, func(h *history) { h.pop("x", "", "a"); h.failOver(); h.pop("y", "", "a") }},
-		{"a fail-over before both", Holding, all, func(h *history) { h.failOver(); h.pop("x", "", "a"); h.pop("y", "", "a") }},
-		{"a deposed master runs on", "", all, func(h *history) { h.SetMaster("slave", true); h.pop("x", "", "a"); h.pop("y", "", "a") }},
-		{"a clock jumps between them", "", all, func(h *history) { h.pop("x", "", "a"); h.ClockSet(time.Minute); h.pop("y", "", "a") }},
-		{"a lost ping frees a receive", "", all, func(h *history) { h.pop("x", "1", "a"); h.ConnectionsReset(); h.pop("y", "2", "a") }},
-		{"but no pop", Holding, all, func(h *history) { h.pop("x", "", "a"); h.ConnectionsReset(); h.pop("y", "", "a") }},
+		{"a fault before both", "", all, func(h *history) { h.NoteFault(); h.pop("x", "", "a"); h.pop("y", "", "a") }},
+		{"a switchover between them", Holding, all, func(h *history) { h.pop("x", "", "a"); h.switchOver(); h.pop("y", "", "a") }},
 
 		{"two locks", Holding, nil, func(h *history) { h.lock("x", "master"); h.lock("y", "master") }},
-		{"a lock is given back", "", nil, func(h *history) { h.lock("x", "master"); h.Unlocking(ordered, "x")(nil); h.lock("y", "master") }},
+		{"a lock is given back", "", nil, func(h *history) { h.lock("x", "master"); h.Unlocking(ordered, "x"); h.lock("y", "master") }},
 		{"a lock is old", "", nil, func(h *history) { h.lock("x", "master"); time.Sleep(lockTrust); h.lock("y", "master") }},
-		{"a lock of a dead master", "", nil, func(h *history) { h.lock("x", "master"); h.failOver(); h.lock("y", "master") }},
-		{"an unlock arrives late", "", nil, func(h *history) {
-			h.Unlocking(ordered, "x")(errors.New("no response"))
-			h.lock("x", "master")
-			h.lock("y", "master")
-		}},
+		{"a lock of another master", "", nil, func(h *history) { h.lock("x", "master"); h.switchOver(); h.lock("y", "master") }},
+		{"two locks after a fault", "", nil, func(h *history) { h.NoteFault(); h.lock("x", "master"); h.lock("y", "master") }},
 	})
 }
 

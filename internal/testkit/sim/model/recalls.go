@@ -22,14 +22,15 @@ func (l *Ledger) Recalling(m *Message, delay time.Duration) (confirmed func()) {
 	}
 }
 
-// ExcuseLateCopy lets readers get a recalled timer if isStoredDirectly, which is asked only for such a timer. The first
-// attempt of a repeated send may arrive after the delivery time. It is then no timer, and no recall can cancel it.
+// ExcuseLateCopy lets readers get a recalled timer after a fault, if isStoredDirectly, which is asked only for such a timer.
+// The fault may hold the first attempt of a repeated send up until after the delivery time. That attempt is then no
+// timer, and no recall can cancel it.
 func (l *Ledger) ExcuseLateCopy(id string, isStoredDirectly func() bool) {
 	l.mu.Lock()
 	m := l.byID[id]
-	isRecalled := m != nil && l.isRecalledLocked(m)
+	mayBeLateCopy := l.hasHadFault && m != nil && l.isRecalledLocked(m)
 	l.mu.Unlock()
-	if isRecalled && isStoredDirectly() {
+	if mayBeLateCopy && isStoredDirectly() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		m.recall.lost, l.used[LateCopy] = true, true
