@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -13,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/sitewire"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/message"
 )
 
 // A move is sites.Switch or sites.Promote.
@@ -104,7 +107,8 @@ func (n *nemesis) strike(hosts ...*host) func() {
 	}
 }
 
-// switchSite is a switch without a fault. It succeeds at once, fails no send, and repeats no message.
+// switchSite is a switch without a fault. It succeeds at once and fails no send. Unless the run has had a
+// fault before, it repeats no message.
 func (n *nemesis) switchSite(*host) {
 	n.eventually(tools, n.hasClosedForks)
 	n.awaitCalm()
@@ -124,13 +128,41 @@ func (n *nemesis) switchSite(*host) {
 	n.plannedSwitch(func() { n.must(tools, n.move(sites.Switch, target)) })
 	n.settleAt(target)
 	n.must(standing, n.checkUndelayed()) // meanwhile the clients get the new route
-	n.must(model.Repeats, n.ledger.CheckNotRepeated(began, n.mayComeAgain))
+	if !n.ledger.MayRepeat() {
+		n.must(model.Repeats, n.ledger.CheckNotRepeated(began, n.isRepeatedByClient))
+		n.checkStoredOnce(began)
+		base.Reached("a switch of sites is checked for duplicates")
+	}
 }
 
-// mayComeAgain reports whether a message has a reason to be delivered twice that a switch does not give it.
-func (g *group) mayComeAgain(m *model.Message, isCopy bool) bool {
-	isSentAgain := isCopy && m.Topic == deduplicated.Topic // acceptOnce judges those copies
+// isRepeatedByClient reports whether a consumer has sent a message back, or its producer may have sent a second copy.
+func (g *group) isRepeatedByClient(m *model.Message, isCopy bool) bool {
+	isSentAgain := isCopy && m.Topic == deduplicated.Topic // checkStoredOnce judges those copies
 	return isSentAgain || g.isSentBack(m)
+}
+
+// checkStoredOnce ends the run if the master has stored a message twice in a topic since a time. The manual allows
+// that only for a send without a dedup key that a remoting producer repeats, because it comes over another connection.
+func (g *group) checkStoredOnce(since time.Time) {
+	for _, topic := range slices.Sorted(maps.Keys(g.workloadQueues())) {
+		isStored := map[string]bool{}
+		for q := range queues {
+			var stored []message.Ext
+			g.eventually(reading, func() (err error) {
+				stored, err = g.operator.readMessages(g.master.Addr, topic, q)
+				return err
+			})
+			for _, m := range stored {
+				if m.StoreTimestamp < since.UnixMilli() || strings.HasPrefix(m.UniqKey(), sharedID) {
+					continue
+				}
+				if isStored[idOf(m)] {
+					g.must(model.Repeats, fmt.Errorf("%s is stored in %s a second time, at position %d", idOf(m), topic, m.PhysicalOffset))
+				}
+				isStored[idOf(m)] = true
+			}
+		}
+	}
 }
 
 // hasClosedForks fails for a minute after a lost site has returned, in which a switch is rejected.
