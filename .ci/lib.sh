@@ -26,6 +26,9 @@ skip() {
 	exit $SKIPPED
 }
 
+# is_changed [PATHSPEC]... succeeds if such a file differs from the commit.
+is_changed() { [ -n "$(git --no-optional-locks status --porcelain -- "$@")" ]; }
+
 # need installs the Debian package of each COMMAND:PACKAGE whose command is missing.
 need() {
 	local pair missing=()
@@ -52,14 +55,28 @@ own_disk() {
 	fi
 }
 
-# share_builds keeps paths out of what Go compiles, so that a fresh clone finds what another has built.
+# share_builds gives every go command the flags of .ci/go.
 share_builds() {
-	GOFLAGS="$(go env GOFLAGS 2>/dev/null || true) -trimpath" # --list and --table need no Go
+	GOFLAGS=$(.ci/go env GOFLAGS 2>/dev/null || true) # --list and --table need no Go
 	export GOFLAGS
 }
 
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/gantry
 # Debian's Java, Maven, Node.js and Python are too old, so those that the path lacks are kept here.
-tools=${XDG_CACHE_HOME:-$HOME/.cache}/gantry/tools
+tools=$cache/tools
+
+# need_go_tool PACKAGE@VERSION puts a program first on the path. Each version of Go builds it once,
+# because a tool that reads compiled packages must know their format.
+need_go_tool() {
+	local dir
+	dir=$tools/$(go env GOVERSION)/${1##*/}
+	if [ ! -d "$dir" ]; then
+		GOBIN=$work/tool go install "$1"
+		mkdir -p "${dir%/*}"
+		mv "$work/tool" "$dir"
+	fi
+	PATH=$dir:$PATH
+}
 
 # has_version LEAST COMMAND... succeeds if the first version that COMMAND prints is LEAST or later.
 has_version() {
@@ -123,7 +140,7 @@ use_gantry() {
 }
 
 # verbose is go test -v without the lines that only announce a test.
-verbose() { go test -vet=off -count=1 -v "$@" | grep --line-buffered -vE '^=== (RUN|PAUSE|CONT|NAME)'; }
+verbose() { go test -count=1 -v "$@" | grep --line-buffered -vE '^=== (RUN|PAUSE|CONT|NAME)'; }
 
 # interop_test runs tests behind the build tag interop.
 interop_test() {
@@ -133,13 +150,18 @@ interop_test() {
 
 race_test() {
 	need gcc:gcc gcc:libc6-dev
-	CGO_ENABLED=1 go test -vet=off -tags sim -race -timeout "$HANG" "$@"
+	CGO_ENABLED=1 go test -tags sim -race -timeout "$HANG" "$@"
 }
 
 # faults_test runs replicas and controllers in network namespaces, under random faults.
 faults_test() {
-	need ip:iproute2 nft:nftables
+	prepare_faults
 	interop_test ./interop/faults "$@"
+}
+
+prepare_faults() {
+	need ip:iproute2 nft:nftables
+	use_gantry
 }
 
 # simulate runs the simulator. Its first call builds Go's library with the overlay.
@@ -178,10 +200,25 @@ result_of() {
 	esac
 }
 
-# run_parts "ALL" [PART]... calls $part_runner for each PART, or for ALL.
+# time_part PART calls $part_runner, and leaves a line with the result and the duration in $work/PART.line.
+time_part() {
+	local began=$SECONDS result
+	echo "== $1"
+	set +e
+	"$part_runner" "$1"
+	result=$(result_of $?)
+	set -e
+	printf '== %-13s %-7s %2dm%02ds\n' "$1" "$result" $(((SECONDS - began) / 60)) $(((SECONDS - began) % 60)) | tee "$work/$1.line"
+}
+
+# The part in $beside mostly waits, so it runs in the background if there are others. The function
+# prepare_PART first installs and builds what it needs, which two parts must not do at once.
+beside=
+
+# run_parts "ALL" [PART]... runs each PART, or ALL.
 # It goes on after a failure, and ends with the result and duration of each part.
 run_parts() {
-	local all=$1 part began result line summary= failed= skipped=
+	local all=$1 part background= summary failed skipped
 	shift
 	if [ "${1:-}" = --list ]; then
 		printf '%s\n' $all
@@ -191,20 +228,27 @@ run_parts() {
 		declare -F "part_$part" >/dev/null || fail "usage: $0 [--list | PART...]; the parts are:" $all
 	done
 	own_disk
-	for part in ${*:-$all}; do
-		echo "== $part"
-		began=$SECONDS
-		set +e
-		"$part_runner" "$part"
-		result=$(result_of $?)
-		set -e
-		[ "$result" != FAILED ] || failed+=" $part"
-		[ "$result" != skipped ] || skipped+=" $part"
-		printf -v line '== %-13s %-7s %2dm%02ds\n' "$part" "$result" $(((SECONDS - began) / 60)) $(((SECONDS - began) % 60))
-		printf %s "$line"
-		summary+=$line
+	(($#)) || set -- $all
+	if [[ $beside && $# -gt 1 && " $* " == *" $beside "* ]]; then
+		echo "== $beside begins, and runs beside the other parts"
+		"prepare_$beside"
+		set -m # it gets a process group, which an interrupt of this script ends
+		time_part "$beside" </dev/null >"$work/beside.log" 2>&1 &
+		background=$!
+		set +m
+		trap "kill -- -$background; exit 130" INT TERM
+	fi
+	for part; do
+		[[ $background && $part == "$beside" ]] || time_part "$part"
 	done
-	printf '\n%s' "$summary"
+	if [ -n "$background" ]; then
+		wait "$background"
+		cat "$work/beside.log"
+	fi
+	summary=$(for part; do cat "$work/$part.line"; done)
+	printf '\n%s\n' "$summary"
+	failed=$(awk '$3 == "FAILED" { printf " %s", $2 }' <<<"$summary")
+	skipped=$(awk '$3 == "skipped" { printf " %s", $2 }' <<<"$summary")
 	[ -z "$failed" ] || fail "failed:$failed"
 	echo "all parts passed in $((SECONDS / 60))m$((SECONDS % 60))s${skipped:+, but these were skipped:$skipped}"
 }

@@ -12,9 +12,6 @@ results=${GANTRY_RESULTS:-long-results}
 PRODUCT_FILES=(. ':!*_test.go' ':!*testdata/*' ':!internal/*test/*' ':!internal/testkit' ':!internal/vfs/plugfs' ':!interop' ':!bench'
 	':!*.md' ':!docs' ':!deploy/site*' ':!.ci' ':!.github' ':!.gitignore' ':!.gitattributes')
 
-# is_changed [PATHSPEC]... succeeds if such a file differs from the commit.
-is_changed() { [ -n "$(git --no-optional-locks status --porcelain -- "$@")" ]; }
-
 # product prints a hash of the product's files, or "none" if they are not those of a commit.
 # Unlike the id of a commit, the hash outlasts a change of tests or documents, and a rebase.
 product() {

@@ -28,3 +28,5 @@ jobs:
           micromamba-version: 2.9.0-0
           init-shell: none
       - run: .ci/github root .ci/run
+        env:
+          GANTRY_BASE: ${{ github.event.pull_request.base.sha || github.event.before || 'none' }}

@@ -1,6 +1,7 @@
 package archtest
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,14 +19,16 @@ own_disk() { :; }
 is_whole() { [ -z "${LESS_THAN_WHOLE:-}" ]; }
 part_a() { eval "${A:-}"; echo "a has ended"; }
 part_sim() { eval "${SIM:-}"; }
+prepare_a() { echo "a is prepared"; }
+beside=${BESIDE:-}
 GATE=a
 run_kept_parts "a sim" "$@"
 `
 
 // A clone is a repository with the libraries of .ci, and a product of one file.
 type clone struct {
-	t   *testing.T
-	dir string
+	t         *testing.T
+	dir, home string
 }
 
 func newClone(t *testing.T) clone {
@@ -34,19 +37,26 @@ func newClone(t *testing.T) clone {
 		t.Skip(err)
 	}
 	t.Parallel()
-	c := clone{t, t.TempDir()}
-	c.prints(`mkdir .ci docs store && git init -q`)
+	c := clone{t, t.TempDir(), t.TempDir()}
+	c.prints(`mkdir docs && git init -q`)
 	files := map[string]string{".ci/long": longScript, "store/put.go": "1"}
-	for _, name := range []string{".ci/lib.sh", ".ci/results.sh", ".gitignore"} {
+	for _, name := range []string{".ci/lib.sh", ".ci/results.sh", ".ci/changes.sh", ".gitignore"} {
 		files[name] = readText(t, name)
 	}
-	for name, text := range files {
-		if err := os.WriteFile(filepath.Join(c.dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	c.write(files)
 	c.prints(`commit first`)
 	return c
+}
+
+// write puts files into the clone, by their paths.
+func (c clone) write(files map[string]string) {
+	c.t.Helper()
+	for name, text := range files {
+		path := filepath.Join(c.dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
+			c.t.Fatal(err)
+		}
+	}
 }
 
 // prints runs shell commands, which must succeed. Their output must match each pattern.
@@ -55,7 +65,7 @@ func (c clone) prints(commands string, patterns ...string) string {
 	cmd := exec.Command("bash", "-c", `long() { bash .ci/long "$@"; }
 		commit() { git add -A && git -c user.name=test -c user.email=test@example.invalid commit -qm "$1"; }
 		`+commands)
-	cmd.Dir, cmd.Env = c.dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + c.dir, "TMPDIR=" + c.t.TempDir()}
+	cmd.Dir, cmd.Env = c.dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + c.home, "TMPDIR=" + c.t.TempDir()}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		c.t.Fatalf("%s: %v\n%s", commands, err, out)
@@ -84,6 +94,14 @@ func TestOnlyTheGateDecidesARelease(t *testing.T) {
 	c := newClone(t)
 	c.prints(`! A=false long --gate`, `not passed: a\n`)
 	c.prints(`SIM=false long --gate && long --gate --table && ! long --table`, `All 1 parts have passed`, `sim \| not run`)
+}
+
+// Each part waits for the other at a named pipe, so both can end only if they run at the same time.
+func TestAPartRunsBesideTheOthers(t *testing.T) {
+	c := newClone(t)
+	const meet = `export BESIDE=a SIM='timeout 60 cat $TMPDIR/pipe'; mkfifo $TMPDIR/pipe; meet='echo met | timeout 60 tee $TMPDIR/pipe'; `
+	c.prints(meet+`! A="$meet; false" long --continue`, `a is prepared`, `failed: a\n`, `a \| FAILED`, `sim \| ok`)
+	c.prints(meet+`A=$meet long a sim && long --table`, `a has ended`, `All 2 parts have passed`)
 }
 
 func TestOnlyAWholePartOfACommitPasses(t *testing.T) {
