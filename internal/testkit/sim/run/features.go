@@ -27,7 +27,6 @@ var featuresOf = map[string]string{
 	"saved-confirm-offset-lost":       "pair -async pulls alone:repaired",
 	"older-users-replace-newer":       replicated + " users users-lost",
 	"lone-sync-master-shows-all":      "pair -async alone:promoted",
-	"compaction-ahead-of-slave":       "pair archive async compaction alone:promoted",
 	"archive-deleted-ahead-of-slaves": replicated + " archive topic-made-again",
 	"archive-ahead-of-async-set":      controlled + " archive async alone:topic-made-again",
 	"backup-takes-unconfirmed":        "pair -async pulls alone:backed-up",

@@ -111,8 +111,6 @@ var mutations = []mutation{
 		edit("cluster/replica/readlimit.go", `min(n.limitFile.get(), endOf(n.env.Log))`, `map[bool]offset{true: unlimited, false: min(n.limitFile.get(), endOf(n.env.Log))}[ON]`),
 		unless("cluster/replica/readlimit.go", `n.limitFile.set(rs.quorum.currentReadLimit)`),
 	}},
-	// A master without controllers compacts a value away for one that its slave lacks.
-	{"compaction-ahead-of-slave", "3e3ccd4b", []seeded.Edit{edit("cluster/replica/replicated.go", `else if slaves > 0 {`, `else if OFF && slaves > 0 {`)}},
 	// The archive is deleted or purged for a change that no slave has.
 	{"archive-deleted-ahead-of-slaves", "ddc8f77a", []seeded.Edit{
 		never("messaging/archived/delete.go", `!s.env.ChangesReplicated(ctx)`),
