@@ -244,7 +244,7 @@ func TestCrashAtEachWriteOfAStep(t *testing.T) {
 }
 
 func TestCrashAtEachWriteForEveryRelease(t *testing.T) {
-	for _, release := range []string{"d561750", "03bff58", "a6646012", "6ee19cd3", "12eddb56", "2b162693"} {
+	for _, release := range []string{"d561750", "03bff58", "a6646012", "6ee19cd3", "12eddb56", "2b162693", "93e358a9"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			s := recorded(t, release, "single", nil)

@@ -14,7 +14,7 @@ const migrations = "internal/storage/migrate"
 
 // namedRelease matches the number or the commit of a release of Gantry, and words for its past releases.
 var namedRelease = regexp.MustCompile(`(?i)(^|[^.\dv])0\.[1-9]\d?\.\d+($|[^.\d]|\.\D|\.$)` +
-	`|\b(d561750|03bff58|a6646012|6ee19cd3|12eddb56|2b162693)` +
+	`|\b(d561750|03bff58|a6646012|6ee19cd3|12eddb56|2b162693|93e358a9)` +
 	`|\b(early|earlier|older|old|previous|former|last) (releases?|Gantry|versions? of Gantry)\b`)
 
 // commentBreak matches the start of a comment's next line, so that a phrase is found across it.

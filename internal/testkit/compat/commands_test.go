@@ -1,25 +1,18 @@
 package compat_test
 
 import (
-	"slices"
 	"strings"
 	"testing"
 )
 
 // lastRelease is the one release whose commands and settings must stay.
-const lastRelease = "2b162693"
-
-// removedVerbs are the verbs of "gantry admin" that are gone on purpose. The changelog has their upgrade step.
-var removedVerbs = []string{"doctor", "lag", "top", "tail", "trace", "purgeTopic", "deadLetters", "exportDeadLetters", "resendDeadLetters"}
+const lastRelease = "93e358a9"
 
 // TestCommands: every command of the last release exists, with each flag and its letter.
 func TestCommands(t *testing.T) {
 	t.Parallel()
 	for line := range strings.Lines(readFile(t, "testdata", lastRelease+".commands")) {
 		command, flags, _ := strings.Cut(line, " :")
-		if slices.Contains(removedVerbs, strings.TrimPrefix(command, "gantry admin ")) {
-			continue
-		}
 		help := newMachine().run(t, append(strings.Fields(command)[1:], "--help")...)
 		if !strings.Contains(help, "Usage:\n  "+command+" ") && !strings.Contains(help, "Usage:\n  "+command+"\n") {
 			t.Errorf("%q is gone", command)

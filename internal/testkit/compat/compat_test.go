@@ -23,8 +23,8 @@ import (
 )
 
 // releases has the commit of each release, the oldest first. a6646012 is 0.1.0, 6ee19cd3 is 0.2.0,
-// 12eddb56 is 0.3.0, and 2b162693 is 0.4.0.
-var releases = []string{"d561750", "03bff58", "a6646012", "6ee19cd3", "12eddb56", "2b162693"}
+// 12eddb56 is 0.3.0, 2b162693 is 0.4.0, and 93e358a9 is 0.5.0.
+var releases = []string{"d561750", "03bff58", "a6646012", "6ee19cd3", "12eddb56", "2b162693", "93e358a9"}
 
 // The recorded programs and settings have the default limits, which reject messages on a crowded disk.
 func init() { retention.IgnoreDiskUse.Store(true) }

@@ -86,6 +86,14 @@ func (s server) receives(t *testing.T, want []string, args ...string) {
 	}
 }
 
+// receivesNothing checks that gantry receive gets no message within a minute.
+func (s server) receivesNothing(t *testing.T, args ...string) {
+	t.Helper()
+	if code, stdout, stderr := s.try(t, append(args, "--idle", "1m", "--namesrv", s.NameServer)...); code != 1 || stdout != "" {
+		t.Errorf("gantry %q: exit code %d, want no message\n%s%s", args, code, stdout, stderr)
+	}
+}
+
 func TestMessagesAndMetadata(t *testing.T) {
 	since(t, "d561750", func(t *testing.T, r recorded) {
 		r.checkWhole(t, "single")
@@ -206,27 +214,36 @@ func TestOrderByKey(t *testing.T) {
 	})
 }
 
+// members are the machines that the recorded cluster has.
+var members = []string{"1", "2", "4"}
+
+func (r recorded) machineCommand(n string) []string {
+	return r.flags("machine"+n, "serve", "--cluster", "127.0.0.1,127.0.0.2,127.0.0.3", "--advertise", "127.0.0."+n)
+}
+
+func (r recorded) startMembers(t *testing.T, m machine) (servers []server) {
+	t.Helper()
+	var launched []func() server
+	for _, n := range members {
+		launched = append(launched, m.launch(t, r.machineCommand(n)...))
+	}
+	for _, await := range launched {
+		servers = append(servers, await())
+	}
+	time.Sleep(30 * time.Second) // for the last replica to join the in-sync set
+	return servers
+}
+
 // The cluster still knows that its fourth machine has replaced the third, although the list of --cluster says otherwise.
 func TestMachines(t *testing.T) {
 	since(t, "2b162693", func(t *testing.T, r recorded) {
-		m, members := newMachine(), []string{"1", "2", "4"}
-		command := func(n string) []string {
-			return r.flags("machine"+n, "serve", "--cluster", "127.0.0.1,127.0.0.2,127.0.0.3", "--advertise", "127.0.0."+n)
-		}
-		var launched []func() server
-		for _, n := range members {
-			launched = append(launched, m.launch(t, command(n)...))
-		}
-		var servers []server
-		for _, await := range launched {
-			servers = append(servers, await())
-		}
-		time.Sleep(30 * time.Second) // for the last replica to join the in-sync set
+		m := newMachine()
+		servers := r.startMembers(t, m)
 		s := servers[0]
 		if status := s.ask(t, "cluster", "status"); !strings.Contains(status, "127.0.0.4") || strings.Contains(status, "127.0.0.3") {
 			t.Errorf("want the fourth machine in place of the third:\n%s", status)
 		}
-		if code, _, stderr := m.try(t, append(command("3"), "--grpc-listen", "off")...); code == 0 || !strings.Contains(stderr, "retired") {
+		if code, _, stderr := m.try(t, append(r.machineCommand("3"), "--grpc-listen", "off")...); code == 0 || !strings.Contains(stderr, "retired") {
 			t.Errorf("the retired machine: exit code %d\n%s", code, stderr)
 		}
 		s.ask(t, "send", "Orders", "--body", "5")
@@ -237,5 +254,13 @@ func TestMachines(t *testing.T) {
 		for _, n := range members {
 			r.checkWhole(t, "machine"+n)
 		}
+	})
+}
+
+// The release has assigned a site to the machines, which no flag names.
+func TestSiteOfMachines(t *testing.T) {
+	since(t, "93e358a9", func(t *testing.T, r recorded) {
+		s := r.startMembers(t, newMachine())[0]
+		s.prints(t, `"home":"east"`, "site", "status", "--json")
 	})
 }

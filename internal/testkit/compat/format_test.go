@@ -1,6 +1,7 @@
 package compat_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"io/fs"
 	"os"
@@ -28,6 +29,23 @@ func filesBelow(t *testing.T, dir string) map[string]string {
 		t.Fatal(err)
 	}
 	return files
+}
+
+// The directory of a release, and its backup, have a number that leads to the current one.
+func TestNumberedDirectoryGetsTheCurrentFormat(t *testing.T) {
+	since(t, "93e358a9", func(t *testing.T, r recorded) {
+		var stored struct{ Format int }
+		if err := json.Unmarshal([]byte(readFile(t, r.dir("single"), "config", "format.json")), &stored); err != nil || stored.Format < 4 {
+			t.Fatalf("the release has stored the format %d: %v", stored.Format, err)
+		}
+		newMachine().serve(t, r.flags("single")...).stop()
+		r.restore(t, "restored")
+		for _, name := range []string{"single", "restored"} {
+			if got := readFile(t, r.dir(name), "config", "format.json"); got != formatText(migrate.Current()) {
+				t.Errorf("%s has the format %s", name, got)
+			}
+		}
+	})
 }
 
 func TestEveryCommandRejectsAnUnknownFormat(t *testing.T) {

@@ -2,7 +2,7 @@
 # Usage: record.sh RELEASE BINARY
 # Records what the gantry of a release offers, in RELEASE.commands and RELEASE.settings,
 # and directories that it wrote, in testdata/golden/releases/RELEASE.tar.gz.
-# ADMIN names a newer gantry, for a release without "gantry admin". Needs jq, and the addresses
+# ADMIN names a newer gantry, for a release without "gantry admin". Needs jq, curl, and the addresses
 # 127.0.0.1 to 127.0.0.4 with the default ports free, as in a network namespace of its own.
 set -euo pipefail
 release=$1 gantry=$(realpath "$2") admin=$(realpath "${ADMIN:-$2}")
@@ -143,6 +143,62 @@ if has "group create" "--order "; then
 	"$gantry" store export "$out/keyed" >"$out/keyed.ndjson"
 fi
 
+# The directory "changed", with settings that were changed at run time. One of each request has a flag, so the
+# servers save them in the directory. They replace a flag, a line of the file and a default. "changed-backup" is its backup.
+if has "store mark-restored"; then
+	serve --data "$out/changed" $grpc --set autoCreateTopicEnable=true --set orderMessageEnable=false
+	"$gantry" settings set autoCreateTopicEnable=false fileReservedTime=1234 flushDiskType=ASYNC_FLUSH
+	"$gantry" admin updateNamesrvConfig -k orderMessageEnable -v true
+	"$gantry" topic create Orders
+	"$gantry" send Orders --body 1
+	stop
+	"$gantry" store backup "$out/changed" --config "$out/broker.conf" --out "$out/changed-backup"
+fi
+
+# The directory "jobs", with what HTTP workers have left, a retry that a seek has ended, an open transaction,
+# a deleted topic, and a queue that is long enough for checksums.
+if has "transaction list"; then
+	serve --data "$out/jobs" --http 127.0.0.1:8080 --http-messages
+	post() { curl --fail-with-body --silent --show-error --data "${2:-}" "http://127.0.0.1:8080/topics/$1"; }
+	# finish receives the next job, and ends it with a request.
+	finish() {
+		local receipts
+		receipts=$(post 'Jobs/groups/working/receive?max=1&wait=20s' | jq '{receipts: [.messages[].receipt]}')
+		post "Jobs/groups/working/$1" "$receipts"
+	}
+	"$gantry" topic create Jobs --queues 1
+	"$gantry" group create working --retry-delays 30s
+	printf '%s\n' done resent rejected failed | "$gantry" send Jobs --lines
+	finish ack
+	finish 'reject?reason=first'
+	finish 'reject?reason=invalid+order'
+	finish nack
+	"$gantry" deadletter resend working --reason first
+	finish ack
+
+	"$gantry" topic create Notices --queues 1
+	"$gantry" group create notifying --subscription-conflict wait
+	for tag in email sms; do post "Notices/groups/notifying/receive?wait=1s&tag=$tag"; done
+	for tag in sms email; do "$gantry" send Notices --tag $tag --body $tag; done
+
+	retry() { "$gantry" send %RETRY%seeking --property RETRY_TOPIC=Sought --body "$1"; }
+	"$gantry" send Sought --body failed
+	"$gantry" receive Sought --group seeking --from-earliest -n 1
+	retry ended
+	"$gantry" group seek seeking --topic Sought --to latest --force
+	retry later
+
+	"$gantry" send Transacted --body open --property TRAN_MSG=true --property PGROUP=paying
+	"$gantry" topic create Deleted --queues 3
+	"$gantry" send Deleted --body deleted
+	"$gantry" topic delete Deleted --force
+	seq 300 | "$gantry" send Long --lines --tag skipped >/dev/null
+	"$gantry" send Long --tag wanted --body wanted
+	sleep 6 # a shorter absence of a group is not saved
+	stop
+	"$gantry" store export "$out/jobs" >"$out/jobs.ndjson"
+fi
+
 # The directories "machine1" to "machine4" of a cluster, in which the fourth has replaced the third.
 if has "cluster can-stop"; then
 	machine() {
@@ -161,6 +217,7 @@ if has "cluster can-stop"; then
 	until "$gantry" cluster retire 127.0.0.3; do sleep 1; done
 	wait "$retired"
 	"$gantry" send Orders --body 4
+	! has "site assign" || "$gantry" site assign east 127.0.0.1 127.0.0.2 127.0.0.4
 	stop
 	for n in 1 2 4; do "$gantry" store export "$out/machine$n" >"$out/machine$n.ndjson"; done
 fi
