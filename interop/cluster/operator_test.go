@@ -135,13 +135,11 @@ GANTRY_INNER_CLIENT_AUTHENTICATION_CREDENTIALS='{"accessKey":"servers","secretKe
 }
 
 // lastRelease is the commit of the last release.
-const lastRelease = "2b162693"
+const lastRelease = "93e358a9"
 
 // The role moves between the releases in both directions, also by a crash, before the upgrade ends.
-// The cluster has users, and a slave of the last release cannot log in at the replication port.
+// The cluster has users, so the slaves of each release log in at the replication port of the other.
 func TestOperatorUpgrades(t *testing.T) {
-	// These are the changelog's steps before and after the restarts. All machines here connect from 127.0.0.1.
-	const allowReplicas, demandLogins = "gantry settings set haAllowedAddresses=127.0.0.1", "gantry settings set haAllowedAddresses="
 	o := newOperator(t)
 	steps := printedSteps(t, "operate/upgrading.md#Upgrade a custom cluster", 4)
 	o.withUsers()
@@ -151,7 +149,6 @@ func TestOperatorUpgrades(t *testing.T) {
 	upgraded := brokers[1]
 
 	o.take(gantryBinary(t))
-	o.run(allowReplicas)
 	o.run(inGroup(defaultBroker, []string{upgraded}), steps[0], steps[2])
 	load.electEachMember() // which ends at the upgraded member
 	o.killBroker(upgraded)
@@ -162,10 +159,6 @@ func TestOperatorUpgrades(t *testing.T) {
 	o.run(inGroup(defaultBroker, brokers), strings.Join(steps, ""))
 	o.wantMembers(brokers...)
 	o.wantInstalledProgramsRunning()
-	load.flow(10)
-	o.run(demandLogins)
-	o.elect(defaultBroker, o.masterFirst(defaultBroker)[1]) // so that the slaves connect again
-	o.wantMembers(brokers...)
 	load.flow(10)
 	o.wantLoginDemanded(o.masterOf(defaultBroker))
 	load.finish(promise{})

@@ -135,7 +135,7 @@ func (c *cluster) testFailover(t *testing.T) {
 }
 
 // lastRelease is the commit of the last release.
-const lastRelease = "2b162693"
+const lastRelease = "93e358a9"
 
 // earlierChart returns the directory of the last release's chart.
 func earlierChart(t *testing.T) string {
@@ -149,7 +149,7 @@ func (c *cluster) testUpgrade(t *testing.T) {
 	r := c.newRelease(t, "upgrade")
 	l := ledger{gantry: r.startClient()}
 	r.chart, r.warmUp = earlierChart(t), true
-	r.mustInstall(undecidedValues)
+	r.mustInstall(replicatedValues)
 	r.awaitInSync(3)
 	l.send(t)
 
