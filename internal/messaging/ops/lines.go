@@ -36,6 +36,9 @@ const (
 type groupLines struct {
 	orderedPlaces int // of each line
 
+	// empty has lines without a pull. A consumer with one pull at a time would otherwise allocate a line for each.
+	empty sync.Pool
+
 	mu    sync.Mutex
 	lines map[string]*line // only those with a pull
 }
@@ -76,7 +79,9 @@ type place struct {
 }
 
 func newGroupLines(processors int) *groupLines {
-	return &groupLines{orderedPlaces: min(2*processors, maxOrderedPlaces), lines: make(map[string]*line)}
+	g := &groupLines{orderedPlaces: min(2*processors, maxOrderedPlaces), lines: make(map[string]*line)}
+	g.empty.New = func() any { return &line{plain: make(base.Semaphore, maxBacklogPulls)} }
+	return g
 }
 
 // isFull reports whether a group has a crowd of pulls in its line.
@@ -115,7 +120,8 @@ func (g *groupLines) join(group string, q lineQueue) *place {
 	defer g.mu.Unlock()
 	l := g.lines[group]
 	if l == nil {
-		l = &line{group: group, plain: make(base.Semaphore, maxBacklogPulls)}
+		l = g.empty.Get().(*line)
+		l.group = group
 		g.lines[group] = l
 	}
 	l.pulls++
@@ -156,6 +162,9 @@ func (g *groupLines) remove(p *place, reached int64) {
 	l.pulls--
 	if l.pulls == 0 {
 		delete(g.lines, l.group)
+		clear(l.ordered)
+		*l = line{plain: l.plain, ordered: l.ordered[:0]}
+		g.empty.Put(l)
 		return
 	}
 	if reached != 0 {

@@ -127,3 +127,28 @@ func TestWaitForAPlaceCanBeCancelled(t *testing.T) {
 		}
 	})
 }
+
+func TestLonePullAllocatesOnlyItsPlace(t *testing.T) {
+	g := newGroupLines(1)
+	allocations := testing.AllocsPerRun(1000, func() {
+		p, _ := g.enter(nil, "G", lineQueue{"T", 0})
+		g.leave(p, 100<<20)
+	})
+	if allocations > 1 || len(g.lines) > 0 {
+		t.Errorf("a pull makes %v allocations, and leaves %d lines", allocations, len(g.lines))
+	}
+}
+
+func TestLineKeepsNothingOfItsFormerGroup(t *testing.T) {
+	withLine(t, []int64{300 << 20}, func(t *testing.T, r *lineRig) {
+		r.drain(t)
+		p, _ := r.enter(nil, "Other", lineQueue{"T", 0})
+		if p.at != 0 || !slices.Equal(p.line.ordered, []*place{p}) {
+			t.Errorf("the first pull of a group is at %d, in a line with %d taken places", p.at, len(p.line.ordered))
+		}
+		r.leave(p, 0)
+		if len(r.lines) > 0 {
+			t.Error("an empty line is kept")
+		}
+	})
+}
