@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,9 +23,12 @@ import (
 type sendTimes struct{ PerSecond, P50Ms, P99Ms, MaxMs float64 }
 
 // bench sends messages of 1 KiB at a fixed rate. It fails if one send does.
-func (s *twoSites) bench(rate, seconds int) (r sendTimes, _ error) {
-	out, err := s.try("%s gantry bench broker --json --topic Load --mode sync --callers 256 --size 1024 --rate %d --count %d 2>bench.log || { cat bench.log; false; }",
-		s.inEast, rate, rate*seconds)
+func (s *twoSites) bench(rate, seconds int) (sendTimes, error) {
+	return s.benchWith(fmt.Sprintf("--rate %d --count %d", rate, rate*seconds))
+}
+
+func (s *twoSites) benchWith(flags string) (r sendTimes, _ error) {
+	out, err := s.try("%s gantry bench broker --json --topic Load --mode sync --callers 256 --size 1024 %s 2>bench.log || { cat bench.log; false; }", s.inEast, flags)
 	if err != nil {
 		return r, err
 	}
@@ -59,7 +63,36 @@ func (s *twoSites) confine(east, others string) {
 	s.inEast = "taskset -c " + east
 }
 
-// TestStandbyCost gives a running group a standby, and prints what that costs its sends. It wants a quiet machine.
+const (
+	costTurns = 3
+	// leastShare is the part of its rate that a group must keep with a standby. The master then sends each
+	// message to five replicas instead of two.
+	leastShare = 0.5
+	// busySends are sent without a limit of the rate.
+	busySends = 30000
+)
+
+// A sendCost has the best figures of some turns. Other work on the machine only makes a turn worse.
+type sendCost struct {
+	paced     sendTimes // of the turn with the lowest p99
+	perSecond float64   // without a limit
+}
+
+// measure adds a turn: sends without a limit, and then for some seconds at a rate.
+func (c *sendCost) measure(s *twoSites, rate func() int, seconds int) {
+	defer s.separateProcessors()()
+	busy, err := s.benchWith(fmt.Sprint("--count ", busySends))
+	s.check(err)
+	c.perSecond = max(c.perSecond, busy.PerSecond)
+	paced, err := s.bench(rate(), seconds)
+	s.check(err)
+	if c.paced == (sendTimes{}) || paced.P99Ms < c.paced.P99Ms {
+		c.paced = paced
+	}
+}
+
+// TestStandbyCost gives a running group a standby, and prints what that costs its sends. The group is measured
+// without and with the standby in turns, and each load is a share of what it takes alone. The test wants a quiet machine.
 func TestStandbyCost(t *testing.T) {
 	if !*runStandby {
 		t.Skip("needs -standby")
@@ -71,28 +104,43 @@ func TestStandbyCost(t *testing.T) {
 	s := newTwoSites(t)
 	s.startEast()
 
-	var alone sendTimes
-	table := "| 1000 sends a second | p50 | p99 | max |\n|---|---|---|---|\n"
-	defer func() { fmt.Print(table) }()
-	measure := func(name string) {
-		defer s.separateProcessors()()
-		r, err := s.bench(1000, 20)
-		s.check(err)
-		if alone == (sendTimes{}) {
-			alone = r
-		}
-		table += fmt.Sprintf("| %s | %.2f ms (%.2f×) | %.2f ms (%.2f×) | %.1f ms (%.2f×) |\n", name, r.P50Ms, r.P50Ms/alone.P50Ms, r.P99Ms, r.P99Ms/alone.P99Ms, r.MaxMs, r.MaxMs/alone.MaxMs)
-		if r.P99Ms > alone.P99Ms+float64(wanRoundTrip.Milliseconds())/2 {
-			t.Errorf("%s, sends seem to wait for the link", name)
-		}
+	var alone, beside, cut sendCost
+	// The first turn sets the rate, so that all turns have the same.
+	lightRate := sync.OnceValue(func() int { return max(int(alone.perSecond/10), 1) })
+	inWest := func(verb string) {
+		s.run("for host in %s; do ssh root@$host systemctl %s gantry; done", strings.Join(s.machinesIn("west", ""), " "), verb)
 	}
-	measure("without a standby")
-
+	alone.measure(s, lightRate, 5)
 	s.addStandby()
-	measure(fmt.Sprint("with a standby at ", wanRoundTrip))
+	beside.measure(s, lightRate, 5)
+	for range costTurns - 1 {
+		inWest("kill --signal KILL") // a stop would linger for half a minute
+		alone.measure(s, lightRate, 5)
+		inWest("start")
+		s.awaitStandby("east")
+		beside.measure(s, lightRate, 5)
+	}
 
 	repair := s.wan.cutLink("east", "west")
-	measure("while the link is cut")
+	cut.measure(s, lightRate, 20)
+
+	fmt.Printf("| | most sends a second | p50 at %d a second | p99 | max |\n|---|---|---|---|---|\n", lightRate())
+	for _, row := range []struct {
+		name string
+		sendCost
+	}{{"without a standby", alone}, {fmt.Sprint("with a standby at ", wanRoundTrip), beside}, {"while the link is cut", cut}} {
+		share, r, base := row.perSecond/alone.perSecond, row.paced, alone.paced
+		fmt.Printf("| %s | %.0f (%.2f×) | %.2f ms (%.2f×) | %.2f ms (%.2f×) | %.1f ms (%.2f×) |\n",
+			row.name, row.perSecond, share, r.P50Ms, r.P50Ms/base.P50Ms, r.P99Ms, r.P99Ms/base.P99Ms, r.MaxMs, r.MaxMs/base.MaxMs)
+		if r.P99Ms > base.P99Ms+float64(wanRoundTrip.Milliseconds())/2 {
+			t.Errorf("%s, sends seem to wait for the link", row.name)
+		}
+	}
+	// The cut link has had one turn only, so its rate is not judged against the best of several.
+	if share := beside.perSecond / alone.perSecond; share < leastShare {
+		t.Errorf("with a standby, the group takes %.2f times as many sends, want at least %v", share, leastShare)
+	}
+
 	if _, r := s.masterIn("east", defaultBroker); slices.ContainsFunc(r.Lags, func(l sitewire.Lag) bool { return l.Millis < 19000 }) {
 		t.Errorf("after 20 s without a link, the master reports %+v", r.Lags)
 	}
@@ -103,8 +151,8 @@ func TestStandbyCost(t *testing.T) {
 	repair()
 	repaired := time.Now()
 	s.awaitStandby("east")
-	table += fmt.Sprintf("\nThe standby has caught up %.1f s after the link was back.\n", time.Since(repaired).Seconds())
-	table += s.measureLag(10000, 20)
+	fmt.Printf("\nThe standby has caught up %.1f s after the link was back.\n", time.Since(repaired).Seconds())
+	fmt.Print(s.measureLag(int(leastShare*alone.perSecond), 20))
 }
 
 // measureLag samples the lag of the slowest standby broker under a load.
