@@ -193,6 +193,19 @@ func TestCleanKeepsDelayed(t *testing.T) {
 	}
 }
 
+// Each delay level has its own queue.
+func TestDelayedHoldIsTheOldestOfAllLevels(t *testing.T) {
+	for _, waiting := range [][]string{{"1", "2"}, {"2", "1"}} {
+		s, _, _ := hourlyStore(t, 0, func(o *Options) { o.DelayLevels = "10d 20d" })
+		oldest := mustPut(t, s, testMessage("older", "DELAY", waiting[0]))
+		mustPut(t, s, testMessage("newer", "DELAY", waiting[1]))
+		waitDispatched(t, s)
+		if needs, err := s.Needs(); err != nil || needs.Delayed != oldest.PhysicalOffset {
+			t.Errorf("with the levels %v, the log is needed from %d, want %d: %v", waiting, needs.Delayed, oldest.PhysicalOffset, err)
+		}
+	}
+}
+
 // Upstream fault C1.
 func TestRetentionUsesAgeOfRecords(t *testing.T) {
 	c := newSite(t, variant{os: true})

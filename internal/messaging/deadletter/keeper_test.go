@@ -102,3 +102,19 @@ func TestOwnerLosesOnlyWhatItNeeded(t *testing.T) {
 		r.wantLost(dlq+" 1-5, 2 of the owner", dlq+" 5-6, 0 of the owner", "T 0-1, 0 of the owner")
 	})
 }
+
+func TestEachQueueHoldsItsOwnFirstUnconsumedDeadLetter(t *testing.T) {
+	withRig(t, func(r *rig) {
+		for _, body := range []string{"a", "b", "c"} {
+			r.bury(dlq, 1, body+"1")
+			r.bury(dlq, 0, body+"0")
+		}
+		r.wantHolds("dead-letters G a0", "dead-letters G a1")
+		r.Groups.Find("reader", true)
+		r.Offsets.Commit("reader", dlq, 0, 1)
+		r.Offsets.Commit("reader", dlq, 1, 2)
+		r.wantHolds("dead-letters G b0", "dead-letters G c1")
+		r.Offsets.Commit("reader", dlq, 0, 3)
+		r.wantHolds("dead-letters G c1")
+	})
+}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/messaging/offsets"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -253,6 +254,70 @@ func TestPullKeepsUp(t *testing.T) {
 			if r.PullKeepsUp("G", "T", 0, offset) != want || r.PullKeepsUp("New", "T", 0, offset) {
 				t.Errorf("offset %d: want %v, and false for a new group", offset, want)
 			}
+		}
+	})
+}
+
+// holdEverywhere creates the topics T and U with three queues of different lengths, and holds a pull at the end of each queue.
+func (r *rig) holdEverywhere() (queues []base.Queue, held []func() (PullResult, error)) {
+	r.env.Groups.Find("G", true)
+	for _, topic := range []string{"T", "U"} {
+		r.createTopic(topic, 3)
+		for id, length := range []message.QueueOffset{1, 2, 0} {
+			for range length {
+				r.sendTo(topic, int32(id), "old")
+			}
+			r.env.Offsets.Begin("G", topic, int32(id), 0)
+			req := pullAt(topic, int32(id), length)
+			req.Wait = MaxHold
+			queues, held = append(queues, base.Queue{Topic: topic, ID: int32(id)}), append(held, r.beginPull(req))
+		}
+	}
+	synctest.Wait()
+	return queues, held
+}
+
+func TestHeldPullEndsOnlyForItsOwnQueue(t *testing.T) {
+	for status, end := range map[PullStatus]func(*rig, base.Queue){
+		PullFound: func(r *rig, q base.Queue) { r.sendTo(q.Topic, q.ID, fmt.Sprint(q)) },
+		PullOffsetMoved: func(r *rig, q base.Queue) {
+			r.reset(offsets.ResetRequest{Group: "G", Topic: q.Topic, QueueID: q.ID, Force: true})
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := startRig(t)
+			queues, held := r.holdEverywhere()
+			began := time.Now()
+			for ended, i := range []int{4, 2, 0, 5, 1, 3} {
+				if got, want := r.HeldPulls(), int64(len(held)-ended); got != want {
+					t.Fatalf("%d pulls are held, want %d", got, want)
+				}
+				end(r, queues[i])
+				res := must(held[i]())
+				if res.Status != status || (status == PullFound && strings.Join(bodiesOf(res.Records), "") != fmt.Sprint(queues[i])) {
+					t.Errorf("the pull of %v gets status %d and %q", queues[i], res.Status, bodiesOf(res.Records))
+				}
+				r.wantElapsed(began, 0)
+				synctest.Wait()
+			}
+		})
+	}
+}
+
+// A message between the read and the hold wakes the pull, also if another queue is shorter.
+func TestHoldComparesTheEndOfItsOwnQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.createTopic("T", 2)
+		var got PullResult
+		p := &pull{b: r.Broker, req: pullAt("T", 1, 0), deadline: time.Now().Add(time.Minute), later: func(res PullResult, _ error) { got = res }}
+		first := must(p.read())
+		r.sendTo("T", 1, "m")
+		synctest.Wait()
+		r.holds.add(p, first.End)
+		synctest.Wait()
+		if got.Status != PullFound {
+			t.Errorf("got %+v", got)
 		}
 	})
 }

@@ -48,6 +48,22 @@ func TestWhichMembersNeedUnreadMessages(t *testing.T) {
 	}
 }
 
+func TestMessageInFlightIsUnconsumedOnlyInItsOwnQueue(t *testing.T) {
+	for inFlight := range int32(2) {
+		synctest.Test(t, func(t *testing.T) {
+			r := startRig(t)
+			r.createTopic("T", 2)
+			r.sendTo("T", 1-inFlight, "done")
+			r.want(r.Ack(t.Context(), "G", "T", r.popOne("G", "done")), nil)
+			r.sendTo("T", inFlight, "held")
+			r.popOne("G", "held")
+			if held, done := r.keeper.Unconsumed("G", "T", inFlight), r.keeper.Unconsumed("G", "T", 1-inFlight); held != 0 || done != 1 {
+				t.Errorf("queue %d is unconsumed from offset %d, and the other from %d", inFlight, held, done)
+			}
+		})
+	}
+}
+
 // An orderly consumer gives a message up by an ordinary send, and others do when a send-back fails.
 func TestFullDiskTakesTheSendsOfConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math"
 	"strings"
@@ -229,6 +230,56 @@ func TestHolds(t *testing.T) {
 			if got := lifetime.Oldest(r.Holds()); got != math.MaxInt64 {
 				r.t.Errorf("keeps from %d with nothing in flight", got)
 			}
+		})
+	}
+}
+
+// Each queue has its own messages in flight, also after a crash, and the hold is that of the oldest of all.
+func TestHoldIsTheOldestOfAllQueues(t *testing.T) {
+	for _, ordered := range []bool{false, true} {
+		withRig(t, func(r *rig) {
+			queues := []int32{1, 1, 0, 1, 0, 0} // of the messages 0 to 5
+			for i, id := range queues {
+				r.put("T", id, fmt.Sprint(i))
+			}
+			handles := make(map[string]popwire.Handle)
+			for _, m := range must(r.Pop(complete(Request{QueueID: -1, Ordered: ordered}))).Messages {
+				handles[words(m)] = m.Handle
+			}
+			for i, id := range queues {
+				if i == len(queues)/2 {
+					r.kill()
+				}
+				h := handles[fmt.Sprint(i)]
+				want := lifetime.Hold{Kind: lifetime.InFlight, Who: fmt.Sprint("T/", id), Topic: "T", Group: "G", From: must(r.store.PhysicalOffsetOf("T", id, h.Offset))}
+				if got := r.Holds(); len(got) != 1 || got[0] != want {
+					r.t.Errorf("before the ack of %d, the holds are %+v, want %+v", i, got, want)
+				}
+				if got := r.InFlight("G", "T", id); got.From != h.Offset {
+					r.t.Errorf("before the ack of %d, queue %d has %+v in flight", i, id, got)
+				}
+				r.want(r.ack(h), nil)
+			}
+		})
+	}
+}
+
+func TestOrderedPopBlocksOnlyItsOwnQueue(t *testing.T) {
+	for held := range int32(2) {
+		withRig(t, func(r *rig) {
+			all := Request{QueueID: -1, Ordered: true}
+			r.put("T", held, "held")
+			h := r.pop(all, "held")
+			r.put("T", held, "behind")
+			r.pass(time.Second)
+			for _, body := range []string{"free", "restored"} {
+				r.put("T", 1-held, body)
+				r.want(r.ack(r.pop(all, body)...), nil)
+				r.pop(all, "")
+				r.kill()
+			}
+			r.want(r.ack(h...), nil)
+			r.pop(all, "behind")
 		})
 	}
 }
