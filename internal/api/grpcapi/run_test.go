@@ -16,6 +16,8 @@ import (
 
 	"github.com/gantrymq/gantry/internal/api/gateway"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/rpc/sharding"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -116,6 +118,32 @@ func TestSendsAndAcksOfOneReadAreOneRun(t *testing.T) {
 		equal(t, "leases", r.leased(), 0)
 		time.Sleep(2 * gateway.LeaseTime)
 		c.expect(nothing)
+	})
+}
+
+// The sends of a run share the memory of their decoder, so one could get the topic or the message group of another.
+func TestEachSendOfARunGoesToItsOwnQueue(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig, _ *testClient) {
+		r.topic("U", func(*remoting.TopicConfig) {})
+		c, nc := r.dialGathering()
+		c.in("G", "U").send("first")
+		const n = 16
+		topicOf := func(i int) string { return []string{"T", "T", "U"}[i%3] }
+		var offsets [n]int64
+		nc.together(n, func(i int) {
+			key := fmt.Sprint("key", i)
+			m := c.in("G", topicOf(i)).message(key, func(sys *pb.SystemProperties) { sys.MessageGroup = &key })
+			offsets[i] = c.trySend(m).Entries[0].Offset
+		}).Wait()
+		synctest.Wait()
+		for i, offset := range offsets {
+			key := fmt.Sprint("key", i)
+			_, id := sharding.Queue(key, []remoting.QueueData{{WriteQueueNums: 4}})
+			at, err := r.store.PhysicalOffsetOf(topicOf(i), id, message.QueueOffset(offset))
+			if err != nil || string(must(r.store.MessageAt(at)).Body) != key {
+				t.Errorf("%s is not at offset %d of %s/%d: %v", key, offset, topicOf(i), id, err)
+			}
+		}
 	})
 }
 

@@ -103,6 +103,27 @@ func TestRunEqualsItsSendsOneByOne(t *testing.T) {
 	}
 }
 
+func TestEachSendOfARunGoesToItsOwnQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startRig(t, asyncFlush)
+		r.CreateTopic("T", 3)
+		r.CreateTopic("U", 2)
+		p := NewPipeline(t, r.b.server)
+		p.Write(SendOf("T", 2, "a"), SendOf("T", 0, "b"), SendOf("U", 1, "c"), SendOf("T", 1, "d"), SendOf("T", 2, "e"), SendOf("U", 0, "f"))
+		for i, want := range []string{"2@0", "0@0", "1@0", "1@0", "2@1", "0@0"} {
+			resp := p.Want(int32(1+i), remoting.CodeSuccess)
+			if got := resp.Ext.Value("queueId") + "@" + resp.Ext.Value("queueOffset"); got != want {
+				t.Errorf("the response to send %d names the queue and offset %s, want %s", i, got, want)
+			}
+		}
+		synctest.Wait()
+		got := fmt.Sprint(r.Bodies("T", 0, 0), r.Bodies("T", 1, 0), r.Bodies("T", 2, 0), r.Bodies("U", 0, 0), r.Bodies("U", 1, 0))
+		if want := "[b] [d] [a e] [f] [c]"; got != want {
+			t.Errorf("the queues have %s, want %s", got, want)
+		}
+	})
+}
+
 // nextSync lets the next sync of the log take some time and end with err.
 func (r *rig) nextSync(takes time.Duration, err error) {
 	synctest.Wait() // the store may still be making its next file, which has a sync too

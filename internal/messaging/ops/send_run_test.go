@@ -56,3 +56,45 @@ func TestRunReportsNeighboursTogether(t *testing.T) {
 	r.dispatched()
 	r.wantBodies("T", "a", "b", "c", "e")
 }
+
+func TestEachSendOfARunGoesToItsOwnQueue(t *testing.T) {
+	r := newRig(t)
+	r.createTopic("T", 3)
+	r.createTopic("U", 2)
+	batch := batchRequest(batchOf(t, "e", "f"))
+	batch.Message.QueueID = 2
+	run := []struct {
+		req  *SendRequest
+		want string // the topic, queue and offset of the outcome, or "" for a rejection
+	}{
+		{sendOf("T", 1, "a"), "T/1@0"},
+		{sendOf("T", 0, "b"), "T/0@0"},
+		{sendOf("U", 2, "only T has this queue"), ""},
+		{sendOf("U", 1, "c"), "U/1@0"},
+		{sendOf("T", 1, "d"), "T/1@1"},
+		{batch, "T/2@0"},
+		{sendOf("T", 0, "g", message.PropPriority, "2"), "T/2@2"},
+		{sendOf("U", 0, "h", message.PropPriority, "2"), "U/1@1"},
+		{sendOf("U", 0, "i"), "U/0@0"},
+		{sendOf("T", 0, "j"), "T/0@1"},
+	}
+	var reqs []*SendRequest
+	for _, send := range run {
+		reqs = append(reqs, send.req)
+	}
+	sends := r.BeginSends(t.Context(), reqs)
+	sends.AwaitFlush(t.Context())
+	for i, o := range sends.Outcomes {
+		got := ""
+		if o.Err == nil {
+			got = fmt.Sprintf("%s/%d@%d", o.Stored.Topic, o.QueueID, o.Stored.QueueOffset)
+		}
+		if got != run[i].want {
+			t.Errorf("send %d is stored at %q, want %q: %v", i, got, run[i].want, o.Err)
+		}
+	}
+	got := fmt.Sprint(r.bodies("T", 0, 0), r.bodies("T", 1, 0), r.bodies("T", 2, 0), r.bodies("U", 0, 0), r.bodies("U", 1, 0))
+	if want := "[b j] [a d] [e f g] [i] [c h]"; got != want {
+		t.Errorf("the queues have %s, want %s", got, want)
+	}
+}
