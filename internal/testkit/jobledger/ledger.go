@@ -286,12 +286,21 @@ func (l *Ledger) Replay(names ...string) {
 }
 
 // Resend says that the dead letters are sent again, to a worker that has been fixed.
-func (l *Ledger) Resend() {
+func (l *Ledger) Resend() { l.forEach((*entry).resend) }
+
+// ResendKey says that the dead letters of one key are sent again. The others remain.
+func (l *Ledger) ResendKey(key string) {
 	l.forEach(func(e *entry) {
-		if e.outcome == Dead {
-			e.outcome, e.lane, e.Fails, e.failures = "", "resent", 0, 0
+		if e.Key() == key {
+			e.resend()
 		}
 	})
+}
+
+func (e *entry) resend() {
+	if e.outcome == Dead {
+		e.outcome, e.lane, e.Fails, e.failures = "", "resent", 0, 0
+	}
 }
 
 // Skip says that a seek ends the jobs that are not finished.

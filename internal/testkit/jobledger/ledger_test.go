@@ -16,7 +16,8 @@ func play(rules Rules, script string) *Ledger {
 	calls := map[string]func(){
 		"lose": func() { l.Lose("old") }, "doubt": func() { l.Doubt("old") }, "replay": func() { l.Replay("a/0", "a/1") },
 		"hold": func() { l.Hold("a") }, "settle": l.Settle, "resend": l.Resend, "skip": l.Skip, "release": l.Release,
-		"repeats": l.AllowRepeats,
+		"repeats":  l.AllowRepeats,
+		"resend-a": func() { l.ResendKey("a") }, "resend-b": func() { l.ResendKey("b") },
 	}
 	for word := range strings.FieldsSeq(script) {
 		switch name, worker, _ := strings.Cut(word[1:], "@"); word[0] {
@@ -53,6 +54,8 @@ func TestRunsOutOfTurn(t *testing.T) {
 		"+b/0 -b/0 +b/1 -b/1 resend +b/0 -b/0 +b/1": "",
 		"+b/0 -b/0 +b/1 -b/1 resend +b/1":           "before b/0",
 		"+b/0 -b/0 +b/1 resend +b/0":                "while b/1 runs",
+		"+b/0 -b/0 resend-b +b/0":                   "",
+		"+b/0 -b/0 resend-a +b/0":                   "although it is dead",
 		"skip +a/0":                                 "although it is skipped by a seek",
 		"+c/0":                                      "before it is due",
 		"+d/0":                                      "although it is filtered out",

@@ -37,7 +37,7 @@ func (p *Plan) drawJobs(r *rand.Rand) {
 	}
 }
 
-// A jobTrial has a group that is ordered by key and one without order. Neither has retries, so an
+// A jobTrial has a consumer group for each jobOrder. No group has retries, so an
 // attempt that is counted wrongly makes a dead letter.
 type jobTrial struct {
 	*trial
@@ -47,29 +47,59 @@ type jobTrial struct {
 	repeats  []*remoting.SendMessageRequest
 }
 
+// A jobOrder is the order in which a group gets its jobs.
+type jobOrder string
+
+const (
+	withoutOrder jobOrder = "a group without order"
+	inKeyOrder   jobOrder = "a group that is ordered by key"
+	inQueueOrder jobOrder = "a group that is ordered by queue"
+)
+
 type jobGroup struct {
 	*watcher
+	order  jobOrder
 	ledger *jobledger.Ledger
 	resent map[string]bool // the offset ids of the dead letters that were resent
 }
 
-// interruptJobs returns a trial in which something happens while workers hold the jobs of two keys. Behind
-// one of those wait resent dead letters. The jobs then continue for longer than a pop hides them.
+func queueOfKey(key string) int32 { return int32(key[len(key)-1]) % queues }
+
+// inLedger returns the name of a job in the group's ledger. Under order by queue, the key of a job is its queue.
+func (g *jobGroup) inLedger(name string) string {
+	if g.order != inQueueOrder {
+		return name
+	}
+	return fmt.Sprint("queue", queueOfKey(jobledger.Job{Name: name}.Key()), "/", name)
+}
+
+// hold makes the next job of a key last until the release.
+func (g *jobGroup) hold(key string) { g.ledger.Hold(jobledger.Job{Name: g.inLedger(key)}.Key()) }
+
+// interruptJobs returns a trial in which something happens while workers hold the jobs of the keys a and b. The dead
+// letters of a have been resent, and wait behind its job. The jobs then continue for longer than a pop hides them.
+// The dead letters of the key c lie between those of a, and are resent only at the end.
 func interruptJobs(interrupt func(*jobTrial)) func(*nemesis, *host) {
 	return func(n *nemesis, _ *host) {
 		n.awaitCalm()
 		t := &jobTrial{trial: n.beginTrial(n.group), released: make(chan struct{})}
-		t.addGroup("a group that is ordered by key", true)
-		t.addGroup("a group without order", false)
+		for _, order := range []jobOrder{inKeyOrder, withoutOrder, inQueueOrder} {
+			t.addGroup(order)
+		}
 		t.startWorkers("old")
-		t.sendJobs("a", 3, jobledger.Job{Takes: time.Second, Fails: 1})
+		for _, key := range shuffled([]string{"a", "a", "a", "c", "c"}) {
+			t.sendJobs(key, 1, jobledger.Job{Takes: time.Second, Fails: 1})
+		}
 		t.awaitQuiet()
 
-		t.eachLedger(func(l *jobledger.Ledger) { l.Hold("a", "b") })
+		for _, g := range t.groups {
+			g.hold("a")
+			g.hold("b")
+		}
 		t.sendJobs("a", 2, jobledger.Job{Takes: time.Second})
 		t.sendJobs("b", 2, jobledger.Job{Takes: time.Second})
 		t.awaitQuiet()
-		t.resend()
+		t.resend("a")
 		n.pause(pick(n.random, time.Second, 50*time.Second)) // sometimes the leases have been renewed
 		t.awaitQuiet()
 
@@ -80,6 +110,9 @@ func interruptJobs(interrupt func(*jobTrial)) func(*nemesis, *host) {
 		time.Sleep(pick(n.random, 70*time.Second, 70*time.Second, 200*time.Second))
 		t.eachLedger((*jobledger.Ledger).Release)
 		close(t.released)
+		t.awaitQuiet()
+
+		t.resendRest("c")
 		t.awaitQuiet()
 		t.end()
 		for _, g := range t.groups { // the dead letters of a deleted group would keep the log while the disk has room
@@ -114,12 +147,18 @@ func (t *jobTrial) killWorkers() {
 	}
 }
 
-func (t *jobTrial) addGroup(what string, isOrdered bool) {
+func (t *jobTrial) addGroup(order jobOrder) {
 	config := remoting.GroupConfig{Attributes: map[string]string{"+consume.prefetch": fmt.Sprint(prefetch)}}
-	if isOrdered {
+	rules := jobledger.Rules{IsOrdered: order != withoutOrder}
+	switch order {
+	case inKeyOrder:
 		config.Attributes["+consume.order"] = "key"
+	case inQueueOrder:
+		config.ConsumeMessageOrderly = true
+		// Its workers repeat a job themselves, so it gets no dead letters. It could not read resent ones.
+		rules.Retries = orderedAttempts - 1
 	}
-	t.groups = append(t.groups, &jobGroup{t.newWatcherOf(what, config), jobledger.New(jobledger.Rules{IsOrdered: isOrdered}), make(map[string]bool)})
+	t.groups = append(t.groups, &jobGroup{t.newWatcherOf(string(order), config), order, jobledger.New(rules), make(map[string]bool)})
 }
 
 func (t *jobTrial) eachLedger(f func(*jobledger.Ledger)) {
@@ -140,11 +179,14 @@ func (t *jobTrial) startWorkers(name string) {
 			}
 		}
 		c.listener = func(m *pb.Message) bool {
-			defer held.Add(-1)
 			if t.n.ledger.MayRepeat() {
 				g.ledger.AllowRepeats()
 			}
-			return ctx.Err() == nil && g.ledger.Work(ctx, string(m.Body), name, t.released)
+			isDone := ctx.Err() == nil && g.ledger.Work(ctx, g.inLedger(string(m.Body)), name, t.released)
+			if isDone || g.order != inQueueOrder { // under order by queue, a worker keeps a job that has failed
+				held.Add(-1)
+			}
+			return isDone
 		}
 		t.kills = append(t.kills, func() {
 			c.channel.Close() // first, so that it says no goodbye
@@ -165,13 +207,16 @@ func (t *jobTrial) sendTraffic(prefix string) {
 // sendJobs sends some jobs of a key. Their dedup keys differ only after a space.
 func (t *jobTrial) sendJobs(key string, count int, j jobledger.Job) {
 	for range count {
-		j.Name = fmt.Sprint(key, "/", t.n.lastID.Add(1))
-		t.eachLedger(func(l *jobledger.Ledger) { l.Add(j) })
-		h := &remoting.SendMessageRequest{
-			ProducerGroup: producerGroup, Topic: t.topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: queues, QueueID: int32(key[len(key)-1]) % queues,
-			Properties: property(message.PropShardingKey, key) + property(message.PropKeys, "dedup:job "+j.Name),
+		name := fmt.Sprint(key, "/", t.n.lastID.Add(1))
+		for _, g := range t.groups {
+			j.Name = g.inLedger(name)
+			g.ledger.Add(j)
 		}
-		t.store(h, j.Name)
+		h := &remoting.SendMessageRequest{
+			ProducerGroup: producerGroup, Topic: t.topic, DefaultTopic: "TBW102", DefaultTopicQueueNums: queues, QueueID: queueOfKey(key),
+			Properties: property(message.PropShardingKey, key) + property(message.PropKeys, "dedup:job "+name),
+		}
+		t.store(h, name)
 		if key == "b" { // its first copy stays in the log, because a worker holds it or an earlier one
 			t.repeats = append(t.repeats, h)
 		}
@@ -192,12 +237,31 @@ func (t *jobTrial) repeatSends() {
 	}
 }
 
-func (t *jobTrial) resend() {
+// resend resends the dead letters of one key.
+func (t *jobTrial) resend(key string) {
+	t.resendChosen(key, deadletters.DeadLetterChoice{MessageGroup: key})
+}
+
+// resendRest resends all dead letters, of which only those of one key have not been resent before.
+func (t *jobTrial) resendRest(key string) {
+	if t.n.hasSkippedIndex { // the broker may have forgotten the earlier resend
+		t.resend(key)
+		return
+	}
+	t.resendChosen(key, deadletters.DeadLetterChoice{})
+}
+
+// resendChosen resends a choice in each group that has dead letters. Exactly those of the key must then come again.
+func (t *jobTrial) resendChosen(key string, choice deadletters.DeadLetterChoice) {
 	a, closeAdmin := t.n.admin()
 	defer closeAdmin()
 	for _, g := range t.groups {
-		g.ledger.Resend()
-		plan, err := deadletters.PlanResend(t.crew.ctx, a, deadletters.DeadLetterChoice{Group: g.Group}, false)
+		if g.order == inQueueOrder {
+			continue
+		}
+		g.ledger.ResendKey(key)
+		choice.Group = g.Group
+		plan, err := deadletters.PlanResend(t.crew.ctx, a, choice, false)
 		if err == nil {
 			err = plan.Run(t.crew.ctx, a, func(p deadletters.Planned) error {
 				g.resent[p.OffsetID] = true
@@ -220,7 +284,7 @@ func (t *jobTrial) awaitQuiet() {
 	}
 	time.Sleep(startTime)
 	for _, g := range t.groups {
-		g.ledger.CheckDeadLetters(t.deadLettersOf(g))
+		t.checkDeadLetters(g)
 		if pending := g.ledger.Pending(); len(pending) > 0 {
 			g.ledger.Breach(jobledger.NothingDropped, "%v do not come", pending)
 		}
@@ -232,6 +296,26 @@ func (t *jobTrial) awaitQuiet() {
 	t.judge()
 }
 
+// checkDeadLetters checks that the list of a group's dead letters has the jobs that are dead, and no others.
+func (t *jobTrial) checkDeadLetters(g *jobGroup) {
+	// A job that has failed becomes a dead letter only when a pop meets it again.
+	err := t.n.poll(patience, func() error {
+		listed, states := t.deadLettersOf(g), g.ledger.States()
+		if !g.ledger.CheckDeadLetters(listed) {
+			return nil // the ledger has the breach
+		}
+		for _, name := range slices.Sorted(maps.Keys(states)) {
+			if states[name] == jobledger.Dead && !slices.Contains(listed, name) {
+				return fmt.Errorf("%s is dead and was not resent, but the dead letters are %v", name, listed)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		g.ledger.Breach(jobledger.ScreensAgree, "%v", err)
+	}
+}
+
 // deadLettersOf returns the jobs that are dead letters, and have not been resent.
 func (t *jobTrial) deadLettersOf(g *jobGroup) (names []string) {
 	a, closeAdmin := t.n.admin()
@@ -239,7 +323,7 @@ func (t *jobTrial) deadLettersOf(g *jobGroup) (names []string) {
 	_, err := deadletters.Each(t.crew.ctx, a, deadletters.DeadLetterChoice{Group: g.Group}, func(d deadletters.DeadLetter) error {
 		// A broker that has started since finds the marks of a resend only by its key index.
 		if !t.n.hasSkippedIndex || !g.resent[d.MsgID()] {
-			names = append(names, idOf(d.Ext))
+			names = append(names, g.inLedger(idOf(d.Ext)))
 		}
 		return nil
 	})
