@@ -79,8 +79,8 @@ func (g *group) sendWithPoison(r reader, oneIn int) work {
 	})
 }
 
-// bury returns the consumer of the dead letters of a reader that gives up nothing but poison.
-func (g *group) bury(source reader) work {
+// bury returns the consumer of the dead letters of a reader that gives up nothing but poison. checkAttempts may be nil.
+func (g *group) bury(source reader, checkAttempts func(message.Ext) error) work {
 	return g.consume(deadLetters(source), func(_ *client, _ string, _ reader, m message.Ext) {
 		origin, _ := m.Properties.Get(propRetryTopic)
 		switch id := idOf(m); {
@@ -89,6 +89,9 @@ func (g *group) bury(source reader) work {
 		case origin != source.Topic:
 			g.fail(contents, fmt.Errorf("the dead letter %s names the topic %q", id, origin))
 		default:
+			if checkAttempts != nil {
+				g.fail(model.Ending, checkAttempts(m))
+			}
 			g.receive(source, id)
 		}
 	})
@@ -102,7 +105,7 @@ func prepareRejecting(g *group, addr string) error {
 // queue, or from the retry topic. If that fails, the message comes again.
 func startRejecting(g *group, c *crews) {
 	c.producers.start(worker, g.sendWithPoison(rejected, 2))
-	c.consumers.start(worker, g.bury(rejected), func(ctx context.Context, c *client) {
+	c.consumers.start(worker, g.bury(rejected, nil), func(ctx context.Context, c *client) {
 		for g.rest(ctx, 4) {
 			addr := c.master()
 			for _, f := range g.popOnce(c, addr, rejected, 2*time.Second) {

@@ -131,7 +131,7 @@ func prepareRetries(g *group, addr string) error {
 
 func startRetries(g *group, c *crews) {
 	c.producers.start(worker, g.sendWithPoison(retried, 8))
-	c.consumers.start(worker, g.consumeAll(retried, g.acceptOrSendBack), g.consume(retries, g.acceptOrSendBack), g.bury(retried))
+	c.consumers.start(worker, g.consumeAll(retried, g.acceptOrSendBack), g.consume(retries, g.acceptOrSendBack), g.bury(retried, g.checkRetriesUsedUp))
 	g.subscribe(c.helpers, retried, remoting.ExpressionTag, "*")
 }
 
@@ -173,6 +173,17 @@ func (g *group) acceptOrSendBack(c *client, addr string, _ reader, m message.Ext
 	g.checkSentBack(m, asked)
 	g.sentBack.Add(1)
 	g.sentBackIDs.Store(idOf(m), nil)
+}
+
+// checkRetriesUsedUp checks that a dead letter of Retried has had all its attempts, and counts no others. A fault
+// may repeat an attempt, so there may have been more deliveries than that.
+func (g *group) checkRetriesUsedUp(m message.Ext) error {
+	const attempts = mostRetries + 1
+	deliveries := g.ledger.Deliveries(idOf(m)) - 1 // the last is that of the dead letter
+	if m.ReconsumeTimes != attempts || deliveries < attempts {
+		return fmt.Errorf("%s is a dead letter after %d deliveries, and counts %d attempts in place of %d", idOf(m), deliveries, m.ReconsumeTimes, attempts)
+	}
+	return nil
 }
 
 // sendBackRequest returns one of the two ways in which Java's consumer fails a message. The second is a

@@ -57,6 +57,7 @@ func (n *nemesis) createTopicBySend(master *host) {
 // seekGroups moves two groups to the middle of a topic, by offsets or by a time, and perhaps crashes the
 // master. One pulls, and has consumed everything. The other pops, and has acknowledged every second
 // message. Both must continue with the later half: no message of it is skipped, and none of the earlier half comes.
+// A third group is moved forward while it has retries.
 func (n *nemesis) seekGroups(master *host) {
 	n.count(master)
 	_, release := n.holdRetention()
@@ -71,6 +72,7 @@ func (n *nemesis) seekGroups(master *host) {
 	time.Sleep(100 * time.Millisecond)
 	middle := time.Now().UnixMilli()
 	later := n.sendUnread(name, 2)
+	retrying := n.seekPastRetries(name, earlier, later, middle)
 	popped := time.Now()
 	n.consumeBeforeSeek(pulling, popping, later[len(later)-queues:])
 
@@ -103,6 +105,7 @@ func (n *nemesis) seekGroups(master *host) {
 		})
 	}
 	n.popAfterSeek(popping, earlier, later, popped.Add(poppedTime+lateness))
+	n.checkEndedRetries(retrying)
 	n.deleteEverywhere(pulling)
 	n.deleteEverywhere(popping)
 }
