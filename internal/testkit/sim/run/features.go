@@ -33,6 +33,10 @@ var featuresOf = map[string]string{
 	"old-holder-not-rejected":         "three-machines move-interrupted",
 	"restarted-master-keeps-epoch":    "three-brokers power-cut-behind-slaves",
 	"confirmed-before-masters-sync":   controlled + " power-cut-behind-slaves",
+	"resend-hides-other-dead-letters": "jobs-outlast-restart|jobs-outlast-crash|jobs-outlast-worker",
+	"pull-retries-end-early":          "retries",
+	"seek-ends-other-retries":         "groups-sought",
+	"ordered-job-lost-at-restart":     "jobs-outlast-restart",
 }
 
 func hasFeatures(p *sim.Plan, features string) bool {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"path/filepath"
@@ -13,9 +14,9 @@ import (
 // costs more than finding most of them.
 const mutationVariable = "GANTRY_MUTATION"
 
-// A mutation puts a fixed fault back. In its edits, ON is true when it is chosen, and OFF otherwise.
+// A mutation puts a fixed fault back, or plants a defect that the simulator has once missed. In its edits, ON is true when it is chosen, and OFF otherwise.
 type mutation struct {
-	name, commit string // the commit has fixed the fault
+	name, commit string // the commit has fixed the fault; it is "" for a planted defect
 	edits        []seeded.Edit
 }
 
@@ -151,6 +152,20 @@ var mutations = []mutation{
 	{"confirmed-before-masters-sync", "66cb4983", []seeded.Edit{
 		edit("cluster/replica/syncset.go", `own := q.log.Readable()`, "own := q.log.Readable()\nif ON { own = endOf(q.log) }"),
 	}},
+	// Two dead letters that are resent together also mark those between them as resent.
+	{"resend-hides-other-dead-letters", "", []seeded.Edit{
+		edit("messaging/deadletter/tally.go", `l.closed[i-1].To == run.From &&`, `(ON || l.closed[i-1].To == run.From) &&`),
+	}},
+	// A message that a group sends back becomes a dead letter one attempt early.
+	{"pull-retries-end-early", "", []seeded.Edit{
+		edit("messaging/ops/retry.go", `if times >= int64(retryLimit(g, req.MaxRetries))`, `if times+map[bool]int64{true: 1}[ON] >= int64(retryLimit(g, req.MaxRetries))`),
+	}},
+	// A seek in one topic also ends the retries of the group's other topics.
+	{"seek-ends-other-retries", "", []seeded.Edit{edit("messaging/retries/endings.go", `return f.Topic == e.Topic &&`, `return (ON || f.Topic == e.Topic) &&`)}},
+	// A broker that starts forgets that it keeps an ordered pop for its worker, and so gives a long job to a second worker.
+	{"ordered-job-lost-at-restart", "", []seeded.Edit{
+		edit("messaging/pop/restore.go", `g.setOrder(q, o)`, "if ON { o.Keep = 0 }\ng.setOrder(q, o)"),
+	}},
 }
 
 func mutationNames() (names []string) {
@@ -168,7 +183,7 @@ func mutate(files map[string]string, root string) error {
 		for _, e := range m.edits {
 			e.New = switches.Replace(e.New)
 			if err := seeded.Apply(files, root, []seeded.Edit{e}); err != nil {
-				return fmt.Errorf("adapt the mutation %s, which undoes %s: %w", m.name, m.commit, err)
+				return fmt.Errorf("adapt the mutation %s, which undoes %s: %w", m.name, cmp.Or(m.commit, "no commit"), err)
 			}
 			dir := path.Dir(e.File)
 			files[filepath.Join(root, dir, "chosen_mutation.go")] = fmt.Sprintf("package %s\n\nimport \"os\"\n\nvar chosenMutation = os.Getenv(%q)\n", path.Base(dir), mutationVariable)
