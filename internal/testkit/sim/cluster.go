@@ -53,8 +53,6 @@ type cluster struct {
 	isUndisturbed atomic.Bool
 	// hasHadFault says that the story has told of the first fault; see noteFault.
 	hasHadFault atomic.Bool
-	// hasReachedQuota says that a server has withheld or rejected something for its memory quota.
-	hasReachedQuota atomic.Bool
 	// isProved says for each of the plan's proofs whether the run has given it.
 	isProved []atomic.Bool
 

@@ -108,6 +108,7 @@ func Draw(seed uint64, known []Known) *Plan {
 		p.drawLinger(rand.New(rand.NewPCG(seed, 7)))
 		p.drawJobs(rand.New(rand.NewPCG(seed, 12)))
 		p.drawFaultFreeStart(rand.New(rand.NewPCG(seed, 21)))
+		p.drawTightQuota(rand.New(rand.NewPCG(seed, 13)))
 	}
 	if r := rand.New(rand.NewPCG(seed, 6)); r.IntN(outsideOneIn) == 0 {
 		p.pileUp(r)
@@ -125,8 +126,19 @@ func (p *Plan) drawShortOrLong(r *rand.Rand) {
 	}
 }
 
-// regularSeeds are run before each push, beside scenarios for what drawBeside, drawStandbys, drawMachines, drawLinger and drawJobs add to the others.
+// regularSeeds are run before each push, beside scenarios for what drawBeside, drawStandbys, drawMachines, drawLinger, drawJobs and drawTightQuota add to the others.
 const regularSeeds = 80
+
+// poppingWorkloads have consumers that pop, which a full memory quota limits.
+const poppingWorkloads = `pops invisible-times dead-letters filter ordered-pops grpc-fifo grpc-push grpc-simple grpc-transactions priorities
+	lite-topics compaction ` + byKeyWorkload + " " + overHTTP
+
+// drawTightQuota gives the trait to one in six of the plans whose consumers pop.
+func (p *Plan) drawTightQuota(r *rand.Rand) {
+	if r.IntN(6) == 0 && slices.ContainsFunc(strings.Fields(poppingWorkloads), p.works) {
+		p.Traits = append(p.Traits, TightQuota)
+	}
+}
 
 // drawBeside gives an outage to one in so many of the plans that allow it, during about half of their rounds.
 // It has random numbers of its own, so the other steps of a seed do not depend on it.

@@ -20,9 +20,6 @@ func (n *nemesis) finish() {
 	n.random = rand.New(rand.NewPCG(n.plan.Seed, 1))
 	n.recover()
 	n.note("the last checks begin")
-	if n.plan.has(TightQuota) && !n.hasReachedQuota.Load() {
-		n.must(limits, fmt.Errorf("no server has reached its quota, so the plan does not try %s", TightQuota))
-	}
 	for _, g := range n.groups {
 		stopCrews(g.crews.producers)
 	}

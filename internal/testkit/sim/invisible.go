@@ -22,7 +22,12 @@ var hidden = reader{Topic: "Hidden", Group: "hiding"}
 const shorterTime, poppedTime, longerTime = 500 * time.Millisecond, 4 * time.Second, 8 * time.Second
 
 func startInvisible(g *group, c *crews) {
-	c.producers.start(worker, g.sendTo(hidden))
+	paces := 4
+	if g.plan.has(TightQuota) {
+		// A queue then has one or two messages in flight, and the consumer keeps each for seconds. It could not work off a backlog in time.
+		paces = 20
+	}
+	c.producers.start(worker, g.sendEvery(paces, func() (*model.Message, string) { return g.newMessage(hidden), "" }))
 	c.consumers.start(worker, func(ctx context.Context, c *client) {
 		h := &hider{client: c, byID: map[string]*delivery{}}
 		for g.rest(ctx, 4) {

@@ -83,6 +83,7 @@ func TestSharesOfPlans(t *testing.T) {
 			return i >= 0 && !slices.ContainsFunc(p.Steps[:i], isFault)
 		}},
 		{"have a learner", 3, 8, func(p *Plan) bool { return p.has(Learner) }},
+		{"have a tight quota", 4, 10, func(p *Plan) bool { return p.has(TightQuota) }},
 		{"have a spread", 4, 20, func(p *Plan) bool { return has(p, "spread-interrupted") }},
 		{"have a drain", 10, 35, func(p *Plan) bool { return has(p, "drained drained-under-consumers") }},
 		{"have a crash at a write", 45, 100, func(p *Plan) bool { return has(p, "killed-at-write crashed-at-write power-cut-at-write") }},
@@ -186,7 +187,7 @@ func TestScenarios(t *testing.T) {
 
 func TestFocusesNameWhatExists(t *testing.T) {
 	focuses := append(slices.Clone(focuses), focus{faults: commonFaults + siteEpisodes}, focus{faults: ofBrokersAlone},
-		focus{faults: harmlessSteps}, focus{faults: doubleFaults}, focus{faults: promotions}, focus{faults: replacements})
+		focus{faults: harmlessSteps}, focus{faults: doubleFaults}, focus{faults: promotions}, focus{faults: replacements}, focus{workloads: poppingWorkloads})
 	for _, w := range workloads {
 		focuses = append(focuses, focus{faults: w.aims})
 	}

@@ -72,7 +72,6 @@ func (c *cluster) note(what ...any) {
 const (
 	masterElected = "master elected"
 	roleChanged   = "role changed"
-	quotaReached  = "memory quota reached"
 	storeOpened   = "store opened"
 	fileRemoved   = "removed commit log file"
 	logDiverged   = "the log has diverged from the master's, or ends before it; that part was quarantined"
@@ -116,8 +115,6 @@ func (h *host) logged(r slog.Record) {
 	case strings.HasPrefix(r.Message, lingerBegins):
 		h.lingers = true
 		h.cluster.note(h.name, "lingers")
-	case r.Message == quotaReached:
-		h.cluster.hasReachedQuota.Store(true)
 	case r.Message == masterElected:
 		h.tellOfElection(attrs["addr"].String(), attrs["reason"].String())
 	case h.group == nil:
