@@ -287,6 +287,12 @@ func TestExcuseNeedsItsCause(t *testing.T) {
 
 		{"a risk without a fail-over", Keeping, nil, func(h *history) { h.sendAtRisk(); h.stored("a,b") }},
 		{"a risk with a fail-over", "", nil, func(h *history) { h.sendAtRisk(); h.failOver(); h.stored("a,b") }},
+		{"a lost retry stays excused when the risk of its message ends", "", []Reader{puller}, func(h *history) {
+			h.AcceptLoss(AsyncFailOver, time.Time{}, 0)
+			h.ExcuseAwaited(LostRetry, all)
+			h.Survived(all)
+			h.receive(puller, "")
+		}},
 		{"a risk spares earlier messages", Keeping, nil, func(h *history) { h.sendAtRisk(); h.failOver(); h.stored("a") }},
 		{"a message has not survived a loss", "", nil, func(h *history) { h.AcceptLoss(PowerCut, time.Time{}, 0); h.Survived(only("a")); h.stored("a") }},
 		{"a survivor is kept", Keeping, nil, func(h *history) { h.AcceptLoss(PowerCut, time.Time{}, 0); h.Survived(all); h.stored("a") }},

@@ -60,6 +60,13 @@ func (h *history) joinAfterA() {
 	h.Joined(200, nil)
 }
 
+// expireBeforeRetry lets the log file of c expire while the puller, which is in use, has yet to get c.
+func (h *history) expireBeforeRetry() {
+	h.receive(puller, "a")
+	h.send("c", "", 2, puller)
+	h.expiredTo = 300
+}
+
 // recallB recalls b, which was sent two seconds ago.
 func (h *history) recallB(delay time.Duration) (confirmed func()) {
 	return h.Recalling(h.byID["b"], delay)
@@ -165,6 +172,9 @@ func TestLedger(t *testing.T) {
 		{"another producer's order", "", []Reader{ordered}, func(h *history) { h.send("c", "other", 2, ordered); h.receive(ordered, "c a b") }},
 		{"what was rolled back comes", Ending, nil, func(h *history) { h.receive(puller, Unwanted+"c") }},
 		{"a pull skips", Delivery, nil, func(h *history) { h.note(h.Pulled(puller, 0, 2, found(",b"))) }},
+		{"a replay skips an expired message that waits for a retry", "", nil, func(h *history) { h.expireBeforeRetry(); h.skip(ordered, 2, 3) }},
+		{"the group of that retry skips it", Delivery, nil, func(h *history) { h.expireBeforeRetry(); h.skip(puller, 2, 3) }},
+		{"a group that keeps unread messages skips it", Delivery, nil, func(h *history) { h.expireBeforeRetry(); h.skip(keeper, 2, 3) }},
 		{"a pull skips what it has had", "", nil, func(h *history) { h.receive(puller, "a"); h.note(h.Pulled(puller, 0, 2, found(",b"))) }},
 
 		{"too young to end", Keeping, nil, func(h *history) { h.SetRules("T", Rules{Hours: 1}); time.Sleep(59 * time.Minute); h.stored("") }},
