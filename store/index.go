@@ -68,7 +68,9 @@ func (s *Store) cutUnusedIndex(ctx context.Context, ext *checkpoint.Ext, end mes
 	var index *indexfile.Index
 	plan, _, err := s.prepareIndex(ctx, ext, end)
 	if err == nil {
-		index, _, err = plan.Apply()
+		var report indexfile.Report
+		index, report, err = plan.Apply()
+		base.ReachedIf(len(report.Repairs) > 0, "unused-index-cut")
 	}
 	if err == nil {
 		err = index.Close()

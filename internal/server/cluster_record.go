@@ -99,6 +99,7 @@ func (p *Process) retireReplica(ctx context.Context) {
 		defer c.Close()
 		_, err = admin.New(c).Retire(ctx, addr)
 	}
+	base.ReachedIf(err == nil, "retired-machine-registers")
 	if admin.IgnoreNotFound(err) != nil {
 		p.opts.Logger.Warn(`the cluster may still expect the replica of this retired machine; run "gantry cluster retire" with its address`, "addr", addr, "err", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/cluster/forward"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
@@ -80,6 +81,7 @@ func (a *API) ofMasterForProxies(own remoting.Handler) remoting.Handler {
 	return func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 		if forward.AsksDirectly(cmd) {
 			if err := a.Replica.Role().CheckMaster(); err != nil {
+				base.ReachedIf(cmd.Code == remoting.ReqGetSubscriptionGroupConfig, "proxy-asks-former-master-for-group")
 				return codedResponse(err), nil
 			}
 		}

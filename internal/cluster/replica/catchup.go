@@ -54,6 +54,7 @@ func (n *Node) returnAsMaster(ctx context.Context) error {
 	for late := 0; ; {
 		if time.Since(n.started) >= returnTimeout {
 			late++
+			base.ReachedIf(late == 1, "starting-master-is-late")
 		}
 		switch err := n.tryReturn(ctx); {
 		case late > 0 && errors.Is(err, errNoSlaveKnown):

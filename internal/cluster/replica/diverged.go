@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 )
@@ -27,6 +28,7 @@ func (n *Node) checkDivergedSlave(ctx context.Context, slave remoteLog, common o
 			return err
 		}
 		if later {
+			base.Reached("slave-has-later-history")
 			return fmt.Errorf("the slave at %s has a later history, which differs from this log after %d, as when a snapshot was put back or a replaced master was started: %w. "+
 				"To continue with the slave's log, restart it as the master and this broker as its slave, or move this store away. "+
 				"To continue with this log, stop the slave and remove its %s", slave.Addr, common, errLaterHistory, statefile.TablesVersion.Rel())

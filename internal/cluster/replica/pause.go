@@ -181,6 +181,7 @@ func (q *Quorum) beginResuming() { q.update(func() { q.set.resuming = true }) }
 
 func (q *Quorum) endResuming() {
 	q.update(func() {
+		base.ReachedIf(base.Asserting() && q.set.minAcked < endOf(q.log), "resumes-ahead-of-slave")
 		q.unconfirmed.Store(true)
 		q.set.resuming, q.set.minAcked = false, unlimited
 	})

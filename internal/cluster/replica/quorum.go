@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
 )
 
@@ -286,6 +287,7 @@ func (q *Quorum) acknowledge(s *slave, end offset) {
 		together := q.countLocked(func(o *slave) bool {
 			isThisSlave := o == s && s.start < end
 			ackedWhileBothExisted := max(o.joined, s.joined) < end && end <= o.acked
+			base.ReachedIf(o != s && end <= o.acked && !ackedWhileBothExisted && s.start < end, "slave-acks-beside-stale-connection")
 			return isThisSlave || ackedWhileBothExisted
 		})
 		q.peakSlaves = max(q.peakSlaves, together)

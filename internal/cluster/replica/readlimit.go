@@ -183,5 +183,6 @@ func (n *Node) ReadableBefore() offset {
 	case rs.Master:
 		return rs.quorum.currentReadLimit()
 	}
+	base.ReachedIf(n.limitFile.get() == 0, "read-of-hidden-log")
 	return n.limitFile.get()
 }

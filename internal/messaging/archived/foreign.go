@@ -164,6 +164,7 @@ func (s *Store) removeForeignNotes(ctx context.Context) error {
 			if err := q.check(ctx); err != nil || len(q.view.Load().state.ForeignNotes) == 0 {
 				return ignoreDamage(err)
 			}
+			base.Reached("owner-removes-notes-of-copy")
 			q.repairedAt = time.Time{}
 			return ignoreDamage(q.repair(ctx))
 		}))

@@ -181,6 +181,7 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 	v.readAt = time.Now()
 	q.assertValid(v)
 	known, oldest := q.view.Swap(v), q.oldest
+	base.ReachedIf(base.Asserting() && q.compacts && v.diverged && !q.s.env.IsMaster(), "slave-sees-archive-of-lost-log")
 	q.writeInDoubt.Store(false)
 	q.progress = progress{}
 	if known != nil && known.viewEpoch == v.viewEpoch && known.state.First == v.state.First {
@@ -333,6 +334,7 @@ func (q *queue) sealIsOfOtherMaster(seal archive.Seal) bool {
 // time of a record. If either side is not known, it reports true.
 func (q *queue) logHas(seal archive.Seal) bool {
 	own := q.sealAt(seal.Offset)
+	base.ReachedIf(base.Asserting() && own == seal && seal.Time > q.s.env.Now()+time.Hour.Milliseconds(), "archive-compared-by-time-of-wrong-clock")
 	return seal.Time == 0 || seal.Position < 0 || own.Time == 0 || own == seal
 }
 

@@ -167,6 +167,7 @@ func (f *Finder) recordAt(ctx context.Context, at message.PhysicalOffset, read f
 
 // MessageAt is store.Store.MessageAt within the budget, for a caller that keeps no body.
 func (f *Finder) MessageAt(at message.PhysicalOffset) (message.Ext, error) {
+	base.ReachedIf(base.Asserting() && at >= f.env.Replication.Readable(), "unflushed-message-looked-up")
 	if err := f.MakeReadable(at); err != nil {
 		return message.Ext{}, err
 	}

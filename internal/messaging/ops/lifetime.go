@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/traffic"
 	"github.com/gantrymq/gantry/internal/settings"
@@ -123,6 +124,7 @@ func (b *Broker) SpareFrom() message.PhysicalOffset {
 	if isServing {
 		_ = b.compactReviveLog() // after an error more is spared, and the next Save reports it
 	}
+	base.ReachedIf(base.Asserting() && len(b.keeper.RetryHolds()) > 0, "forced-cleaning-spares-retries")
 	from := lifetime.Nothing
 	for _, at := range [...]message.PhysicalOffset{lifetime.Oldest(b.pops.RecordHolds()), lifetime.Oldest(b.keeper.RetryHolds()), b.delayedRetriesFrom()} {
 		if at < from && (isServing || !b.isStuckBehind(at)) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
@@ -18,7 +19,9 @@ func (t *Tracker) SetMaster(master bool) {
 	t.inquiries.restart()
 	t.writes.Store(master)
 	// It may have heard of a member as a slave, and other brokers ask for the table before the next Save.
+	changes := t.env.Stored.Changes()
 	t.writeEach(t.env.Groups.WaitingStrictly())
+	base.ReachedIf(t.env.Stored.Changes() != changes, "subscription-heard-as-slave")
 }
 
 func (t *Tracker) read() {

@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
@@ -37,6 +38,7 @@ type End struct {
 // But a follower that undoes a removal moves it only to where its leader's log begins, which may
 // be within its own. The ends that it gets afterwards count.
 func (e End) IsVoid(removed removals.Table, logStart message.PhysicalOffset) bool {
+	base.ReachedIf(base.Asserting() && removed.Covers(e.Topic, logStart) && e.Removal == removed[e.Topic], "queue-end-outlasts-removal")
 	return removed.Covers(e.Topic, logStart) && e.Removal != removed[e.Topic]
 }
 

@@ -3,6 +3,7 @@ package timer
 import (
 	"context"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -30,6 +31,7 @@ func (s *schedule) whyRebuild() string {
 	case s.wheel.readTime-s.env.Now() > maxLead:
 		// A slave would keep the log for the timers of that slot. Even an empty wheel is wrong: it has
 		// passed cancelled timers without a record, and the slaves would wait in vain for their copies.
+		base.ReachedIf(s.isSlave, "slave-rebuilds-timers-after-clock-set-back")
 		return "the clock was set back"
 	}
 	return ""

@@ -121,6 +121,7 @@ func (s *schedule) rollBefore(ctx context.Context, to message.PhysicalOffset, ca
 			// A master whose clock was ahead has delivered timers that are not due for days. Waiting until
 			// they are matched would keep the log for as long.
 			if _, done := s.unmatched.take(r.digest()); done || ending.has(r.target(r.key)) {
+				base.ReachedIf(done, "timers-delivered-by-wrong-clock")
 				return nil
 			}
 		}

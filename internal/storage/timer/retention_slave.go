@@ -50,6 +50,7 @@ func (e *Engine) followCopies(ctx context.Context, r Range) error {
 	if err != nil {
 		return err
 	}
+	base.ReachedIf(dropped, "slave-drops-copied-timers")
 	e.mayBeStranded = pendingFrom < min(r.To, masterStart)
 	if pendingFrom < r.To {
 		e.forMaster.Store(&r)

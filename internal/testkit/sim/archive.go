@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -120,11 +121,13 @@ func (n *nemesis) undoSlip(h *host) {
 			return cmp.Or(err, n.ledger.CheckQueue(name, q, found, began, n.master.logStart()))
 		})
 	}
+	base.ReachedIf(slip == "reserve.time", "reserve-time-corrected")
 	n.startClients()
 }
 
 // restoreTopic undoes a purge or a deletion, between two possible restarts.
 func (n *nemesis) restoreTopic(name, slip string) {
+	slippedAt := n.master
 	n.pause(5 * time.Second)
 	n.restartMaster()
 	var restored archivewire.Restored
@@ -133,6 +136,7 @@ func (n *nemesis) restoreTopic(name, slip string) {
 		n.must(tools, fmt.Errorf("restoreTopic: %w", err))
 	}
 	n.note("the operator restores", name+":", describeRanges(restored.Back)+"; it lacks", describeRanges(restored.Gaps))
+	base.ReachedIf(len(restored.Back) > 0 && n.master != slippedAt, "slip-undone-by-successor")
 	n.excuse(model.NotArchived, name, restored.Gaps)
 	n.restartMaster()
 }

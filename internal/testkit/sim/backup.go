@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin/doctor"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -288,5 +289,7 @@ func (n *nemesis) restore(h *host, by int64) (since time.Time) {
 	n.must(tools, vfs.RemoveAll(own.fs, own.dir))
 	result, err := n.restoreTo(b, o)
 	n.must(model.Restoring, err)
+	base.ReachedIf(o.ShareArchive, "restored-with-shared-archive")
+	base.ReachedIf(n.hasCleanedByForce(), "restored-after-forced-cleaning")
 	return slices.MinFunc([]time.Time{n.ledger.Earliest(by), n.ledger.Earliest(result.Tables.Moment())}, time.Time.Compare)
 }

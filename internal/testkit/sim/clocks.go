@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/tools/backup"
 	"github.com/gantrymq/gantry/remoting"
@@ -61,6 +62,7 @@ func (n *nemesis) passHour(*host) {
 	if n.passed < farDelay/2 {
 		n.passTime(55 * time.Minute)
 		n.pause(2 * time.Second)
+		base.ReachedIf(n.passed > logHours*time.Hour && !n.hasBegunArchive.Load(), "log-expires-before-archive-begins")
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -53,6 +54,7 @@ func (n *nemesis) subscribeElsewhere(master *host) {
 			ProducerGroup: name, Topic: r.Topic, DefaultTopic: "TBW102", Properties: property(message.PropTags, "b"),
 		}, name, nil))
 	})
+	base.ReachedIf(!slices.ContainsFunc(n.brokers, (*host).isUp), "subscription-known-only-at-dead-brokers")
 	for range 3 {
 		popAt(other, oldTags)
 		n.pause(pick(n.random, time.Second, 4*time.Second))

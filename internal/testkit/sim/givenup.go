@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
@@ -71,6 +72,7 @@ func (n *nemesis) resumeGivenUp(p *silentProducer, halves []*model.Message) {
 	n.hasGivenUpTransactions = true
 	givenUp := n.awaitGivenUp(halves)
 	n.must(asking, p.checkAsked(fewChecks))
+	base.Reached("transactions-given-up")
 	p.answer()
 	n.eventually(model.Ending, func() error { return n.checkCommitted(halves[0].Topic, nil) })
 
@@ -103,6 +105,7 @@ func (n *nemesis) endByHand(p *silentProducer, halves []*model.Message) {
 	})
 	time.Sleep(3 * time.Second)
 	n.must(asking, p.checkAsked(quickChecks))
+	base.Reached("transactions-stay-open")
 	for _, m := range halves {
 		o, isFirstTry := waitwire.Outcome{ID: m.ID, Commit: !strings.HasPrefix(m.ID, model.Unwanted)}, true
 		n.eventually(tools, func() error {

@@ -61,6 +61,8 @@ type group struct {
 	undone                 []string // the topics in which an accepted loss may have undone a purge
 	hasSkippedIndex        bool     // a member has run without an index, so the indexes may differ
 
+	hasBegunArchive atomic.Bool // a master has logged that for some topic
+
 	hasNewLoss  bool      // see findSurvivors
 	olderDiskAt time.Time // when a member has last got an older disk
 

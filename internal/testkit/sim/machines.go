@@ -149,6 +149,7 @@ func (n *nemesis) wipe(keeper *host, wiped ...*host) {
 	}
 	n.pause(6 * time.Second)
 	n.recover()
+	base.ReachedIf(len(wiped) > 1, "majority-wiped")
 }
 
 func (h *host) watchFounding(ctx context.Context, _ *client) {
@@ -186,7 +187,9 @@ func (h *host) watchUser(addr string) work {
 			if addr == h.Addr {
 				req = remoting.NewRequest(remoting.ReqGetMaxOffset, &remoting.MaxOffsetRequest{Topic: faultsTopic})
 			}
-			if err := c.exchangeWithin(glanceTimeout, addr, req, nil); call.Code(err) == remoting.CodeNoPermission {
+			err := c.exchangeWithin(glanceTimeout, addr, req, nil)
+			base.ReachedIf(call.Code(err) == remoting.CodeServiceNotAvailable, "wiped-machine-asks-user-to-retry")
+			if call.Code(err) == remoting.CodeNoPermission {
 				h.group.fail(rights, fmt.Errorf("%s refuses a valid user after it was wiped: %w", h.name, err))
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/remoting"
@@ -50,6 +51,7 @@ func (n *nemesis) remakeUnderConsumer(master *host) {
 	if n.random.IntN(3) > 0 {
 		c.offsets = before.offsets
 	}
+	firstMaster := master
 	mayCrash := func() {
 		if n.random.IntN(3) == 0 && (n.plan.isLone() || n.plan.isRedundant()) { // an asynchronous failover may lose a change
 			n.crash(master)
@@ -89,6 +91,7 @@ func (n *nemesis) remakeUnderConsumer(master *host) {
 			}
 		}
 	}
+	base.ReachedIf(c.offsets != [queues]int64{} && master != firstMaster, "topic-made-under-consumer-across-failover")
 	n.awaitRemade(c, wanted)
 	n.spares = append(n.spares, s)
 }

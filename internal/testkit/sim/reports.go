@@ -102,6 +102,7 @@ func (g *group) acceptDoubtedLosses() {
 	for _, u := range g.reports.doubted {
 		g.ledger.ReportedLost(u.topic, u.queue, u.first, u.end)
 		g.reports.countsStarts = true
+		base.ReachedIf(len(g.reports.unarchived) == 0, "disk-replaced-before-loss-is-reported")
 	}
 	g.reports.warnedOf, g.reports.doubted = append(g.reports.warnedOf, g.reports.doubted...), nil
 }
@@ -244,7 +245,11 @@ func (c *cluster) checkDoctor() {
 		if g.wasPutBack { // that may have reopened the transaction of a step, whose producer has gone
 			crew := g.newCrew()
 			defer stopCrews(crew)
-			crew.start(worker, g.asProducer(answerIf(func(id string) bool { return strings.HasPrefix(id, waitingPrefix) })))
+			crew.start(worker, g.asProducer(answerIf(func(id string) bool {
+				isOfStep := strings.HasPrefix(id, waitingPrefix)
+				base.ReachedIf(isOfStep, "restore-brings-back-transaction")
+				return isOfStep
+			})))
 		}
 	}
 	c.eventually(findings, func() error {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/remoting"
@@ -136,6 +137,7 @@ func (n *nemesis) liftHoldsOfLeftovers(b *host) {
 		}
 		var config remoting.GroupConfig
 		if n.operator.ask(b.Addr, remoting.ReqGetSubscriptionGroupConfig, &remoting.GroupRequest{Group: h.Group}, "", &config) == nil {
+			base.ReachedIf(n.wasPutBack && b != n.brokers[0], "restore-brings-back-idle-groups")
 			config.Attributes = lettingExpire
 			_ = n.operator.updateGroup(b.Addr, config) // the next poll tries again
 		}

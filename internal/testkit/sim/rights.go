@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -39,7 +40,9 @@ func startRefused(g *group, c *crews) {
 		c.producers.start(user, func(ctx context.Context, c *client) {
 			for g.rest(ctx, 10) {
 				b, req := g.machines[rand.IntN(len(g.machines))], drawGuardedRequest()
-				if resp, err := c.invokeWithin(requestTimeout, b.Addr, req); err == nil && isNormal(resp.Code) {
+				resp, err := c.invokeWithin(requestTimeout, b.Addr, req)
+				base.ReachedIf(err == nil && resp.Code == remoting.CodeNoPermission && user == guest, "guest-rejected")
+				if err == nil && isNormal(resp.Code) {
 					g.fail(rights, fmt.Errorf("%s serves %s for %s, whose password is %q", b.name, remoting.RequestName(req.Code), user.AccessKey, user.SecretKey))
 				}
 			}

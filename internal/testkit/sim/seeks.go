@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -51,6 +52,7 @@ func (n *nemesis) createTopicBySend(master *host) {
 			return n.operator.ask(h.nameServerAddr(), remoting.ReqGetRouteInfoByTopic, &remoting.RouteInfoRequest{Topic: name}, "", nil)
 		})
 	}
+	base.Reached("first-use-outlasts-crash")
 	n.deleteEverywhere(reader{Topic: name, Group: name})
 }
 
@@ -93,6 +95,7 @@ func (n *nemesis) seekGroups(master *host) {
 	}
 	if n.chance(2) {
 		n.crashAndHeal(n.drawWrite(n.master))
+		base.Reached("master-crashes-after-seek")
 	}
 	for _, first := range later[:queues] {
 		n.eventually(changes, func() error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/spread"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/remoting"
@@ -58,6 +59,8 @@ func (n *nemesis) spreadTopic(master *host) {
 	n.kill(master)
 	first := <-ended
 	n.note(n.name, "gets", r.Topic, "by a spread, which ends with:", first)
+	base.ReachedIf(first != nil, "spread-interrupted")
+	base.ReachedIf(first == nil, "master-dies-after-spread")
 	n.pause(6 * time.Second) // in some runs the slave is elected, and in others the master returns
 	n.recover()
 	n.checkSpread(r, first == nil)

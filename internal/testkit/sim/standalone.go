@@ -55,6 +55,7 @@ func (n *nemesis) growFromStandalone() {
 		return nil
 	})
 
+	base.Reached("former-standalone-confirms-alone")
 	n.note("the log of", first.name, "can be copied")
 	unblock()
 	for range n.random.IntN(3) {

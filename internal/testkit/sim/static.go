@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin/statictopics"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/remoting"
@@ -65,7 +66,11 @@ func (n *nemesis) moveStaticTopic(*host) {
 		}
 		if n.chance(2) {
 			var first sync.WaitGroup
-			first.Go(func() { n.note("the move of", name, "ends with:", remap()) })
+			first.Go(func() {
+				err := remap()
+				n.note("the move of", name, "ends with:", err)
+				base.ReachedIf(err != nil, "move-of-static-topic-interrupted")
+			})
 			victim := pick(n.random, n.groups...).master
 			n.dieAtWrite(victim, Write{TableWrite, 1 + n.random.IntN(30)}, n.powerIfHarmless(victim))
 			first.Wait()

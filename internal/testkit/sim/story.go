@@ -73,6 +73,7 @@ const (
 	masterElected = "master elected"
 	roleChanged   = "role changed"
 	storeOpened   = "store opened"
+	archiveBegun  = "archive begun"
 	fileRemoved   = "removed commit log file"
 	logDiverged   = "the log has diverged from the master's, or ends before it; that part was quarantined"
 	logPassed     = "the master has already deleted the messages that follow this log, so this log was deleted"
@@ -118,6 +119,8 @@ func (h *host) logged(r slog.Record) {
 	case r.Message == masterElected:
 		h.tellOfElection(attrs["addr"].String(), attrs["reason"].String())
 	case h.group == nil:
+	case r.Message == archiveBegun:
+		h.group.hasBegunArchive.Store(true)
 	case r.Message == storedUnchecked:
 		h.group.ledger.StoredUnchecked(attrs["physicalOffset"].Int64())
 	case r.Message == roleChanged:

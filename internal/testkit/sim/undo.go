@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/archivewire"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -55,7 +56,9 @@ func (n *nemesis) restoreUnderProducer(master *host) {
 		var first sync.WaitGroup
 		first.Go(func() {
 			time.Sleep(time.Millisecond) // for the trap
-			n.note("a first restore ends with", n.askRestore(name))
+			err := n.askRestore(name)
+			n.note("a first restore ends with", err)
+			base.ReachedIf(err != nil, "restore-of-topic-interrupted")
 		})
 		n.dieAtWrite(n.master, Write{AnyWrite, 1 + n.random.IntN(40)}, n.powerIfHarmless(n.master))
 		first.Wait()

@@ -1,6 +1,10 @@
 package sim
 
-import "time"
+import (
+	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
+)
 
 // loseControllerResponses makes a broker miss the responses to its changes, which do take effect:
 // those of the in-sync set, elections, and its registration.
@@ -42,8 +46,10 @@ func (n *nemesis) rejoinUnheard(slave *host) {
 	time.Sleep(time.Second) // the master hears of that change
 	lost := n.deafen(master, Deafness{Lasts: true, Resets: n.chance(2)})
 	slave.start()
+	isUnheard := false
 	select {
 	case <-lost:
+		isUnheard = true
 	case <-time.After(10 * time.Second):
 	}
 	n.impair(slave, link, func() func() { return slave.machine.Sever(ipsOf(others), BothWays) })
@@ -54,6 +60,7 @@ func (n *nemesis) rejoinUnheard(slave *host) {
 		h.kill()
 	}
 	n.awaitElection(func() bool { return n.master == slave }) // it may have left the set again
+	base.ReachedIf(isUnheard && n.master == slave, "set-change-unheard")
 	n.recover()
 }
 

@@ -3,6 +3,8 @@ package sim
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // This file has the crashes at a write. Any other kill comes while all goroutines of a server wait,
@@ -49,6 +51,7 @@ func (n *nemesis) dieAtWrite(h *host, w Write, power *rand.Rand) {
 	}
 	select {
 	case <-n.setTrap(h, w, power):
+		base.ReachedIf(power != nil, "power-lost-at-write")
 	case <-time.After(6 * time.Second):
 	}
 	if power != nil {
