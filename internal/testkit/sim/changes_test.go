@@ -51,7 +51,15 @@ func TestOnlyAFailedCreationMayContinueOffsets(t *testing.T) {
 		done bool
 		got  entry
 		want bool
-	}{{false, continued, true}, {true, continued, false}, {false, old, false}} {
+	}{
+		{false, continued, true},
+		{true, continued, false},
+		{false, old, false},
+		// The master has died after it has continued the queues, and before it has created the topic.
+		{false, entry{offsets: old.offsets}, true},
+		{true, entry{offsets: old.offsets}, false},
+		{false, entry{offsets: [queues]int64{2}}, false},
+	} {
 		s := subject{changes: []change{{after: old, done: true}, {done: true}, {after: again, done: c.done}}}
 		if s.mayHaveContinued(c.got) != c.want {
 			t.Errorf("%+v: got the opposite", c)
