@@ -39,6 +39,7 @@ type notedIncident struct {
 // since. The incident then moves back with it, or it would look new until the clock has caught up.
 func (n notedIncident) seenAt(now int64) Incident {
 	if at := now - time.Since(n.noted).Milliseconds(); at < n.At-clockSlack.Milliseconds() {
+		Reached("incident-dated-by-a-clock-that-was-ahead")
 		n.At = at
 	}
 	return n.Incident

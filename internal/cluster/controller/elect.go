@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -306,6 +307,7 @@ func (e election) mustWaitForAbsent(crashed []heartbeat) bool {
 	// then has the confirmed messages that the other has lost. It counts as absent.
 	back := slices.MaxFunc(crashed, func(a, b heartbeat) int { return a.since.Compare(b.since) }).since
 	isOutdated := func(b heartbeat) bool { return b.MayLack && b.arrived.Before(back) }
+	base.ReachedIf(base.Asserting() && slices.ContainsFunc(crashed, isOutdated), "election-meets-an-outdated-heartbeat")
 	live, crashed = slices.DeleteFunc(live, isOutdated), slices.DeleteFunc(slices.Clone(crashed), isOutdated)
 	absent := slices.ContainsFunc(e.Set, func(id int64) bool {
 		return !slices.ContainsFunc(live, func(b heartbeat) bool {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/clusterwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -157,6 +158,7 @@ func (g *group) register(req *remoting.RegisterReplicaRequest, beats *heartbeats
 			"id %d of %s is in use at %s: if this store is a copy of that one, remove its file brokerIdentity", id, g.Name, old.Addr)
 	}
 	if old.Addr != req.BrokerAddress && !beats.dead(g.brokerKey(id)) {
+		base.Reached("copy-takes-id")
 		// A copy that took the id now could be elected in place of its original, which still runs.
 		return remoting.Errorf(remoting.CodeBrokerIDInvalid, "id %d of %s may be in use at %s: this controller has just started, and waits for its heartbeat", id, g.Name, old.Addr)
 	}

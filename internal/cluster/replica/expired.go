@@ -29,6 +29,7 @@ func (n *Node) dropExpired(ctx context.Context, master *profile, theirs remoteLo
 	}
 	last, unreadable := lastRecord(n.env.Log, first, min(end, fork), func(r record) (bool, error) { return r.end() <= fork, nil })
 	if base.IsShortage(unreadable) { // it passes, and the next attempt can tell
+		base.Reached("expired-log-without-descriptors")
 		return unreadable
 	}
 	if unreadable != nil {
@@ -38,6 +39,7 @@ func (n *Node) dropExpired(ctx context.Context, master *profile, theirs remoteLo
 		return err
 	}
 	if fork < end {
+		base.ReachedIf(end > theirs.first, "diverged-end-keeps-expired-log")
 		if err := n.cut(ctx, last.end(), theirs, theirEpochs); err != nil {
 			return fmt.Errorf("quarantine the log from %d: %w", last.end(), err)
 		}

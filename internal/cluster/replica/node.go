@@ -287,6 +287,7 @@ func (n *Node) prepareEpoch(ctx context.Context, role Role, mayHaveLost bool) er
 		// While this broker was catching up, the controller may have given it up and elected that
 		// slave. This master's records would then count as those of the other one's epoch.
 		if last := n.epochs.get().last().Number; last > role.Epoch {
+			base.Reached("elected-master-fetches-later-epoch")
 			return fmt.Errorf("epoch %d has begun before this broker could take over in epoch %d", last, role.Epoch)
 		}
 	}

@@ -238,6 +238,7 @@ func (n *Node) truncateDiverged(ctx context.Context, master *profile, theirEpoch
 	}
 	if common < endOf(n.env.Log) {
 		if err := n.env.Broker.Rewind(ctx, master.Peer, common); err != nil {
+			base.ReachedIf(base.Asserting() && base.IsShortage(err), "cut-waits-for-descriptors")
 			return theirs, err
 		}
 	}

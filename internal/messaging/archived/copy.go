@@ -128,6 +128,7 @@ func (q *queue) reachLog(ctx context.Context) error {
 		return q.noteLost(ctx, archive.Note{From: from, To: firstInLog}, nil)
 	}
 	if to := q.removedTo(firstInLog); from < to && !wasUndone {
+		base.Reached("archive-of-interrupted-deletion")
 		if err := q.noteLost(ctx, archive.Note{From: from, To: to}, nil); err != nil || to == firstInLog {
 			return err
 		}
@@ -252,6 +253,7 @@ func (q *queue) dueRecords(v *view, end message.QueueOffset) func(*message.Heade
 		timeOf := s.Store.ExpiryTimes() // store times from a clock that was ahead would put compaction off
 		newest := now - min(interval, compactionLag).Milliseconds()
 		if err != nil || now-timeOf(at, stored) >= interval.Milliseconds() {
+			base.ReachedIf(err == nil && stored > now, "compaction-after-clock-ahead")
 			return func(h *message.Header) bool {
 				return h.PhysicalOffset < flushed && (timeOf(h.PhysicalOffset, h.StoreTimestamp) <= newest || h.PhysicalOffset < closed)
 			}

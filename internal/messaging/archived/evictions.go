@@ -140,6 +140,7 @@ func (t *topic) inheritEvictions() {
 				lacking = lacking.Without(own.From, own.To)
 			}
 			for _, p := range lacking {
+				base.Reached("successor-inherits-a-forced-loss")
 				all = append(all, eviction{From: p.From, To: p.To, AsSlave: d.AsSlave || wasSlave, LogStart: min(d.LogStart, logStart), Oldest: d.Oldest})
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
@@ -150,6 +151,7 @@ func (q *queue) repair(ctx context.Context) error {
 		return nil
 	}
 	holes, err := findHoles(ctx, v.history, merged(suspects))
+	base.ReachedIf(base.Asserting() && err == nil && len(evicted) > 0 && !evicted[0].Settled && !overlaps(holes, evicted[0].From, evicted[0].From+1), "archived-is-not-lost")
 	if err == nil && len(holes) > 0 {
 		if err = errors.Join(q.closeEvictedHoles(ctx, holes, evicted), q.refill(ctx, holes)); err == nil {
 			holes, err = findHoles(ctx, q.view.Load().history, holes)

@@ -157,6 +157,7 @@ func (q *queue) readView(ctx context.Context) (_ *view, err error) {
 	default:
 		v.history = v.old.History.Within(0, firstInLog)
 	}
+	base.ReachedIf(base.Asserting() && len(v.old.History.Within(v.state.First, v.state.Began).Absences()) > 0, "absent-generation")
 	if err := q.blockIfKeysMayLack(ctx, v, firstInLog); err != nil {
 		return nil, err
 	}
@@ -240,6 +241,8 @@ func (q *queue) readNewestState(ctx context.Context, v *view, firstInLog message
 	hasLostItsObjects := err == nil && (noted || q.hasBegunWithoutNote(d, firstInLog))
 	if hasLostItsObjects {
 		v.absent = q.archive.ErrAbsent()
+		base.ReachedIf(firstInLog > 0, "absent-directory")
+		base.ReachedIf(firstInLog == 0, "absent-directory-of-a-whole-log")
 	}
 	return err
 }

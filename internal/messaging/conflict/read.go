@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
@@ -367,6 +368,7 @@ func (rd *Read) End(got *store.GetResult) (out Outcome) {
 func (rd *Read) record(got *store.GetResult, stopped bool) (isNews bool) {
 	p := &rd.progress
 	waited := p.waits
+	base.ReachedIf(stopped && rd.stop.wanted, "read-waits-for-another-member")
 	isNews = stopped && (!p.waits || p.at != rd.stop.at)
 	var due time.Time
 	switch {

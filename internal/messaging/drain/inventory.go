@@ -385,7 +385,9 @@ func (v *inventory) unread(group, topic string, queues []storedQueue) (count int
 	committed := v.env.Offsets.Queues(group, topic)
 	for _, q := range queues {
 		count += int64(max(q.To-max(q.From, message.QueueOffset(committed[q.id])), 0))
-		count += v.env.Admitted(group, topic, q.id)
+		admitted := v.env.Admitted(group, topic, q.id)
+		base.ReachedIf(admitted > 0, "keys-wait-during-a-drain")
+		count += admitted
 	}
 	return count
 }

@@ -94,6 +94,7 @@ func (s *beginnings) add(q metadata.GroupQueue, offset int64) (hasOffset bool, r
 		return true, nil
 	}
 	if !s.k.env.IsMaster() {
+		base.Reached("group-begins-at-a-slave")
 		s.warn(q, replica.ErrNotMaster)
 		return false, cannotBegin(replica.ErrNotMaster)
 	}

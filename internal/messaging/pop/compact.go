@@ -145,6 +145,7 @@ func (g *groupTopic) watchClock() int64 {
 		for _, k := range g.open {
 			k.noteClock(g.lastClock)
 		}
+		base.ReachedIf(g.lastClock > now+farAhead && g.lastClock <= g.latestPop, "only-a-pop-has-seen-the-clock-ahead")
 		g.followClockBack(now)
 	}
 	g.lastClock = now

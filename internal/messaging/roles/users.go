@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -27,6 +28,7 @@ func (r *Roles) ChangeUsers(ctx context.Context, from netip.Addr, req *remoting.
 	// Only a new slave takes changes before it has reached a master. Its first copy may undo them.
 	// Under a controller, an empty member may be at the address of the last master, where tools send their changes.
 	case master == nil && !isNewSlave():
+		base.ReachedIf(base.Asserting() && !r.Access.HasGroupUsers(), "change-of-users-at-unconnected-slave")
 		return errUsersAtMaster
 	case master == nil || *master == "":
 		return change(false)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -46,6 +47,7 @@ func (t *table) rollBackLate(m *message.Ext) error {
 // is better than a lost commit.
 func (t *table) hasOutcome(ctx context.Context, m *message.Ext, topic string, queueID int32, key string, match func(rec []byte) bool) (bool, error) {
 	if err := t.waitDispatched(ctx); err != nil {
+		base.ReachedIf(ctx.Done() == nil, "waiting-commit-is-abandoned") // the context of a check has an end
 		return false, err
 	}
 	look := func(rec []byte) error {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/message"
 )
@@ -163,6 +164,7 @@ func (d *Scheduler) deliveredBefore(level int, q *consumequeue.Queue, off messag
 		x.lastCopy = c.PhysicalOffset
 		return true
 	}) == Delivered
+	base.ReachedIf(found, "delayed-message-was-delivered-before-the-start")
 	if x.lags && !found {
 		delete(d.doubts, level)
 	}

@@ -191,6 +191,7 @@ type logFiles struct {
 
 func (l *logFiles) note(err error) {
 	if base.IsShortage(err) {
+		base.Reached("removal-without-descriptors")
 		l.shortage = err
 	}
 }

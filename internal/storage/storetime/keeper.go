@@ -138,6 +138,7 @@ func (k *Keeper) ForExpiry() Bounds {
 	reached := k.env.FileTimeBy(k.env.Now()) - Tolerance.Milliseconds()
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	base.ReachedIf(base.Asserting() && slices.ContainsFunc(k.sightings, func(x sighting) bool { return x.Clock == noClock }) && k.sightForLater().Clock != noClock, "clock-ahead-then-behind")
 	return k.correctedLocked().with(k.sightings.withoutClocksBefore(reached).bounds(k.sight(), lead.Milliseconds())...)
 }
 

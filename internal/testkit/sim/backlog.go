@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	gantry "github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
@@ -17,7 +18,9 @@ import (
 const (
 	// examined is how many messages one read looks at (RocketMQ: maxFilterMessageSize / 20).
 	examined = 800
-	// Together, the large messages exceed the 1 MiB of a pop.
+	// popBytes is the most that one pop returns.
+	popBytes = 1 << 20
+	// Together, the large messages exceed popBytes.
 	largeMessages, largeBody = 24, 48 << 10
 	backlogTag               = "wanted"
 )
@@ -102,6 +105,7 @@ func (b *backlog) pull(queue int, from int64) error {
 		if err != nil || next <= offset {
 			return errors.Join(fmt.Errorf("%v stays at offset %d", r, offset), err)
 		}
+		base.ReachedIf(len(found) == 0 && next-offset == examined, "filtered-pull-ends-at-its-limit")
 		for _, m := range found {
 			b.receive(r, idOf(m))
 			got = append(got, idOf(m))
@@ -152,6 +156,7 @@ func (b *backlog) pop(r reader) (got []string) {
 		addr, h := b.operator.master(), popRequest(r, poppedTime)
 		h.Exp, h.MaxMsgNums = backlogTag, 32
 		flights := b.popWith(b.operator, addr, r, h)
+		base.ReachedIf(isFullByBytes(flights), "pop-ends-at-its-bytes")
 		for _, f := range flights {
 			if got = append(got, idOf(f.decoded)); b.acknowledge(b.operator, addr, r, f) != nil {
 				return got
@@ -161,6 +166,17 @@ func (b *backlog) pop(r reader) (got []string) {
 			return got
 		}
 	}
+}
+
+// isFullByBytes reports whether a pop has left large messages behind for which it had no room.
+func isFullByBytes(flights []flight) bool {
+	large := 0
+	for _, f := range flights {
+		if f.decoded.QueueID == 1 {
+			large++
+		}
+	}
+	return large < largeMessages && (large+1)*largeBody > popBytes
 }
 
 func (b *backlog) checkHasAll(who string, got []string, wanted []*model.Message) error {

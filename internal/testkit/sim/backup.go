@@ -93,6 +93,7 @@ func (g *group) awaitWholeCopy() {
 		}
 		return err
 	})
+	base.ReachedIf(time.Since(begin) > 5*time.Second, "last-copy-waits-for-the-archive") // several intervals of the backup
 }
 
 // replaceForeignBackup names a new location, as a master asks that has gone back so far that
@@ -269,6 +270,7 @@ func (n *nemesis) restoreGroup(*host) {
 		})
 		n.settleAt(n.awaitHealth().Site)
 	})
+	base.Reached("group-is-restored")
 }
 
 // lacksAt returns what a restore to a time says that it lacks.

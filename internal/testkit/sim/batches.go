@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -65,6 +66,7 @@ func (g *group) sendBatch(c *client, addr string, size int, newMessage source) (
 		}
 		return err
 	}
+	base.ReachedIf(size > 1 && int(g.starts.Load()) > len(g.machines), "batch-is-stored-after-a-restart")
 	ids := strings.Split(resp.MsgID, ",")
 	if h.Topic != innerBatched.Topic && len(ids) != len(batch) {
 		g.fail(model.Offsets, fmt.Errorf("a batch of %d messages is acknowledged with the ids %s", len(batch), resp.MsgID))

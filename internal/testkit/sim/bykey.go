@@ -47,7 +47,7 @@ func (g *group) sendKeysInBursts(ctx context.Context, c *client) {
 // takes long over it. Only the key of that message may then wait.
 func (g *group) popByKey(ctx context.Context, c *client) {
 	const invisible = time.Second
-	for g.rest(ctx, 4) {
+	for lastAddr := ""; g.rest(ctx, 4); {
 		addr, asked, h := c.master(), time.Now(), popRequest(orderedByKey, invisible)
 		h.Order = rand.IntN(4) == 0 // as from a gRPC server that still takes the group for ordered by queue
 		flights := g.popWith(c, addr, orderedByKey, h)
@@ -57,6 +57,9 @@ func (g *group) popByKey(ctx context.Context, c *client) {
 		if len(flights) == 0 {
 			continue
 		}
+		isRetry := func(f flight) bool { return f.decoded.ReconsumeTimes > 0 }
+		base.ReachedIf(lastAddr != "" && addr != lastAddr && slices.ContainsFunc(flights, isRetry), "held-key-comes-from-another-master")
+		lastAddr = addr
 		i := rand.IntN(len(flights))
 		switch lot := rand.IntN(20); {
 		case flights[i].decoded.ReconsumeTimes > 1: // the key must get on

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
@@ -51,6 +52,7 @@ func (n *nemesis) retireFromPair(gone *host) {
 	for _, b := range n.brokers {
 		n.eventually(tools, func() error {
 			err := n.operator.exchange(b.Addr, ownreq.New(ownreq.RetireBroker, rosterwire.Retirement{Broker: n.name, Addr: gone.Addr}), nil)
+			base.ReachedIf(err == nil && b == n.master, "master-forgets-a-copy-of-its-slave")
 			if call.Code(err) == remoting.CodeQueryNotFound {
 				return nil
 			}

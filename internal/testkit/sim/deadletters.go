@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin/doctor"
+	"github.com/gantrymq/gantry/internal/base"
 	gantry "github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
@@ -92,6 +93,7 @@ func (g *group) bury(source reader, checkAttempts func(message.Ext) error) work 
 			if checkAttempts != nil {
 				g.fail(model.Ending, checkAttempts(m))
 			}
+			base.Reached("dead-letter-is-read")
 			g.receive(source, id)
 		}
 	})

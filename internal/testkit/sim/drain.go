@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	gantry "github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
@@ -170,6 +171,7 @@ func (g *group) checkInventory(all *drainwire.Inventory, flying []reader) error 
 	}
 	missed := g.unnamedFarTimers(all)
 	unread := g.ledger.Unread()
+	base.ReachedIf(len(unread) > 0 && len(flying) > 0, "inventory-of-a-drain-is-checked")
 	for _, r := range flying {
 		unread[r]++
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -146,6 +147,7 @@ func (n *nemesis) changeFieldsAndCrash(master *host) {
 			return err
 		})
 	}
+	base.Reached("changed-fields-outlast-a-crash")
 	n.deleteEverywhere(reader{Topic: entries[0].name, Group: entries[0].name})
 }
 

@@ -110,7 +110,9 @@ func (c *lossyConn) Read(p []byte) (int, error) {
 	if c.dialer.nextLoss == nil || !bytes.Contains(p[:n], []byte(deliveryMark)) {
 		return n, err
 	}
-	switch c.dialer.nextLoss() {
+	l := c.dialer.nextLoss()
+	base.ReachedIf(l != noLoss, "response-with-messages-is-lost")
+	switch l {
 	case connectionBreaks:
 		c.Conn.Close()
 		return 0, io.ErrUnexpectedEOF

@@ -168,6 +168,7 @@ func (n *nemesis) drainUnderConsumers(*host) {
 		n.terminate(n.brokers[i])
 	}
 	t.sendSeldom(other)
+	base.Reached("consumers-outlast-a-drained-group")
 	t.stop()
 	n.endOutages()
 	n.setDrain(drainwire.Off)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/store"
@@ -84,10 +85,12 @@ func (h *host) start() {
 }
 
 func (h *host) setEnded(ended <-chan error) {
+	wasUp := h.isUp()
 	h.ended = ended
 	if h.group == nil {
 		return
 	}
+	base.ReachedIf(wasUp && ended == nil && h == h.group.master && h.group.hasFreshNewcomer(), "master-ends-after-a-first-pull")
 	h.group.countMembers()
 	if ended == nil {
 		h.group.ledger.SetMaster(h.name, false)

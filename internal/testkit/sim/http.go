@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
 )
@@ -92,6 +93,7 @@ func (g *group) postBatch(c *httpClient) {
 		lines = fmt.Appendf(lines, `{"body":%q,"tag":%q,"messageGroup":%q}`+"\n", m.ID, deliveryMark, m.Producer)
 	}
 	got, err := c.post("/batch?envelope=true", lines)
+	base.ReachedIf(err != nil, "http-batch-fails")
 	for i, m := range batch {
 		switch {
 		case i < len(got.Messages) && got.Messages[i] != nil:
@@ -135,6 +137,7 @@ func (g *group) consumeByHTTP(c *httpClient, member string) {
 		}
 		_, err := c.post(group+verb+"receipt="+m.Receipt, nil)
 		answered(err)
+		base.ReachedIf(m.Attempt > 1 && err == nil, "http-message-comes-again")
 		if err != nil { // the rest comes again
 			return
 		}

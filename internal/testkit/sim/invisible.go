@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	gantry "github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -46,6 +47,7 @@ type hider struct {
 // A delivery is the first one of a message.
 type delivery struct {
 	flight
+	from    string           // the address of the broker
 	handles []popwire.Handle // any of them acknowledges it
 	// visibleAt is when its invisible time ends at the earliest, by the wall clock.
 	visibleAt   time.Time
@@ -66,7 +68,7 @@ func (h *hider) takeTurn(addr string) {
 			h.takeAgain(addr, f, d, arrived)
 			continue
 		}
-		d := &delivery{flight: f, handles: []popwire.Handle{f.Handle}, visibleAt: began.Add(poppedTime)}
+		d := &delivery{flight: f, from: addr, handles: []popwire.Handle{f.Handle}, visibleAt: began.Add(poppedTime)}
 		h.byID[id], h.open = d, append(h.open, d)
 		h.treat(addr, d)
 	}
@@ -172,6 +174,7 @@ func (h *hider) takeAgain(addr string, f flight, first *delivery, arrived time.T
 		return
 	}
 	h.forget(&delivery{flight: f})
+	base.ReachedIf(len(first.handles) > 1 && first.from != addr && !g.ledger.MayRepeat(), "changed-invisible-time-outlasts-a-switchover")
 	switch early := first.visibleAt.Sub(arrived); {
 	case first.handles == nil || g.ledger.MayRepeat():
 	case first.isAcked:

@@ -15,6 +15,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/deadletters"
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/testkit/jobledger"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -121,12 +122,22 @@ func interruptJobs(interrupt func(*jobTrial)) func(*nemesis, *host) {
 	}
 }
 
+// holdsJobs reports whether a worker of each group is at work on a job, and dead letters have been resent.
+func (t *jobTrial) holdsJobs() bool {
+	isIdle := func(g *jobGroup) bool {
+		return !slices.Contains(slices.Collect(maps.Values(g.ledger.States())), jobledger.InFlight)
+	}
+	return !slices.ContainsFunc(t.groups, isIdle) && slices.ContainsFunc(t.groups, func(g *jobGroup) bool { return len(g.resent) > 0 })
+}
+
 // restartServers is a rolling restart of the master and the proxy, while jobs begin and end.
 func (t *jobTrial) restartServers() {
 	t.sendTraffic("during")
 	for _, h := range append([]*host{t.n.master}, t.n.proxies...) {
 		t.n.pause(4 * time.Second)
 		t.n.note(h.name, "is restarted")
+		base.ReachedIf(h.Kind != Proxy && t.holdsJobs(), "master-restarts-under-jobs")
+		base.ReachedIf(h.Kind == Proxy && t.holdsJobs(), "proxy-restarts-under-jobs")
 		h.stop()
 		t.n.pause(time.Second)
 		h.start()
@@ -135,12 +146,17 @@ func (t *jobTrial) restartServers() {
 }
 
 // crashMaster happens at a quiet moment, so that no ack is lost, and no job uses an attempt.
-func (t *jobTrial) crashMaster() { t.crash(t.n.master) }
+func (t *jobTrial) crashMaster() {
+	holdsJobs := t.holdsJobs()
+	hasCrashed := t.crash(t.n.master)
+	base.ReachedIf(holdsJobs && hasCrashed, "master-dies-under-jobs")
+}
 
 func (t *jobTrial) killWorkers() {
 	t.sendTraffic("during")
 	t.n.pause(4 * time.Second)
 	t.n.note("the workers are killed")
+	base.ReachedIf(t.holdsJobs(), "workers-die-with-jobs")
 	t.eachLedger(func(l *jobledger.Ledger) { l.Lose("old") })
 	for _, kill := range t.kills {
 		kill()

@@ -108,6 +108,8 @@ func (n *nemesis) awaitOlderMessagesArchived() {
 				before = n.latestLogStart()
 			}
 			if slices.ContainsFunc(n.holdsOf(b), func(h lifetime.Hold) bool { return h.Kind == lifetime.Archive && h.From < before }) {
+				base.ReachedIf(b == n.master, "master-has-the-only-older-messages")
+				base.ReachedIf(b != n.master, "slave-has-the-only-older-messages")
 				return fmt.Errorf("%s has messages before %d that the archive lacks", b.name, before)
 			}
 		}

@@ -36,12 +36,12 @@ func prepareNewcomers(g *group, master string) error {
 	return g.send(g.operator, master, &model.Message{ID: g.newID(newcomersTopic), Topic: newcomersTopic}, "", 0)
 }
 
-// startNewcomers starts one new group after the other, each of which pulls once.
+// startNewcomers starts one new group after the other, each of which pulls once. Without a master it asks a slave.
 func startNewcomers(g *group, c *crews) {
 	c.producers.start(worker, func(ctx context.Context, c *client) {
 		for g.rest(ctx, 60) {
 			name := fmt.Sprint("Newcomer-", g.name, "-", g.lastID.Add(1))
-			addr := c.master()
+			addr := c.anyMember()
 			if end, err := c.pullAtEnd(addr, reader{Topic: newcomersTopic, Group: name}); err == nil {
 				n := newcomer{group: name, offset: end, answered: time.Now(), logEnd: c.logEndAt(addr)}
 				g.mu.Lock()
@@ -50,6 +50,13 @@ func startNewcomers(g *group, c *crews) {
 			}
 		}
 	})
+}
+
+// hasFreshNewcomer reports whether a group has begun so recently that no periodic save or copy need have its offset.
+func (g *group) hasFreshNewcomer() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.newcomers) > 0 && time.Since(g.newcomers[len(g.newcomers)-1].answered) < time.Second
 }
 
 // pullAtEnd makes the first pull of a consumer that chooses the end, and returns that offset. The

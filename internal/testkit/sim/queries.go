@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	gantry "github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -68,6 +69,7 @@ func (g *group) searchFor(c *client, addr string, m *model.Message) {
 		err = c.queryByKey(addr, stored, m.ID, true)
 	default:
 		err = c.queryByKey(addr, stored, keysOf(m.ID)[rand.IntN(2)], false)
+		base.ReachedIf(err == nil && g.isBeforeLogOf(addr, m), "archived-message-is-found-by-key")
 	}
 	if !errors.Is(err, errMissed) {
 		g.mustWork("a search", err)
@@ -76,6 +78,11 @@ func (g *group) searchFor(c *client, addr string, m *model.Message) {
 	if _, ok := c.readOne(addr, m); ok && g.starts.Load() == starts && g.ledger.MustKeep(m.ID) {
 		g.fail(finding, &model.Violation{Promise: finding, Text: fmt.Sprintf("at %s, %v", addr, err), Message: m})
 	}
+}
+
+// isBeforeLogOf reports whether a message has left the log of the member at an address.
+func (g *group) isBeforeLogOf(addr string, m *model.Message) bool {
+	return slices.ContainsFunc(g.machines, func(h *host) bool { return h.Addr == addr && m.At < h.logStart() })
 }
 
 func (c *client) readOne(addr string, m *model.Message) (stored message.Ext, ok bool) {

@@ -153,6 +153,7 @@ func (h *host) tellOfElection(addr, reason string) {
 			if b.Addr == addr {
 				g.note(h.name, "elects", b.name+":", reason)
 				if last := g.lastElected.Swap(b); last != nil && last != b && !strings.Contains(reason, "switchover") {
+					base.Reached("failover")
 					g.noteFault()
 				}
 				g.ledger.SetMaster(b.name, true)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -35,9 +36,14 @@ func (n *nemesis) drawWrite(h *host) Write {
 // setTrap makes a server die at a write, by a power loss if power is not nil. The channel is closed then.
 func (n *nemesis) setTrap(h *host, w Write, power *rand.Rand) <-chan struct{} {
 	crashed := make(chan struct{})
+	step := n.step.Fault
 	h.virtual().CrashAt(w, power, func(write string) {
 		n.note(h.name, "dies before its", w.Kind, "number", w.Nth, "from then:", write)
 		n.noteFault()
+		base.ReachedIf(h.Kind == Controller, "controller-dies-at-a-write")
+		base.ReachedIf(h.Kind == Broker && strings.HasSuffix(step, "-at-write"), "broker-dies-at-a-write")
+		base.ReachedIf(step == "crashed-in-start", "server-dies-in-its-start")
+		base.ReachedIf(step == "crashed-in-stop", "server-dies-in-its-stop")
 		close(crashed)
 	})
 	return crashed

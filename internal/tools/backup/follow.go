@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // This file decides whether a store may add to a backup. Two logs that have the same record are
@@ -44,6 +46,7 @@ func (w *writer) follow(ctx context.Context, m *draft) (shared int64, err error)
 		m.Since, m.Break = m.Number, why
 	}
 	if takesOver { // the tables of the empty member must not be restored with this log
+		base.Reached("empty-member-backup")
 		m.Since, m.Break, m.Restored = m.Number, "", m.mark.ID
 	}
 	if m.Last.Hash == "" || why == "" && m.LogEnd == h.LogEnd { // it may have expired, or been corrupted since

@@ -55,6 +55,7 @@ func (l *loop) admit(ctx context.Context, log logFiles, ancestor *Point) error {
 	}
 	if head.ID != r.head {
 		if r.head != "" {
+			base.Reached("backup-has-a-second-writer")
 			r.points++
 		}
 		r.head, r.seenAt = head.ID, time.Now()
@@ -96,6 +97,7 @@ func (l *loop) stopWait() time.Duration {
 func (l *loop) addLastPoint(ctx context.Context, epoch int32) error {
 	err := l.addPoint(ctx, epoch, false)
 	if errors.Is(err, errNotStalled) && l.master.rival.points == 0 {
+		base.Reached("stop-waits-for-another-writer")
 		l.waitsAtStop.Store(true)
 		if !base.Sleep(ctx, l.stopWait()) {
 			return ctx.Err()

@@ -161,6 +161,7 @@ func (w *writer) newDraft(ctx context.Context, s *store.Store, end func() (end, 
 			return nil, err
 		}
 		m.forks = !has && !w.ownsHead() && h.Last.Hash != "" && h.Last.Position >= m.LogStart
+		base.ReachedIf(m.forks, "backup-forks")
 		// A new master may have older log than its predecessor had, which the backup does not need.
 		// After a fork it does: the messages there were consumed, and the timers copied, only in the lost log.
 		if !m.forks && h.LogStart <= m.LogEnd {
