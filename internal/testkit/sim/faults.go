@@ -145,6 +145,7 @@ var faults = []fault{
 	{name: "joined-from-last-file", class: episode, weight: 1, targets: aSlave, cause: (*nemesis).joinFromLastFile, virtual: true},
 	{name: "snapshot-put-back", class: episode, weight: 3, targets: anyBroker, cause: (*nemesis).putSnapshotBack, virtual: true},
 	{name: "users-lost", class: episode, weight: 2, targets: anyBroker, cause: (*nemesis).loseUsers, needs: usersInGroup},
+	{name: "user-changed-at-unconnected-slave", class: episode, targets: aSlave, cause: (*nemesis).changeUserAtUnconnectedSlave, needs: usersInGroup},
 	{name: "copy-beside", class: episode, weight: 1, targets: anyBroker, cause: (*nemesis).startCopy, virtual: true},
 	{name: "copy-purges", class: episode, weight: 2, targets: theMaster, cause: (*nemesis).purgeAtCopy, virtual: true, needs: with(Archive)},
 	{name: "group-restored", class: episode, weight: 2, cause: (*nemesis).restoreGroup, virtual: true, needs: with(Backup)},

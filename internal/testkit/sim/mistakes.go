@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"strings"
 	"time"
@@ -45,6 +46,27 @@ func (n *nemesis) repair(h *host) {
 
 // loseUsers restarts a member without its files of users and policies. The others have them.
 func (n *nemesis) loseUsers(h *host) {
+	n.restartWithoutUsers(h)
+	n.awaitHealth()
+}
+
+// changeUserAtUnconnectedSlave asks a slave to create a user after it has lost its own, and before it has
+// reached its master. The slave's first copy of the master's users would undo that change.
+func (n *nemesis) changeUserAtUnconnectedSlave(slave *host) {
+	n.impair(slave, link, func() func() { return slave.machine.Sever([]string{n.master.ip}, BothWays) })
+	n.restartWithoutUsers(slave)
+	_ = n.poll(30*time.Second, func() error { // the change then fails, which is allowed
+		if !n.serves(slave) {
+			return errors.New("the slave is still starting")
+		}
+		return nil
+	})
+	s := n.newSubject(userKind)
+	n.change(s, func(e entry) (string, entry, error) { return n.changeUser(n.operator, slave.Addr, s.name, e) })
+	n.recover()
+}
+
+func (n *nemesis) restartWithoutUsers(h *host) {
 	n.bounce(h, func() {
 		h.stop()
 		v := h.volume()
@@ -54,7 +76,6 @@ func (n *nemesis) loseUsers(h *host) {
 			}
 		}
 	})
-	n.awaitHealth()
 }
 
 // A snapshot is an atomic copy of a broker's volume.
