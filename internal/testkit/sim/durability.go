@@ -108,7 +108,8 @@ func (g *group) judgeCopies(c confirmation, at int64) (isFound bool, err error) 
 		return &model.Violation{Promise: durability, Message: c.message, Text: fmt.Sprintf("%s at %d is confirmed, but ", c.id, at) + fmt.Sprintf(format, args...)}
 	}
 	// A later master confirms a repeated send by the record of the old one, which may still hang before its sync.
-	isAtSuccessor := c.message != nil && c.message.Topic == deduplicated.Topic && slices.Contains(holders, g.lastElected.Load())
+	dropsRepeats := c.message != nil && (c.message.Topic == deduplicated.Topic || c.message.Topic == keyedByDefault.Topic)
+	isAtSuccessor := dropsRepeats && slices.Contains(holders, g.lastElected.Load())
 	for _, h := range unsynced {
 		if m, err := message.Decode(record); err == nil && m.StoreHost.String() == h.Addr && !isAtSuccessor {
 			return true, broken("its master %s has not synced it", h.name)
