@@ -160,6 +160,7 @@ func (c *Cluster) Group(ctx context.Context, name, broker string) (*remoting.Gro
 		if c.isLocal(broker) { // the name servers may not list it yet
 			return c.opts.Local.Group(ctx, name, broker)
 		}
+		base.Reached("group-of-absent-broker-is-unknown")
 		if _, err := c.remote(ctx, broker); err != nil { // it also renews the masters
 			return nil, err
 		}

@@ -79,6 +79,7 @@ func (t *tableAcks) claimAnnouncement(s *slave) bool {
 		}
 	}
 	at, isKnown := t.hosts[host]
+	base.ReachedIf(isKnown && isRecent(at), "announcement-is-taken-already")
 	return isKnown && isRecent(at)
 }
 

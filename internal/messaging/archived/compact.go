@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/message"
@@ -104,6 +105,7 @@ func (q *queue) compactOld(ctx context.Context, v *view, c archive.Compaction, t
 	if err != nil {
 		return true, ignoreDamage(err) // the scan for holes reports corruption, and copies must continue
 	}
+	base.ReachedIf(size > 0, "old-generation-is-compacted")
 	intervals := time.Duration(size / (oldSegmentsPerInterval * c.Limits.Size))
 	q.oldCompactedTo = to
 	q.compactOldAt = now + min(intervals*min(settings.CompactionInterval.Of(q.s.env.Settings()), maxDirtyAge), maxDirtyAge).Milliseconds()

@@ -58,6 +58,7 @@ func (q *queue) leftOut() base.Range[message.QueueOffset] {
 // Left-out offsets count only from needed on.
 func (q *queue) firstUnsettled(needed message.QueueOffset) (message.QueueOffset, bool) {
 	if s := q.leftOut(); max(s.From, needed) < s.To {
+		base.Reached("archive-begins-with-left-out-messages")
 		return max(s.From, needed), true
 	}
 	for _, d := range q.evictions() {

@@ -274,6 +274,7 @@ func (q *queue) inheritedTo(ctx context.Context, old archive.Inheritance, firstI
 	}
 	r, found, err := history.Search(ctx, archive.ByPosition, int64(since))
 	if found {
+		base.Reached("old-generation-has-other-messages-at-lost-offsets")
 		to = r.Offset
 	}
 	hasEvictedOwnMessages := evicted[len(evicted)-1].LogStart > since

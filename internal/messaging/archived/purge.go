@@ -100,6 +100,7 @@ func (q *queue) purge(ctx context.Context, p Purge, copyUntil time.Time) (messag
 	if err = q.endMessages(ctx, n); q.s.noteIfFull(err) {
 		n.Ran = archive.Erased
 		q.endInLedger(n)
+		base.Reached("purge-on-full-share")
 	} else if err != nil {
 		return 0, err
 	}

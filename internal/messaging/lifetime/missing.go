@@ -185,6 +185,7 @@ func (k *Keeper) CheckSkip(group, topic string, queueID int32, off message.Queue
 	if l.refused == nil {
 		l.refused = make(map[string]bool)
 	}
+	base.Reached("reader-meets-left-out-messages")
 	l.refused[parentOf(topic)] = true
 	return fmt.Errorf("the offsets %d to %d of %s/%d are missing: %w", max(off, s.From), s.To-1, topic, queueID, ErrMissing)
 }

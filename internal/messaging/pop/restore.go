@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
@@ -37,6 +38,7 @@ func (t *Tracker) Start(ctx context.Context, javaCrashed bool) error {
 	}
 	// Oldest first: if two checkpoints have the same message, the later one takes it over.
 	stored := s.checkPoints(olderFirst)
+	base.ReachedIf(len(stored) > 0, "pops-in-flight-are-recovered")
 	for i, k := range stored {
 		r.restoreCheckPoint(k)
 		// With each message in memory twice, a start would need more than the broker had when it stopped.

@@ -202,6 +202,7 @@ func (r *Restorer) isCopy(ctx context.Context, at message.PhysicalOffset, theirs
 	}
 	rest := make([]byte, len(theirs)-posBornTime)
 	if r.env.Log.Read(at+posBornTime, rest) == nil && bytes.HasSuffix(theirs, rest) {
+		base.Reached("damaged-header-is-restored")
 		return true
 	}
 	for next, err := r.env.Log.FirstRecordFrom(end); err == nil && next < r.env.Log.Confirmed(); next, err = r.env.Log.FirstRecordFrom(next + 1) {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/message"
@@ -42,6 +43,7 @@ func (p *pass) reasonFor(end message.PhysicalOffset, age time.Duration, hasExpir
 	case p.isForced() && end <= p.spared():
 		return fmt.Sprintf("the disk is %.2f %% used, the limit is %g %%", p.use, p.DiskCleanForciblyPercent)
 	}
+	base.ReachedIf(p.isForced(), "forced-cleaning-spares-a-file")
 	return ""
 }
 

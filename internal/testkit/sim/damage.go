@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/store"
 )
@@ -45,8 +46,10 @@ func (n *nemesis) damageRecord(h *host) {
 	case then == 0:
 		n.damageStopped(d)
 	case then == 1 && h != n.master && n.plan.isControlled():
+		isLast := len(h.recordAt(d.At+int64(len(d.valid)))) == 0
 		n.must(tools, h.flip(d.place))
 		n.elect(h)
+		base.ReachedIf(isLast && n.lastElected.Load() == h, "member-with-damaged-last-record-is-elected")
 	case then == 1 && h == n.master && len(n.electable()) > 2: // a member that copies the whole log meets the corruption
 		n.must(tools, h.flip(d.place))
 		n.loseDisk(n.slavesOf(h)[0])

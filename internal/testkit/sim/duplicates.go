@@ -10,6 +10,7 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
@@ -79,8 +80,10 @@ func (g *group) sendRepeatedlyByRemoting(ctx context.Context, c *client, to read
 		req := remoting.NewRequest(first.Code, nil)
 		req.Ext, req.Body = slices.Clone(first.Ext), first.Body
 		var resp remoting.SendMessageResponse
-		err := c.exchange(c.master(), req, &resp)
+		addr := c.master()
+		err := c.exchange(addr, req, &resp)
 		g.mustWork("a repeated send", err)
+		base.ReachedIf(err == nil && g.isOfFormerMaster(addr, resp.MsgID), "successor-drops-a-repeat")
 		return func() {
 			_, at, err := message.ParseOffsetID(resp.MsgID)
 			g.fail(model.Offsets, err)
@@ -88,6 +91,17 @@ func (g *group) sendRepeatedlyByRemoting(ctx context.Context, c *client, to read
 			g.checkDurableAt(confirmationOf(m), int64(at))
 		}, err
 	})
+}
+
+// isOfFormerMaster reports whether addr is the master that was elected last, and another broker has stored the record that it has confirmed.
+func (g *group) isOfFormerMaster(addr, offsetID string) bool {
+	master := g.lastElected.Load()
+	_, at, err := message.ParseOffsetID(offsetID)
+	if err != nil || master == nil || master.Addr != addr {
+		return false
+	}
+	m, err := message.Decode(master.recordAt(int64(at)))
+	return err == nil && m.StoreHost.String() != addr
 }
 
 // repeatByID gives two different messages each id, as Go's remoting client can. Both must be stored.

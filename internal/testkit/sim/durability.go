@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
@@ -111,8 +112,11 @@ func (g *group) judgeCopies(c confirmation, at int64) (isFound bool, err error) 
 	dropsRepeats := c.message != nil && (c.message.Topic == deduplicated.Topic || c.message.Topic == keyedByDefault.Topic)
 	isAtSuccessor := dropsRepeats && slices.Contains(holders, g.lastElected.Load())
 	for _, h := range unsynced {
-		if m, err := message.Decode(record); err == nil && m.StoreHost.String() == h.Addr && !isAtSuccessor {
-			return true, broken("its master %s has not synced it", h.name)
+		if m, err := message.Decode(record); err == nil && m.StoreHost.String() == h.Addr {
+			if !isAtSuccessor {
+				return true, broken("its master %s has not synced it", h.name)
+			}
+			base.Reached("repeat-confirmed-by-successor")
 		}
 	}
 	required := g.requiredCopies(c.asked)

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -59,6 +60,7 @@ func (n *nemesis) finish() {
 	for _, g := range n.groups {
 		g.awaitDelivery()
 		g.checkCompacted()
+		base.ReachedIf(len(g.ledger.LostByJoins()) > 0, "popped-message-is-lost-by-a-join")
 		g.eventually(hoarding, g.checkHoard)
 		stopCrews(g.crews.consumers) // one that reads from a slave keeps changing the offsets there
 		g.eventually(changes, g.checkTables)

@@ -26,13 +26,15 @@ func pushKind(isOrdered bool) string {
 	return "a group of push consumers"
 }
 
-// once returns a loss the first time, and then none.
-func once(l loss) func() loss {
+// once returns a loss the first time, and then none. pending counts the losses that are still to come.
+func once(l loss, pending *atomic.Int32) func() loss {
+	pending.Add(1)
 	var isDone atomic.Bool
 	return func() loss {
 		if isDone.Swap(true) {
 			return noLoss
 		}
+		pending.Add(-1)
 		return l
 	}
 }
@@ -42,11 +44,12 @@ func once(l loss) func() loss {
 func (n *nemesis) loseResponses(master *host) {
 	t := n.beginTrial(n.group)
 	t.sendToAllQueues(n.random.IntN(3)) // a response then has a whole batch
+	var pending atomic.Int32
 	for _, l := range losses {
-		t.startSimple(t.newWatcher("after "+string(l)+", a simple consumer", false), func(c *simpleConsumer) { c.nextLoss = once(l) })
+		t.startSimple(t.newWatcher("after "+string(l)+", a simple consumer", false), func(c *simpleConsumer) { c.nextLoss = once(l, &pending) })
 		for _, isOrdered := range []bool{false, true} {
 			w := t.newWatcher("after "+string(l)+", "+pushKind(isOrdered), isOrdered)
-			t.startPush(w, once(l), func(c *pushConsumer) { n.rest(c.ctx, 10) })
+			t.startPush(w, once(l, &pending), func(c *pushConsumer) { n.rest(c.ctx, 10) })
 		}
 	}
 	time.Sleep(startTime)
@@ -59,6 +62,7 @@ func (n *nemesis) loseResponses(master *host) {
 		}
 	}
 	t.await(redelivery, limit)
+	base.ReachedIf(pending.Load() == 0, "each-group-has-lost-a-response")
 	t.end()
 }
 
@@ -91,7 +95,8 @@ func (n *nemesis) slowListeners(*host) {
 				if base.Sleep(c.ctx, 2*startTime) && reconnects {
 					c.disconnect()
 				}
-				base.Sleep(c.ctx, slowTime-2*startTime)
+				hasFinished := base.Sleep(c.ctx, slowTime-2*startTime)
+				base.ReachedIf(hasFinished && reconnects, "slow-listener-has-connected-again")
 			})
 		}
 	}
@@ -132,10 +137,12 @@ func (n *nemesis) keepConsumersWaiting(master *host) {
 	if spreads {
 		t.spread()
 		t.sendSeldom(n.group)
+		base.Reached("consumers-wait-after-spread")
 	}
 	if n.chance(2) && t.crash(master) {
 		time.Sleep(startTime)
 		t.sendSeldom(t.homes...)
+		base.Reached("consumers-wait-after-crash")
 	}
 	t.end()
 }

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 )
 
@@ -70,12 +72,15 @@ func (n *nemesis) leaveTransactionsOpen(*host) {
 	t := n.beginTrial(n.group)
 	t.startSimple(t.newWatcher("a simple consumer", false), nil)
 	var senders [2]*application
+	var isAsked [2]atomic.Bool
 	for i := range senders {
 		a := n.newProducer(t.crew.ctx, t.servers, t.topic)
 		a.onCheck = func(check *pb.RecoverOrphanedTransactionCommand) {
 			if id := string(check.Message.Body); !strings.HasPrefix(id, a.id+"/") {
 				t.fail(asking, fmt.Errorf("%s is asked for the outcome of %s, whose sender is connected", a.id, id))
 			}
+			isAsked[i].Store(true)
+			base.ReachedIf(isAsked[1-i].Load(), "both-producers-are-asked")
 			a.answer(check)
 		}
 		senders[i] = a

@@ -12,6 +12,7 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -174,6 +175,8 @@ func (t *trial) sendKeys(liteTopic string) {
 			for _, server := range shuffled(servers) {
 				if id, err := send(server, t.topic, key, &pb.SystemProperties{MessageType: pb.MessageType_FIFO, MessageGroup: &key}); err == nil {
 					t.expect(id, key)
+				} else {
+					base.Reached("key-is-rejected-without-master")
 				}
 			}
 		})

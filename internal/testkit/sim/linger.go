@@ -48,6 +48,7 @@ func (n *nemesis) linger(routeKept time.Duration, isKilled bool) {
 			if err := g.send(c, master.Addr, g.newFaultsMessage(0, c.name), "", 0); err != nil {
 				g.fail(lingering, fmt.Errorf("a send to %s fails while it stops: %w", master.name, err))
 			}
+			base.ReachedIf(master.lingers, "send-during-linger")
 		}
 	})
 	time.Sleep(time.Second) // a master lingers only after a recent send
@@ -64,6 +65,7 @@ func (n *nemesis) linger(routeKept time.Duration, isKilled bool) {
 	time.Sleep(routeKept)
 	stopCrews(producer)
 	if isKilled {
+		base.ReachedIf(!master.hasEnded(), "killed-in-linger")
 		n.takeAway(master, pick(n.random, byKill, byPowerLoss))
 	} else {
 		n.must(lingering, master.awaitExit(n.StopLimit))

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/internal/vfs"
@@ -51,7 +52,11 @@ func (n *nemesis) delayListings(*host) {
 	n.impair(n.master, listings, func() func() {
 		n.count(nil, "by up to", most)
 		w.SetListingLag(most)
-		return func() { w.SetListingLag(usualListingLag) }
+		g, master := n.group, n.lastElected.Load()
+		return func() {
+			base.ReachedIf(g.lastElected.Load() != master, "master-changes-while-listings-are-late")
+			w.SetListingLag(usualListingLag)
+		}
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 )
 
@@ -77,6 +78,7 @@ func (n *nemesis) cutAllPower(*host) {
 	}
 	start := func() { n.startInAnyOrder(n.hosts()) }
 	if n.plan.syncs() {
+		base.Reached("all-lose-power-without-excuse")
 		start()
 		return
 	}

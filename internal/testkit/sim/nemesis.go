@@ -21,6 +21,8 @@ type nemesis struct {
 	checkedFor time.Duration // see checkNowAndThen
 	// archiveFullUntil is when the place of the archive last got room again.
 	archiveFullUntil time.Time
+	// stagesHit has, for each victim, a bit for each stage of a move after which it has failed.
+	stagesHit [victims]uint
 }
 
 // A lasting is an outage that has not ended.

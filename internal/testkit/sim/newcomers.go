@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -103,6 +104,7 @@ func (g *group) checkNewcomers() error {
 		case exists && hasOffset && offset <= n.offset:
 		case n.mayBeUncopied && hasOffset && offset <= n.offset:
 		case n.mayBeUncopied && isEarly && earlyStart <= n.logEnd:
+			base.Reached("lost-group-would-begin-early")
 		case n.mayBeUncopied && g.olderDiskAt.After(n.answered): // the excuse of that disk covers it
 		default:
 			return fmt.Errorf("the first pull of %s at offset %d was answered at %s, but %s has the group: %t, and its offset: %t (%d)",

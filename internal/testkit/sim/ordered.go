@@ -118,7 +118,9 @@ func (g *group) consumeLocked(r reader, member string) work {
 	return func(ctx context.Context, c *client) {
 		for g.rest(ctx, 8) {
 			addr, asked := c.master(), time.Now()
-			if granted, _ := c.lock(addr, r, member); granted {
+			granted, err := c.lock(addr, r, member)
+			base.ReachedIf(!granted && err == nil, "members-compete-for-a-lock")
+			if granted {
 				g.fail("", g.ledger.Locked(r, member, g.nameOf(addr), asked))
 				g.takeTurn(ctx, c, addr, r)
 				g.ledger.Unlocking(r, member)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 )
 
@@ -65,6 +66,7 @@ func (n *nemesis) countOverlap() {
 		own-- // the master is down already
 	}
 	earlier := n.earlierFaults()
+	base.ReachedIf(len(earlier)+own >= 5, "five-faults-at-once")
 	if own == 0 || len(earlier)+own <= mostFaults || n.isOutside() {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -103,7 +104,11 @@ func (g *group) sendByEveryWay(ctx context.Context, c *client, readers []reader)
 	m := g.newMeter(readers[0].Topic+" has taken", sendRate)
 	keepSending := func(ctx context.Context, count int, send func() error) {
 		for began := time.Now(); time.Since(began) < turn && g.rest(ctx, 1); {
-			if send() == nil {
+			master := g.lastElected.Load()
+			err := send()
+			base.ReachedIf(master != nil && master != g.lastElected.Load() && master.isUp(), "limited-send-meets-switchover")
+			base.ReachedIf(master != nil && err != nil && !master.isUp(), "limited-send-meets-crash")
+			if err == nil {
 				m.add(count)
 			} else {
 				g.rest(ctx, 4)

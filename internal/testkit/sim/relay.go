@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -98,6 +99,7 @@ func namelessOutcomes() *remoting.Mux {
 		}
 		end := outcome(h.TransactionID, h.CommitLogOffset, h.TranStateTableOffset, true)
 		end.ProducerGroup = relayedProducers
+		base.Reached("transaction-is-checked-through-relay")
 		return nil, c.InvokeOneway(remoting.NewRequest(remoting.ReqEndTransaction, end))
 	}, remoting.ReqCheckTransactionState)
 	return mux

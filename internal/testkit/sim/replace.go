@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/health"
+	"github.com/gantrymq/gantry/internal/base"
 )
 
 // This file replaces one of three machines as the manual says: the spare machine starts with the
@@ -36,11 +37,13 @@ type replacement struct {
 func (n *nemesis) replaceMachine(old *host) {
 	n.count(old)
 	n.endReplacement(n.beginReplacement(old, false))
+	base.Reached("live-machine-is-replaced")
 }
 
 func (n *nemesis) replaceDeadMachine(old *host) {
 	n.count(old)
 	n.endReplacement(n.beginReplacement(old, true))
+	base.Reached("dead-machine-is-replaced")
 }
 
 // setMachines says which machines the cluster has. Clients and the operator use all their name servers.

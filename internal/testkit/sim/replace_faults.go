@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/clusterwire"
@@ -119,6 +120,17 @@ const (
 	victims
 )
 
+// allStagesHit has, for each victim, the counter which says that it has failed after every stage.
+var allStagesHit = [victims]string{
+	theLeader:      "leader-fails-after-each-stage",
+	theOldHolder:   "old-holder-fails-after-each-stage",
+	theNewHolder:   "new-holder-fails-after-each-stage",
+	theFirstOther:  "first-other-fails-after-each-stage",
+	theSecondOther: "second-other-fails-after-each-stage",
+	allMachines:    "all-machines-fail-after-each-stage",
+	theNetwork:     "network-fails-after-each-stage",
+}
+
 // A manner is how a machine fails.
 type manner int
 
@@ -139,6 +151,10 @@ func (n *nemesis) interruptReplacement(old *host) {
 	n.count(old, "when", after.text)
 	r := n.beginReplacement(old, digit(3)%4 == 1)
 	n.awaitStage(r, after)
+	if len(r.ended) == 0 {
+		n.noteInterruption(victim, digit(0)%len(stages))
+		base.ReachedIf(r.resume != nil, "move-loses-second-machine")
+	}
 
 	leader := n.leaders.byTerm[n.leaders.newest]
 	if victim == theNetwork {
@@ -151,6 +167,12 @@ func (n *nemesis) interruptReplacement(old *host) {
 		n.failDuring(r, hosts[victim], how)
 	}
 	n.endReplacement(r)
+}
+
+// noteInterruption records that a victim fails after a stage, while the operator's command still runs.
+func (n *nemesis) noteInterruption(victim, stage int) {
+	n.stagesHit[victim] |= 1 << stage
+	base.ReachedIf(n.stagesHit[victim] == 1<<len(stages)-1, allStagesHit[victim])
 }
 
 // awaitStage returns before any time has passed since the stage was reached.

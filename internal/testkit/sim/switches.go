@@ -1,12 +1,16 @@
 package sim
 
 import (
+	"encoding/json"
 	"fmt"
 	"math"
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
+	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -51,6 +55,7 @@ func (n *nemesis) plannedSwitch(change func()) {
 	held, _ := n.operator.lock(before.Addr, probe, "holder")
 	change()
 	after := n.awaitHealth()
+	base.ReachedIf(after != before, "master-is-switched")
 	if taken, err := n.operator.lock(after.Addr, probe, "rival"); held && after != before && err == nil {
 		// A lock ends after a minute, also by a clock that differs. A second election is no part of the switch.
 		_, isVirtual := n.world.(VirtualWorld)
@@ -115,6 +120,7 @@ func (n *nemesis) takeOver(slave *host, forkAt int64, startFormer func(*host)) {
 	}
 	master := n.master
 	n.count(slave, "in place of", master.name)
+	base.ReachedIf(slave.logStart() > master.logStart() && slices.Contains(n.ledger.Joins(), slave.logStart()), "joined-member-is-promoted")
 	n.holdDown(master)
 	n.holdDown(slave)
 	takeOver := func() {
@@ -162,6 +168,7 @@ func (n *nemesis) promoteWhileDiscarding(slave *host) {
 			n.must(space, fmt.Errorf("%s does not delete its expired log", slave.name))
 		}
 	}
+	base.Reached("promoted-while-discarding")
 	n.promote(slave)
 }
 
@@ -176,8 +183,17 @@ func (n *nemesis) promoteBack(slave *host) {
 	n.eventually(running, func() error { return n.operator.ask(former.Addr, remoting.ReqGetBrokerHAStatus, nil, "", nil) })
 	thaw()
 	n.isFragile = false
+	base.ReachedIf(former.hasOwnTables(), "promoted-back-without-tables-of-successor")
 	n.takeOver(former, forkAt, (*host).start)
 	n.recover()
+}
+
+// hasOwnTables reports whether a broker's disk says that it has copied no tables since it was the master.
+func (h *host) hasOwnTables() bool {
+	fsys, dir := h.machine.Disk()
+	data, err := vfs.ReadFile(fsys, statefile.TablesVersion.In(fsys, dir).Path, 1<<20)
+	var version struct{ Run string }
+	return err == nil && json.Unmarshal(data, &version) == nil && version.Run != ""
 }
 
 // holdDown kills a server, and leaves its next start to the caller.

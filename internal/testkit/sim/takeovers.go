@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
 )
 
@@ -69,6 +70,7 @@ func (n *nemesis) leaveLaggingSlave(slave *host) {
 		h.kill()
 	}
 	n.awaitElection(func() bool { return n.master == slave })
+	base.ReachedIf(n.master == slave, "lagging-slave-is-elected")
 	awaitProbes()
 	if isVaried {
 		master.start()

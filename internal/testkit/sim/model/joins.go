@@ -48,6 +48,15 @@ func (l *Ledger) Joins() (logStarts []int64) {
 	return logStarts
 }
 
+// LostByJoins counts, by reader, the messages of archived topics that it has never got, and that a join excuses.
+func (l *Ledger) LostByJoins() map[Reader]int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.countLocked(func(r Reader, m *Message) bool {
+		return l.rules[m.Topic].Archived && slices.Contains(m.excused, r) && !l.hasReceivedLocked(r, m)
+	})
+}
+
 // isBeforeJoinLocked reports whether a member has joined after a message. As the master it does not
 // know how old the message is, so a purge by time may leave that with the other members. The log of
 // its restore points lacks the message too.
