@@ -170,6 +170,10 @@ var faults = []fault{
 	{name: "queue-directory-late", class: episode, weight: 2, cause: lateDirectory(directoriesOfQueues), virtual: true, needs: with(Archive)},
 	{name: "old-generation-late", class: episode, weight: 3, cause: lateDirectory(oldGenerations), virtual: true, needs: with(Archive)},
 
+	// Only scenarios have these.
+	{name: "joined-before-archive", class: episode, targets: aSlave, cause: (*nemesis).joinBeforeArchive, virtual: true, needs: archivingSet},
+	{name: "put-back-and-cleaned", class: episode, targets: theMaster, cause: (*nemesis).putBackAndClean, virtual: true, needs: loneArchive},
+
 	// drawMachines draws these.
 	{name: "wiped", class: episode, targets: anyStore, cause: (*nemesis).wipeOne, virtual: true, needs: shape(ThreeMachines)},
 	{name: "others-wiped", class: episode, targets: anyStore, cause: (*nemesis).wipeOthers, virtual: true, needs: shape(ThreeMachines)},

@@ -94,6 +94,36 @@ func (n *nemesis) joinFromLastFile(h *host) {
 	h.start()
 }
 
+// joinBeforeArchive elects a member that has left out the messages of a topic whose archive has not begun.
+// Its readers may get errors until the archive has those messages from the old master, but must skip none.
+func (n *nemesis) joinBeforeArchive(slave *host) {
+	for _, h := range n.brokers {
+		n.impair(h, share, func() func() { return h.virtual().ImpairShare(ShareAway) })
+	}
+	name := fmt.Sprint("Unarchived-", n.name, "-", n.lastID.Add(1))
+	n.eventually(tools, func() error { return n.operator.updateTopic(n.master.Addr, name, 1, longTopic.attributes) })
+	first := &model.Message{ID: n.newID(name), Topic: name}
+	n.must(healing, n.send(n.operator, n.master.Addr, first, "", 0))
+	_, err := n.sendBallast(2)
+	n.must(healing, err)
+	n.joinFromLastFile(slave)
+	n.awaitHealth()
+	n.elect(slave)
+	n.awaitHealth()
+
+	read := func() error {
+		found, err := n.operator.readQueue(n.master.Addr, name, 0)
+		if err == nil && (len(found) == 0 || found[0].ID != first.ID) {
+			n.must(model.Delivery, fmt.Errorf("%s lets a reader skip %v", n.master.name, first))
+		}
+		return err
+	}
+	_ = read() // an error is right while the archive is away
+	n.endOutages()
+	n.eventually(model.Keeping, read)
+	n.deleteEverywhere(reader{Topic: name, Group: name})
+}
+
 // awaitOlderMessagesArchived comes before a step that may destroy a disk. What a member has left out
 // with syncFromLastFile may be on that disk alone until it is archived. The step follows also if the
 // time runs out, so brokers that never archive those messages still fail the checks.

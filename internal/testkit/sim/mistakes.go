@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
 	"github.com/gantrymq/gantry/internal/testkit/sim/model"
@@ -120,12 +121,29 @@ func (n *nemesis) putSnapshotBack(h *host) {
 		return
 	}
 	n.count(h)
+	n.restartLoneFrom(s, h)
+	n.nameOwner()
+}
+
+// putBackAndClean lets a standalone broker go back in time while its archive is away. A full disk then
+// removes its new messages, before it can learn that the archive has others at their offsets.
+func (n *nemesis) putBackAndClean(h *host) {
+	h.snapshots = h.snapshots[:1]
+	n.rollLog(h)
+	time.Sleep(5 * time.Second) // the archive gets ahead of the snapshot
+	n.impair(h, share, func() func() { return h.virtual().ImpairShare(ShareAway) })
+	n.restartLoneFrom(h.snapshots[0], h)
+	n.cleanByForce(h)
+	n.nameOwner()
+}
+
+// restartLoneFrom kills a standalone broker, and starts it with the volume of a snapshot.
+func (n *nemesis) restartLoneFrom(s snapshot, h *host) {
 	h.kill()
 	n.putBack(s, h)
 	n.wasPutBack = true
 	n.goBack(model.OlderDisk, s.at, h.start)
 	n.awaitHealth()
-	n.nameOwner()
 }
 
 // putBack gives a stopped broker the volume of a snapshot. The fault model demands that Gantry is
@@ -165,6 +183,7 @@ func (n *nemesis) cleanByForce(h *host) {
 	cleaning.LogStart = h.logStart()
 	n.removedLogs = append(n.removedLogs, removedLog{from, cleaning.LogStart})
 	n.note(h.name, "has its log from", cleaning.LogStart, "on, and had archived it up to", cleaning.ArchivedTo)
+	base.ReachedIf(n.ledger.HasSkips(), "pull-skips-during-cleaning")
 	n.must("", n.ledger.CleanedByForce(cleaning))
 	n.endOutages()
 	n.startClients()

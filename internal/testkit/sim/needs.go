@@ -35,6 +35,9 @@ var (
 	aShare          = need{`"with archive" or "with backup"`, usesShare}
 	spareTopicsWork = need{`"work spare-topics"`, func(p *Plan) bool { return p.works("spare-topics") }}
 
+	archivingSet = need{`"with archive" and a shape with controllers, without async`, func(p *Plan) bool { return p.has(Archive) && syncedSet.isMet(p) }}
+	loneArchive  = need{`"shape one-broker" and "with archive"`, func(p *Plan) bool { return p.Shape == OneBroker && p.has(Archive) }}
+
 	// The ledger cannot follow a restore to a moment between a slip and its undoing.
 	forUndo = need{`"work long-reserve-time", and neither backup nor archiveUndoTime`, func(p *Plan) bool {
 		return p.works("long-reserve-time") && !p.has(Backup) && !slices.Contains(p.Settings, erasesAtOnce)

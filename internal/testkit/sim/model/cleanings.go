@@ -47,6 +47,13 @@ func (l *Ledger) CleaningByForce() {
 	l.isBeingCleaned = true
 }
 
+// HasSkips reports whether a pull has skipped a message during the present cleaning.
+func (l *Ledger) HasSkips() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.skips) > 0
+}
+
 // CleanedByForce notes a cleaning that has ended. It returns an error if a pull has skipped a
 // message that the cleaning does not excuse.
 func (l *Ledger) CleanedByForce(c Cleaning) error {
