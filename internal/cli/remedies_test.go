@@ -18,6 +18,7 @@ import (
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -175,6 +176,7 @@ func (s *site) follow(output, pattern string) string {
 }
 
 func TestEveryRemedyOfADrainWorksUnderLoad(t *testing.T) {
+	tier.Slow(t, "it drains a broker under load for each remedy")
 	const force, wait = "cluster drain .*--force", "cluster drain .*--wait"
 	light := []string{"enableLmq=true", "enableMultiDispatch=true"}
 	in := func(d time.Duration) string { return strconv.FormatInt(time.Now().Add(d).UnixMilli(), 10) }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -339,6 +340,7 @@ func (s *shop) pullAndFail() (retried func() string) {
 }
 
 func TestSeekAndPurgeEndRetriesOfAGroupThatPulls(t *testing.T) {
+	tier.Slow(t, "it runs clusters through the delays of retries")
 	for _, c := range []struct {
 		command, counted string
 		machines         int

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -320,7 +321,7 @@ func TestWhatIsDerivedFromTheLogIsRebuilt(t *testing.T) {
 		"next log file":        func(s *tamperSite) { _, ahead := s.logFiles(); s.remove(ahead[0]) },
 	} {
 		for _, crashes := range []bool{false, true} {
-			if crashes && testing.Short() && name != "all queues" {
+			if crashes && !tier.RunsSlow() && name != "all queues" {
 				continue
 			}
 			t.Run(fmt.Sprint(name, "/crashes=", crashes), func(t *testing.T) {
