@@ -138,6 +138,29 @@ func TestHTTPWorkersWithDifferentTagsGetAllJobs(t *testing.T) {
 	}
 }
 
+func TestARestartSkipsNoJobOfAnHTTPWorkerThatReturnsLater(t *testing.T) {
+	withWebSite(t, func(s *webSite) {
+		o := s.brokerOptions(brokerIPs["a"], "a")
+		takingMessages(&o)
+		s.url = "http://" + brokerIPs["a"]
+		s.brokers["a"] = s.start(brokerIPs["a"], o)
+		s.topicT("", "a")
+		s.drain("G", "tag=email")
+		s.drain("G", "tag=sms")
+		s.post(200, "T/messages?tag=sms", "short")
+		s.post(200, "T/messages?tag=email", "long")
+		s.stop("a")
+		s.brokers["a"] = s.start(brokerIPs["a"], o)
+		var jobs []string
+		for began := time.Now(); time.Since(began) < 40*time.Second; {
+			jobs = append(jobs, s.drain("G", "tag=email")...)
+		}
+		jobs = slices.Concat(jobs, s.drain("G", "tag=sms"), s.drain("G", "tag=email"))
+		slices.Sort(jobs)
+		s.same(jobs, "[long short]")
+	})
+}
+
 func TestHTTPFiltersThatDifferInAGroupThatSkipsAreReported(t *testing.T) {
 	atEachEdge(t, func(s *webSite) {
 		s.topicT("", "a", "b")

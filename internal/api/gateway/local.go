@@ -153,7 +153,7 @@ func (l *Local) Announce(c *Client, hb *remoting.Heartbeat) error {
 		return err
 	}
 	for _, consumer := range hb.Consumers {
-		l.Ops.Offsets().BeginOldTopics(consumer.GroupName)
+		l.Ops.AfterHeartbeat(consumer.GroupName)
 	}
 	return nil
 }
