@@ -8,19 +8,14 @@ passed=$cache/passed
 # newest commit of this branch at which the part has passed on this machine. Without one, it is the
 # commit at which the branch has left origin, and at the latest the parent of HEAD.
 base_of() {
-	if [ -n "${GANTRY_BASE:-}" ]; then
-		# With the empty tree as the base, every file has changed. A commit that git lacks counts like "none".
-		git rev-parse --verify --quiet "$GANTRY_BASE^{commit}" || git hash-object -t tree /dev/null
-		return
+	local commit=${GANTRY_BASE:-}
+	if [ -z "$commit" ]; then
+		for commit in $(git rev-list HEAD) $(git merge-base HEAD~ origin/HEAD 2>/dev/null || echo HEAD~); do
+			[ ! -e "$passed/$1/$commit" ] || break
+		done
 	fi
-	local commit
-	for commit in $(git rev-list HEAD); do
-		if [ -e "$passed/$1/$commit" ]; then
-			echo "$commit"
-			return
-		fi
-	done
-	git merge-base HEAD~ origin/HEAD 2>/dev/null || git rev-parse HEAD~
+	# If git lacks the commit, as it does "none" or the parent in a shallow clone, the base is the empty tree. Then every file has changed.
+	git rev-parse --verify --quiet "$commit^{commit}" || git hash-object -t tree /dev/null
 }
 
 # changed_files [PATHSPEC]... prints those that differ from the part's base, also if they are not committed.
@@ -39,8 +34,8 @@ has_changed() {
 # changed_packages prints the packages that have a changed file, and those that import one of them directly,
 # also in their tests. A file belongs to the nearest package above it, unless that is the root or the file is a page.
 changed_packages() {
-	changed_files . ':!*.md' >"$work/changed"
-	go list -tags sim -f '{{.ImportPath}} {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports " "}}' ./... >"$work/imports"
+	changed_files . ':!*.md' >"$work/changed" || return
+	go list -tags sim -f '{{.ImportPath}} {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports " "}}' ./... >"$work/imports" || return
 	awk -v module="$(go list -m)" '
 		FILENAME == ARGV[1] { imports[$1] = $0; next }
 		$0 == "go.mod" { all = 1 }

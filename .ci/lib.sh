@@ -212,8 +212,9 @@ time_part() {
 }
 
 # The part in $beside mostly waits, so it runs in the background if there are others. The function
-# prepare_PART first installs and builds what it needs, which two parts must not do at once.
-beside=
+# prepare_PART first installs and builds what it needs, which two parts must not do at once. The parts in
+# $quiet measure times, and wait for its end.
+beside= quiet=
 
 # run_parts "ALL" [PART]... runs each PART, or ALL.
 # It goes on after a failure, and ends with the result and duration of each part.
@@ -231,7 +232,7 @@ run_parts() {
 	(($#)) || set -- $all
 	if [[ $beside && $# -gt 1 && " $* " == *" $beside "* ]]; then
 		echo "== $beside begins, and runs beside the other parts"
-		"prepare_$beside"
+		("prepare_$beside") # what it exports is not for the other parts
 		set -m # it gets a process group, which an interrupt of this script ends
 		time_part "$beside" </dev/null >"$work/beside.log" 2>&1 &
 		background=$!
@@ -239,6 +240,7 @@ run_parts() {
 		trap "kill -- -$background; exit 130" INT TERM
 	fi
 	for part; do
+		[[ ! $background || " $quiet " != *" $part "* ]] || wait "$background"
 		[[ $background && $part == "$beside" ]] || time_part "$part"
 	done
 	if [ -n "$background" ]; then

@@ -7,7 +7,7 @@ import "testing"
 const runScript = `source .ci/lib.sh
 source .ci/changes.sh
 own_disk() { :; }
-part_a() { echo packages: $(changed_packages) end; has_changed go.mod || true; [ -z "${FAIL:-}" ]; }
+part_a() { list=$(changed_packages); echo packages: $list end; has_changed go.mod || true; [ -z "${FAIL:-}" ]; }
 run_parts a "$@"
 `
 
@@ -42,4 +42,10 @@ func TestChangesCountFromTheLastPass(t *testing.T) {
 	c.prints(`echo >>high/a.go && bash .ci/run && git checkout -q .`)
 	c.prints(`bash .ci/run`, `packages: m/high m/store end`)
 	c.prints(`GANTRY_BASE=none bash .ci/run`, `packages: m/high m/low m/middle m/store m/tested end\n==`)
+}
+
+func TestWhatIsUnknownIsNotTakenForUnchanged(t *testing.T) {
+	c := newModule(t)
+	c.prints(`git clone -q --depth 1 "file://$PWD" "$TMPDIR/shallow" && bash "$TMPDIR/shallow/.ci/run"`, `packages: m/high m/low m/middle m/store m/tested end`)
+	c.prints(`echo 'package low; import _ "m/high"' >low/a.go && ! bash .ci/run`, `import cycle`, `failed: a`)
 }

@@ -19,8 +19,8 @@ own_disk() { :; }
 is_whole() { [ -z "${LESS_THAN_WHOLE:-}" ]; }
 part_a() { eval "${A:-}"; echo "a has ended"; }
 part_sim() { eval "${SIM:-}"; }
-prepare_a() { echo "a is prepared"; }
-beside=${BESIDE:-}
+prepare_a() { export PREPARED=1; echo "a is prepared"; }
+beside=${BESIDE:-} quiet=${QUIET:-}
 GATE=a
 run_kept_parts "a sim" "$@"
 `
@@ -102,6 +102,7 @@ func TestAPartRunsBesideTheOthers(t *testing.T) {
 	const meet = `export BESIDE=a SIM='timeout 60 cat $TMPDIR/pipe'; mkfifo $TMPDIR/pipe; meet='echo met | timeout 60 tee $TMPDIR/pipe'; `
 	c.prints(meet+`! A="$meet; false" long --continue`, `a is prepared`, `failed: a\n`, `a \| FAILED`, `sim \| ok`)
 	c.prints(meet+`A=$meet long a sim && long --table`, `a has ended`, `All 2 parts have passed`)
+	c.prints(`BESIDE=a QUIET=sim A='sleep 0.2' SIM='[ -z "${PREPARED:-}" ]; [ -e $work/a.line ]' long a sim`, `all parts passed`)
 }
 
 func TestOnlyAWholePartOfACommitPasses(t *testing.T) {
