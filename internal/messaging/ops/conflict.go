@@ -266,7 +266,8 @@ func (p *pull) beginRead(opts *store.GetOptions) *conflict.Read {
 	return read
 }
 
-// AfterHeartbeat is called for each consumer group of a heartbeat. Subscriptions().AwaitInquiries follows once.
+// AfterHeartbeat is called for each consumer group of a heartbeat, and of a gRPC or HTTP client that
+// announces itself. It may open inquiries; see Subscriptions().AwaitInquiries.
 func (b *Broker) AfterHeartbeat(group string) {
 	b.offsets.ReviewGuesses(group)
 	b.offsets.BeginOldTopics(group)
