@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -56,6 +57,7 @@ func TestArchiveOutlastsChangesThatNoSlaveHas(t *testing.T) {
 }
 
 func TestCompactionWaitsForAnAsynchronousSlave(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		disk := memfs.New()
 		master, slave := g.startWithArchive(disk, "/a", ""), g.startWithArchive(disk, "/b", asSlave)

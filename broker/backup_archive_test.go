@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/undo"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/testkit/servertest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/backup"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
@@ -62,6 +63,7 @@ func (r *rig) createWith(topic, attributes string) {
 }
 
 func TestRestoreUndoesWhatHappenedToTheArchive(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	for how, location := range map[string]string{"all the time": "/backup", "command": ""} {
 		t.Run(how, func(t *testing.T) {
@@ -190,6 +192,7 @@ func (r *rig) purgeBefore(t *testing.T, ms int64) {
 }
 
 func TestRestoredBrokerReportsWhatEndsInTheSharedArchive(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	for how, undoTime := range map[string]string{"purged": "24", "erased": "0"} {
 		t.Run(how, func(t *testing.T) {

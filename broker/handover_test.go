@@ -12,6 +12,7 @@ import (
 	"time"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -181,6 +182,7 @@ func TestControllerNeedNotReachTheAddressForClients(t *testing.T) {
 
 // replicas 13
 func TestDelayedMessagesComeOnceAcrossElections(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withGroup(t, func(t *testing.T, group *replicaGroup) {
 		g := newTrio(group)
 		a := g.members[0]

@@ -7,6 +7,7 @@ import (
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/offsets"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/remoting"
@@ -74,6 +75,7 @@ func (m *groupMember) beginGroup(group string, offset int64) {
 }
 
 func TestGroupsBeginEarlyForADayAfterAPromotion(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		former, disk := g.loseGroup()
 		master := g.start(disk, asAsyncMaster+choosesItsStart)
@@ -257,6 +259,7 @@ func TestMasterThatIsPromotedBackStartsItsOwnGroupsEarly(t *testing.T) {
 }
 
 func TestNewGroupGetsTheEndADayAfterALostDisk(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		master, slave := g.pair()
 		master.sendAll("a", "b")
@@ -296,6 +299,7 @@ func TestMasterWithAnEmptyDiskKnowsWhereItsSlaveHadAllGroups(t *testing.T) {
 }
 
 func TestLostGroupBeginsInTheArchive(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withSharingSites(t, choosesItsStart, func(t *testing.T, s *sharingSites) {
 		s.east.leaveToArchive(s.west)
 		s.cut("east", "west")

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -109,6 +110,7 @@ func TestAbsenceOutlastsFailOversAndRestarts(t *testing.T) {
 }
 
 func TestMasterGivesWayForTheDiskOfItsSlave(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		g.common = "fileReservedTime=0"
 		a, b := g.controlledPair()

@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
 	"github.com/gantrymq/gantry/internal/testkit/platform"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -152,6 +153,7 @@ func (m *groupMember) wantQueue(topic string, want ...string) {
 }
 
 func TestArchiveErasesAlthoughTheStandbyAlwaysLacksTheLastPurge(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withSharingSites(t, "", func(t *testing.T, s *sharingSites) {
 		s.east.leaveToArchive(s.west)
 		first := s.segmentsOf("T")[0]
@@ -277,6 +279,7 @@ func TestPromotedSiteTakesTheArchiveFromAHomeThatRunsOn(t *testing.T) {
 }
 
 func TestSiteThatReturnsAfterTheRetentionKeepsItsOwnMessages(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withSharingSites(t, "", func(t *testing.T, s *sharingSites) {
 		healLink := s.cut("east", "west")
 		s.east.Send("F", 0, "only in the east")
@@ -301,6 +304,7 @@ func TestSiteThatReturnsAfterTheRetentionKeepsItsOwnMessages(t *testing.T) {
 }
 
 func TestBackupFollowsSwitchAndPromotion(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	withSharingSites(t, "backupLocation=/backup backupIntervalMillis=1000", func(t *testing.T, s *sharingSites) {
 		s.east.leaveToArchive(s.west)
 		for i, m := range []*groupMember{s.west, s.east} {
@@ -333,6 +337,7 @@ func TestBackupFollowsSwitchAndPromotion(t *testing.T) {
 }
 
 func TestDoctorNamesAStandbyWithoutTheArchive(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withSharingSites(t, "", func(t *testing.T, s *sharingSites) {
 		cases := []struct{ settings, want string }{
 			{"listenPort=11911 archiveLocation=/archive", "is missing the master's claim"}, // on another disk

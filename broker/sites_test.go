@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/call"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
 	"github.com/gantrymq/gantry/internal/testkit/servertest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/namesrv"
@@ -180,6 +181,7 @@ func TestSwitchOfSitesLosesAndRepeatsNothing(t *testing.T) {
 }
 
 func TestHomeWorksAndFailsOverWhileTheLinkIsCut(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withSites(t, func(t *testing.T, s *twoSites) {
 		east, west := s.startPairs("")
 		east[0].sendLocally("two")
@@ -222,6 +224,7 @@ func (s *twoSites) wantRouted(when, want string) {
 }
 
 func TestStandbysNameServerListsTheMasterWhileTheLinkIsCut(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withSites(t, func(t *testing.T, s *twoSites) {
 		east, _ := s.startPairs("")
 		s.cut("east", "west")
@@ -282,6 +285,7 @@ func TestSwitchIsRepeatedIfItsSuccessorFallsBehind(t *testing.T) {
 }
 
 func TestLostSiteIsReplacedAndReturns(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	withSites(t, func(t *testing.T, s *twoSites) {
 		east, west := s.startPairs("minInSyncReplicas=2")
 		healLink, healThird := s.cut("east", "west"), s.cut("east", "third")

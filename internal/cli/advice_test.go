@@ -19,6 +19,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/testkit/manual"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // An advice is a text of the program, or a command that it puts together from a verb and arguments.
@@ -126,6 +127,7 @@ var (
 
 // Whatever an error, a log line, a finding or a page tells the operator to run or to set must exist.
 func TestAdviceNamesRealCommandsFlagsAndSettings(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	root := newBench(t).app(io.Discard, io.Discard).root()
 	flags, verbs := map[string]bool{"help": true}, make(map[string]bool)
 	var collect func(*cobra.Command)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/storage/objects/s3/s3test"
 	"github.com/gantrymq/gantry/internal/testkit/platform"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 )
 
@@ -36,6 +37,7 @@ func (b *bench) checkLocation(code int, location string) (steps, details string)
 }
 
 func TestArchiveCheckOfBuckets(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	s3test.Setenv(t)
 	type front func(s *s3test.Server, w http.ResponseWriter, r *http.Request)
 	deny := func(which func(*http.Request) bool) front {

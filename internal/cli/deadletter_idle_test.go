@@ -6,10 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
 func TestDeadLettersOfAnIdleGroupAreNamedBeforeAndAfterTheirLoss(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		b := newBench(t)
 		s := b.serve("--set", "cleanResourceInterval=1000", "--set", "fileReservedTime=0")

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
@@ -37,6 +38,7 @@ func (r *running) namedCommands() (rejection string, commands []string) {
 }
 
 func TestNamedCommandsFreeADiskWithoutAFreeByte(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	const seek, purge = "group seek billing --topic Orders --to latest --force", "topic purge Logs --force"
 	pull := func(s *running) { s.must(exitOK, "receive", "Orders", "--group", "billing", "-n", "1") }
 	for name, c := range map[string]struct {
@@ -134,6 +136,7 @@ func TestNamedCommandsFreeADiskWithoutAFreeByte(t *testing.T) {
 }
 
 func TestNamedCommandsFreeThreeDisksWithoutAFreeByte(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.flags = append(s.flags, "--set", "cleanResourceInterval=1000")
 		s.joinAll()

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -34,6 +35,7 @@ func TestNewGroupFollowsItsTopics(t *testing.T) {
 }
 
 func TestReceiveCreatesTheGroupThatAnApplicationWould(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		b := startGuarded(t)
 		b.says(exitOK, "topic create P --type fifo --queues 1")
@@ -55,6 +57,7 @@ func TestReceiveCreatesTheGroupThatAnApplicationWould(t *testing.T) {
 }
 
 func TestReceiveDoesNotOrderAGroupOfAnotherBroker(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		b, s := startOpen(t)
 		s.addBroker()

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // A guardedServer has the super users root and inner, with which it signs, and the user ann.
@@ -121,6 +123,7 @@ func badSetting(addr, name, value, want string) mistake {
 }
 
 func TestEveryWayInHasTheSameGuards(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		s := startGuardedServer(t, "--set", "brokerRole=SYNC_MASTER", "--set", "inSyncReplicas=1", "--set", "haListenPort=0", "--http-messages")
 		password := writeFile(t, "password", "other-hush")
@@ -226,6 +229,7 @@ func (s guardedServer) crawl(user string) string {
 }
 
 func TestConsoleShowsAUserOnlyWhatItMayReadAndPress(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		s := startGuardedServer(t)
 		s.asRoot("send Orders --body first", "send Wages --body x", "send Orders --body second", "user allow ann --topic Orders --actions sub")

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -64,6 +65,7 @@ func (r *running) createMixedTopics() {
 }
 
 func TestImportSendsTheMessagesOfAQueueTogether(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	for name, prepare := range map[string]func(*running){"known topics": (*running).createMixedTopics, "new topics": func(*running) {}} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -82,6 +84,7 @@ func TestImportSendsTheMessagesOfAQueueTogether(t *testing.T) {
 }
 
 func TestImportGoesOnWhenBatchesAreTooLarge(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		s := newBench(t).serve("--set", "maxMessageSize=6000")
 		s.createMixedTopics()
@@ -93,6 +96,7 @@ func TestImportGoesOnWhenBatchesAreTooLarge(t *testing.T) {
 }
 
 func TestImportOfSeveralQueuesTellsAFullDiskExactly(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		b := newBench(t)
 		s, disk := b.serve(), b.fs.(*memfs.FS)
@@ -119,6 +123,7 @@ func TestImportOfSeveralQueuesTellsAFullDiskExactly(t *testing.T) {
 
 // Each flight takes one round trip, so these interrupts meet the first dozen.
 func TestAnInterruptedImportLeavesNoGap(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	export := mixedExport(6000)
 	for after := 17 * time.Millisecond; after < 45*time.Millisecond; after += 4 * time.Millisecond {
 		inBubble(t, func(t *testing.T) {
@@ -138,6 +143,7 @@ func TestAnInterruptedImportLeavesNoGap(t *testing.T) {
 }
 
 func TestFlightsAndPopsThroughAProxy(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	inBubble(t, func(t *testing.T) {
 		s := newDistantBench(t).serve()
 		s.createMixedTopics()

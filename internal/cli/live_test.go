@@ -18,6 +18,7 @@ import (
 // TestLiveBesideWriter runs the commands that read beside a store that is being written to:
 // what they see is whole and in order, and the writer does not notice.
 func TestLiveBesideWriter(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	dir := t.TempDir()
 	s, err := store.Open(t.Context(), dir, &store.Options{
 		CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 20_000, IndexSlots: 500, IndexEntries: 5000, DiskWarningPercent: 100, DiskCleanForciblyPercent: 100,

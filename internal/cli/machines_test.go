@@ -19,6 +19,7 @@ const (
 )
 
 func TestDoctorSaysWhyAClusterDoesNotForm(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	t.Chdir(t.TempDir())
 	for name, c := range map[string]struct {
 		startThird          func(*rack, *rackMachine)
@@ -74,6 +75,7 @@ func TestDoctorSaysWhyAClusterDoesNotForm(t *testing.T) {
 }
 
 func TestHealthyMachines(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		s.wantStates("", up, up, up)
@@ -101,6 +103,7 @@ func TestHealthyMachines(t *testing.T) {
 }
 
 func TestLostMachineIsOneFinding(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	type loss struct {
 		isSilent bool
 		machine  int
@@ -152,6 +155,7 @@ func TestTwoLostMachinesAreTwoFindings(t *testing.T) {
 }
 
 func TestDoctorNamesAClosedPort(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.flags = append(s.flags, "--http", ":5557")
 		s.joinAll()
@@ -237,6 +241,7 @@ func TestDoctorFindsTheOddCertificate(t *testing.T) {
 }
 
 func TestFullDiskOfAReplicaIsOneFinding(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		s.run(exitOK, "send Orders --body before")
@@ -258,6 +263,7 @@ func TestFullDiskOfAReplicaIsOneFinding(t *testing.T) {
 
 // The replicas are all in sync, but the controllers would lose their majority.
 func TestNoStopWithoutAMajorityOfControllers(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		third := s.three[2]
@@ -370,6 +376,7 @@ func TestMachinesOfAGrownCluster(t *testing.T) {
 }
 
 func TestStoppingMachineCannotStandIn(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		s.startLoad()
@@ -408,6 +415,7 @@ func (s *rack) withWitness() *rackMachine {
 }
 
 func TestWitnessWithAFullDiskCannotStandIn(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		witness := s.withWitness()
 		s.run(exitOK, "cluster can-stop 10.0.0.2")

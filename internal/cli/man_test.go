@@ -9,10 +9,13 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // TestMan: each command has a page with what its help says.
 func TestMan(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	b := newBench(t)
 	dir := filepath.Join(t.TempDir(), "man1")
 	if got := b.run("man", dir); got.code != exitOK {

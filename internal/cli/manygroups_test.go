@@ -208,6 +208,7 @@ func TestCostsGrowNoFasterThanGroupsAndTopics(t *testing.T) {
 }
 
 func TestIdleGroupsAreSummedUp(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		b := newAgedBench(t, 30)
 		s := b.serve(hourOfRetention...)

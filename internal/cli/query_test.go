@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
@@ -27,6 +28,7 @@ func (d *distantArchive) Open(name string, mode vfs.Mode) (vfs.File, error) {
 }
 
 func TestQueryShowsTheNewestFirstAndGoesOn(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	inBubble(t, func(t *testing.T) {
 		const archived = 120
 		b := newBench(t)

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func TestReceiveOneLine(t *testing.T) {
@@ -40,6 +42,7 @@ func TestSystemPropertiesNeedVerbose(t *testing.T) {
 }
 
 func TestBodiesAlone(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		b := startGuarded(t)
 		b.says(exitOK, "topic create Orders --queues 1")

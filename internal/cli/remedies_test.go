@@ -358,6 +358,7 @@ func TestCommandsThatEndAWaitTouchNothingElse(t *testing.T) {
 }
 
 func TestALookHarmsNoGroup(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	for _, conflict := range []string{"default", "wait --subscription-wait 1h", "skip"} {
 		for _, look := range []string{"receive T --group G -n 1", "receive T --group G --tag b --idle 3s -n 3", "receive T --group G --pop -n 1", "tail T --count 1"} {
 			t.Run(conflict+", "+look, func(t *testing.T) {
@@ -417,6 +418,7 @@ func TestReceiveLeavesAGroupToAnApplicationThatStarts(t *testing.T) {
 }
 
 func TestASubscriptionWithoutMembersIsListedAndForgotten(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, adviser := range []struct {
 		command string
 		code    int

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
@@ -41,6 +42,7 @@ func (r *running) storedNumbers(topic string) (numbers []int) {
 }
 
 func TestManyMessagesShareARoundTrip(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	const count = 3000
 	for name, c := range map[string]struct{ command, format string }{
 		"lines":                 {"send T --lines --message-group g", "%d"},
@@ -78,6 +80,7 @@ func TestPoppedMessagesShareTheRoundTripOfTheirAcks(t *testing.T) {
 }
 
 func TestATypedLineLeavesAtOnce(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for command, format := range map[string]string{"send T --lines": "%d\n", "store import --context local": `{"topic":"T","body":"%d"}` + "\n"} {
 		inBubble(t, func(t *testing.T) {
 			b, s := startOpen(t)
@@ -124,6 +127,7 @@ func TestLinesWaitForASendLimit(t *testing.T) {
 }
 
 func TestAFullDiskInTheMiddleIsToldExactly(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for command, format := range map[string]string{"send T --lines --message-group g": "%300d", "store import": `{"topic":"T","queueId":0,"body":"%300d"}`} {
 		inBubble(t, func(t *testing.T) {
 			b := newBench(t)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/sharding"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
@@ -74,6 +75,7 @@ func TestNoKeyMovesWhileABrokerIsAway(t *testing.T) {
 }
 
 func TestSlipsAreToldInPlainWords(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		b, s := startOpen(t)
 		b.says(exitOK, "send orders --body x", `"orders" did not exist, and was created`, "!did you mean")

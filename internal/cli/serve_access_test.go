@@ -18,6 +18,7 @@ import (
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/base/certs/certstest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -208,6 +209,7 @@ func TestWhereCommandsFindCredentials(t *testing.T) {
 }
 
 func TestNothingSecretIsPrinted(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		b, conf, dir := newBench(t), writeFile(t, "broker.conf", usersConf+innerConf), filepath.Join(t.TempDir(), "store")
 		b.fs = vfs.OS()

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 const oldNameServer = "10.0.0.9:9876"
@@ -24,6 +26,7 @@ func (s *rack) startOld(args ...string) *rackMachine {
 }
 
 func TestClusterJoinsAndLeavesOtherNameServers(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		old := s.startOld()
 		s.operator.at.NameServer = oldNameServer
@@ -59,6 +62,7 @@ func TestClusterJoinsAndLeavesOtherNameServers(t *testing.T) {
 }
 
 func TestMachineFindsAMasterThatHasLeftTheOtherNameServers(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.startOld()
 		s.flags = []string{"--no-auth", "--group", "gantry-a", "--http", ":5557", "--http-messages", "--relay-listen", "0.0.0.0:8080"}
@@ -121,6 +125,7 @@ func TestClusterStaysOutOfALateNameServerThatHasItsName(t *testing.T) {
 
 // A topic that only the other cluster has is reached through the machines, so they get both its route and its broker.
 func TestClusterHasItsOwnChoiceOfTLSForAddedNameServers(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	t.Chdir(t.TempDir())
 	cert, key := writeCertificate(t)
 	otherCert, otherKey := writeCertificate(t)

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 const replicationPort = 10912
@@ -40,6 +42,7 @@ func (l *rackLoad) wantNoAcks() {
 }
 
 func TestFormerStandaloneServerAcknowledgesAloneOnlyAtFirst(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	inRack(t, func(t *testing.T, s *rack) {
 		load, heal := s.growWithoutCopying()
 		a := s.three[0]
@@ -83,6 +86,7 @@ func TestFormerStandaloneServerAcknowledgesAloneOnlyAtFirst(t *testing.T) {
 }
 
 func TestNewClusterNeverAcknowledgesAlone(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.three[0].host.Block(replicationPort)
 		for _, m := range s.three {

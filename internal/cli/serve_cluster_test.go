@@ -16,6 +16,7 @@ import (
 )
 
 func TestClusterSaysWhatItWaitsFor(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, order := range tier.Sample(3, [][3]int{{1, 2, 0}, {2, 0, 1}, {0, 1, 2}}) {
 		inRack(t, func(t *testing.T, s *rack) {
 			first, second, last := s.three[order[0]], s.three[order[1]], s.three[order[2]]
@@ -40,6 +41,7 @@ func TestClusterSaysWhatItWaitsFor(t *testing.T) {
 
 // A machine that is left alone can get no message stored, whether it is the master or a slave.
 func TestLastMachineOfAClusterIsReadyOnlyForConsumers(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, last := range []int{0, 1} {
 		inRack(t, func(t *testing.T, s *rack) {
 			for _, m := range s.three {
@@ -123,6 +125,7 @@ func TestClusterRollingRestart(t *testing.T) {
 
 // The machine that stops has both the master and the leading controller.
 func TestClusterHandsOverBeforeItsControllerResigns(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		load, a := s.startLoad(), admin.New(s.client())
@@ -203,6 +206,7 @@ func TestClusterRefusesAnotherOrder(t *testing.T) {
 }
 
 func TestClusterTakesOverALoneServer(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for place, bodies := range map[int][]string{0: nil, 2: {"old"}} {
 		inRack(t, func(t *testing.T, s *rack) {
 			m := s.three[place]
@@ -320,6 +324,7 @@ func TestClusterOnLoopbackNeedsNoUsers(t *testing.T) {
 }
 
 func TestClusterTakesHTTPMessagesAtEachMachine(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.flags = append(s.flags, "--http", ":5557", "--http-messages")
 		s.joinAll()

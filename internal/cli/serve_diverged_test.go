@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // diverged returns the names in the machine's diverged/.
@@ -17,6 +19,7 @@ func (m *rackMachine) diverged() (names []string) {
 }
 
 func TestWhatWasNeverAcknowledgedExpiresWithoutAWarning(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.flags = append(s.flags, "--site", "east")
 		s.joinAll()
@@ -60,6 +63,7 @@ func TestWhatWasNeverAcknowledgedExpiresWithoutAWarning(t *testing.T) {
 }
 
 func TestWhatAPromotionHasAbandonedDoesNotExpire(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.flags = append(s.flags, "--site", "east")
 		s.joinAll()

@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/clusterwire"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func TestEachReplicaGroupCanBeDrained(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	for _, leaving := range []string{"broker-b", "broker-a"} {
 		t.Run(leaving, func(t *testing.T) {
 			inRack(t, func(t *testing.T, s *rack) {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
@@ -77,6 +78,7 @@ func (b *bench) wantRejections(grpcAddr, httpAddr, text string) {
 }
 
 func TestFullDiskNamesTheCommandThatFreesIt(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	const seek = "gantry group seek billing --topic Orders --to latest --force"
 	receive := func(s *running, group string) {
 		s.must(exitOK, "receive", "Orders", "--group", group, "--from-earliest", "-n", "1")
@@ -144,6 +146,7 @@ func TestDiskThatKeepsUnexpiredFilesNamesItsSetting(t *testing.T) {
 }
 
 func TestSmallestOfThreeMachinesDecides(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.flags = append(s.flags, "--http", "0.0.0.0:5557", "--http-messages", "--set", "cleanResourceInterval=1000")
 		s.joinAll()
@@ -213,6 +216,7 @@ func TestFullDiskNamesThePurgeOfDeadLetters(t *testing.T) {
 }
 
 func TestClusterWithThreeFullDisksSurvivesAFailover(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.flags = append(s.flags, "--set", "cleanResourceInterval=1000")
 		s.joinAll()

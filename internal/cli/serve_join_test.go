@@ -82,6 +82,7 @@ func (s *rack) wantFailure(text string, args ...string) {
 }
 
 func TestClusterReplacesARunningMachine(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		load, old := s.startLoad(), s.three[2]
@@ -111,6 +112,7 @@ func TestClusterReplacesARunningMachine(t *testing.T) {
 }
 
 func TestClusterReplacesASilentMachineThatReturns(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		load, old, d := s.startLoad(), s.three[0], s.add("10.0.0.4")

@@ -117,6 +117,7 @@ func (m *rackMachine) wantCleanExit(earliest, latest time.Duration) {
 }
 
 func TestMasterLingersUntilClientsHaveTheNewRoute(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.flags = append(s.flags, "--http", ":5557", "--http-messages", "--relay-listen", "0.0.0.0:8080", "--relay-advertise", "10.0.0.1:8080")
 		r, m := s.withSends(), s.three[0]
@@ -235,6 +236,7 @@ func (s *rack) retire(ip string) {
 }
 
 func TestRetiredMasterLingers(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		r := s.withSends()
 		s.grow("10.0.0.4")
@@ -246,6 +248,7 @@ func TestRetiredMasterLingers(t *testing.T) {
 }
 
 func TestStopsWithoutALinger(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	for name, stop := range map[string]func(*rack) *rackMachine{
 		"Ctrl-C": func(s *rack) *rackMachine {
 			s.withSends()
@@ -302,6 +305,7 @@ func TestStopsWithoutALinger(t *testing.T) {
 }
 
 func TestLingerEndsEarly(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for name, c := range map[string]struct {
 		cause  func(*rack)
 		within time.Duration
@@ -324,6 +328,7 @@ func TestLingerEndsEarly(t *testing.T) {
 }
 
 func TestKillDuringTheLingerIsACleanStop(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		load, m := s.startLoad(), s.three[0]

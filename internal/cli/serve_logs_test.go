@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func (s *rack) logs() (all string) {
@@ -16,6 +18,7 @@ func (s *rack) logs() (all string) {
 }
 
 func TestLogsGiveTheReasonOfAnElectionAndNameMachinesByTheirHosts(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for reason, cause := range map[string]func(*rack){
 		"the master is stopping":                                 func(s *rack) { s.three[0].signal(syscall.SIGTERM) },
 		"a switchover from 10.0.0.1:10911":                       func(s *rack) { s.elect(s.three[1]) },

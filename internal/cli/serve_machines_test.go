@@ -9,6 +9,7 @@ import (
 )
 
 func TestAnyRunningMachineIsEnoughToJoin(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	// In two of the three runs, the machine that runs is not the leader.
 	for _, i := range tier.Sample(3, []int{0, 1, 2}) {
 		for name, list := range map[string]string{"two addresses are wrong": "10.9.9.8,10.9.9.9,%s", "a name is mistyped": "mq-typo,%s,10.9.9.9", "it lists itself": "%s,10.9.9.9,10.0.0.4"} {

@@ -7,12 +7,14 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vnet"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 )
 
 func TestAddressBeyondLoopbackNeedsUsersOrNoAuth(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	const broker, proxy = "broker --namesrv 127.0.0.1:9876 ", "proxy --namesrv 127.0.0.1:9876 "
 	for line, port := range map[string]string{
 		"serve --listen 0.0.0.0:10911":                                   "the broker at 0.0.0.0:10911",

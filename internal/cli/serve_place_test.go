@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // wantPlaces waits until the running machines say that they are in these places, as "HOST site group".
@@ -25,6 +27,7 @@ func (s *rack) wantPlaces(want ...string) {
 }
 
 func TestMachinesKeepTheirPlacesUnderOneFileOfFlags(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	ofEast := []string{"--site", "east", "--group", "broker-a", "--relay-listen", ":8080", "--relay-advertise", "lb:8080", "--http", ":5557", "--http-messages"}
 	inRack(t, func(t *testing.T, s *rack) {
 		for _, m := range s.three {
@@ -71,6 +74,7 @@ func TestMachinesKeepTheirPlacesUnderOneFileOfFlags(t *testing.T) {
 }
 
 func TestMachineKeepsItsGroup(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		for _, m := range s.three {
 			m.join("--group", "first")
@@ -98,6 +102,7 @@ func TestMachineKeepsItsGroup(t *testing.T) {
 }
 
 func TestSiteAssignChangesTheSiteAtTheNextStart(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		load := s.startLoad()
@@ -130,6 +135,7 @@ func TestSiteAssignChangesTheSiteAtTheNextStart(t *testing.T) {
 }
 
 func TestSeparateStandbyBrokerDoesNotJoinThePrimarySiteByItsSettings(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.flags = append(s.flags, "--site", "east")
 		s.joinAll()

@@ -56,6 +56,7 @@ func (s *rack) stopAllUnderLoad(random *rand.Rand) (acked []string) {
 }
 
 func TestStopOfAllMachinesLeavesNothingToCleanUp(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	for seed := range uint64(24) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			if seed > 1 {
@@ -95,6 +96,7 @@ func TestStopOfAllMachinesLeavesNothingToCleanUp(t *testing.T) {
 
 // The master is stopped after its slaves, and is the last to return.
 func TestStoppedMasterDeletesOnlyWhatItHasNotReportedAsStored(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for name, c := range map[string]struct {
 		isOneway bool
 		delay    time.Duration // from the send to the master's stop

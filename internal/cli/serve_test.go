@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/testkit/platform"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
@@ -273,6 +274,7 @@ func TestServeDamagedConfig(t *testing.T) {
 
 // TestTakeover: the directory of a Java broker is served as it is.
 func TestTakeover(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, name := range []string{"4.9.4-broker-dir", "5.4.0-broker-dir"} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {

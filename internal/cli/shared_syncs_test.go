@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 )
 
@@ -113,6 +114,7 @@ func TestTheReceiptsOfARequestShareTheirSyncs(t *testing.T) {
 }
 
 func TestResentCopiesShareTheirSyncs(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		s := startSynced(t)
 		s.post("batch", numberedLines("%d", 96))

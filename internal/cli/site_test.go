@@ -5,9 +5,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func TestSiteNameReachesEveryServer(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, command := range []string{
 		"serve --data /a --namesrv-listen 127.0.0.1:0 --controller-listen 127.0.0.1:0 " + strings.Join(smallSizes, " "),
 		"broker --data /a --namesrv 127.0.0.1:9876 --set enableControllerMode=true --set controllerAddr=127.0.0.1:9878 " + strings.Join(smallSizes, " "),

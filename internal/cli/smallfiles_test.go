@@ -6,9 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func TestHugeFileInPlaceOfASmallOne(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	huge := filepath.Join(t.TempDir(), "huge")
 	if err := errors.Join(os.WriteFile(huge, nil, 0o600), os.Truncate(huge, 5<<30)); err != nil {
 		t.Fatal(err)

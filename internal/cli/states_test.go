@@ -161,6 +161,7 @@ func (s *shop) wantTrace(key, state, detail string) {
 }
 
 func TestEveryScreenShowsTheSameStates(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	for _, machines := range []int{1, 3} {
 		inShop(t, machines, "--order key --retries 1", func(s *shop) {
 			s.send("d1", "")
@@ -279,6 +280,7 @@ func (s *shop) flood() {
 }
 
 func TestSeekAndPurgeEndRetries(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	for command, counted := range map[string]string{
 		"group seek billing --to latest": "3 skipped",
 		"group seek billing --to -2s":    "3 skipped",
@@ -404,6 +406,7 @@ func TestEndedRetriesAreNoLag(t *testing.T) {
 }
 
 func TestSeekBackMakesPulledMessagesReady(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inShop(t, 1, "", func(s *shop) {
 		s.send("a b c d e f g h i", "")
 		s.run(exitOK, "receive Jobs -g billing --join --from-earliest --number 9")

@@ -18,6 +18,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/testkit/golden"
 	"github.com/gantrymq/gantry/internal/testkit/platform"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 )
 
@@ -33,6 +34,7 @@ var update = flag.Bool("update", false, "write the transcripts anew")
 // own for other files, and a clock that continues by a second with each command.
 // Besides gantry there are the commands of script.builtin.
 func TestTranscripts(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	files, err := filepath.Glob(filepath.Join("testdata", "transcripts", "*.txt"))
 	if err != nil || len(files) == 0 {
 		t.Fatal("no transcripts", err)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
@@ -18,6 +19,7 @@ import (
 const unitSize = 20 // bytes: position, size and tags code
 
 func TestCorruptConsumeQueueSkipsNothing(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	for name, c := range map[string]struct {
 		at    int64
 		bytes string
@@ -67,6 +69,7 @@ func TestUnitThatPointsBeforeTheLogIsRebuilt(t *testing.T) {
 }
 
 func TestFilterSkipsNoMessageForACorruptTagsCode(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, at := range []int64{12, 16, 19} { // in the unit
 		withBacklog(t, func(s *tamperSite) {
 			for i := range 40 {
@@ -203,6 +206,7 @@ func (s *tamperSite) wantNumbered(topic string, n int) {
 }
 
 func TestUnitsOfOtherRecordsAreRebuilt(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, source := range []string{"A/0", "B/0"} {
 		withBacklog(t, func(s *tamperSite) {
 			s.putNumbered("B", 20)

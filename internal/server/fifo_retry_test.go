@@ -9,6 +9,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -126,6 +127,7 @@ func TestPushConsumerRepeatsItsAttemptAfterLostResponses(t *testing.T) {
 }
 
 func TestHTTPRetriesABadFIFOMessageAlone(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, nacks := range []bool{false, true} {
 		atEachEdge(t, func(s *webSite) {
 			s.topicT("+message.type=FIFO", "b")

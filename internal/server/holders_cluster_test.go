@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/api/gateway"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/testkit/servertest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -32,6 +33,7 @@ func (a *app) fetch() (got []*pb.Message) {
 
 // The worker's server is the master, so its leases end together with the broker's state.
 func TestPushConsumerKeepsItsJobWhenTheMasterChanges(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for name, isPlanned := range map[string]bool{"switchover": true, "failover": false} {
 		t.Run(name, func(t *testing.T) {
 			withSite(t, func(base *site) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/doctor"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -96,6 +97,7 @@ func (s *webSite) says(text any, parts ...string) {
 }
 
 func TestHTTPWorkersWithDifferentTagsGetAllJobs(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	for name, run := range map[string]func(*webSite, *workers){
 		"topic, workers, jobs": func(s *webSite, w *workers) {
 			s.topicT("", "a", "b")
@@ -177,6 +179,7 @@ func TestHTTPFiltersThatDifferInAGroupThatSkipsAreReported(t *testing.T) {
 }
 
 func TestJobsOfAnHTTPWorkerThatIsAwayBecomeDeadLetters(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	atEachEdge(t, func(s *webSite) {
 		s.topicT("", "b")
 		s.addTopic("U", "NORMAL", "b")
@@ -219,6 +222,7 @@ func TestJobsOfAnHTTPWorkerThatIsAwayBecomeDeadLetters(t *testing.T) {
 }
 
 func TestHTTPWorkerInALongJobKeepsItsNextJob(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	atEachEdge(t, func(s *webSite) {
 		s.topicT("", "b")
 		s.drain("G", "tag=email")

@@ -157,6 +157,7 @@ func (s *tamperSite) wantReport(parts ...string) {
 }
 
 func TestGroupContinuesAfterLogFilesAreLost(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for name, lose := range map[string]func(s *tamperSite, log []string){
 		"oldest":            func(s *tamperSite, log []string) { s.remove(log[:3]...) },
 		"middle":            func(s *tamperSite, log []string) { s.remove(log[2:4]...) },
@@ -305,6 +306,7 @@ func TestRebuiltQueueKeepsItsEndAfterItsMessagesHaveExpired(t *testing.T) {
 }
 
 func TestWhatIsDerivedFromTheLogIsRebuilt(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	for name, lose := range map[string]func(s *tamperSite){
 		"all queues":           func(s *tamperSite) { s.remove("/data/consumequeue") },
 		"first queue file":     func(s *tamperSite) { s.remove(s.files("consumequeue/T")[0]) },

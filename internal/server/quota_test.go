@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // withSmallQuota runs a test at the edge of the broker a, and at that of a proxy. The quota of each server has
@@ -38,6 +39,7 @@ func withSmallQuota(t *testing.T, test func(*webSite)) {
 }
 
 func TestStuckGroupThatFillsTheQuotaStopsNoOther(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withSmallQuota(t, func(s *webSite) {
 		const jobs = 500
 		s.call(200, "PUT", "/groups/Working", `{"order":"key"}`)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/transaction"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -59,6 +60,7 @@ func live(d time.Duration, producers ...*committer) {
 
 // grpc 7
 func TestCheckGoesToItsGRPCSender(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	restart := func(s *grpcSite, other *committer) {
 		s.stop("a")
 		s.stop("b")

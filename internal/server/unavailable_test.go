@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
 	"github.com/gantrymq/gantry/internal/rpc/rosterwire"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/namesrv"
@@ -213,6 +214,7 @@ func TestFirstRequestsWaitForABrokerThatRestarts(t *testing.T) {
 }
 
 func TestTopicOfAnOfflineBrokerIsNeitherAbsentNorCreatedElsewhere(t *testing.T) {
+	tier.Slow(t, "it takes seconds of CPU time")
 	for _, edge := range []string{brokerIPs["b"], relayIP} {
 		for _, creates := range []bool{false, true} {
 			t.Run(fmt.Sprint(edge, " creates=", creates), func(t *testing.T) {
@@ -245,6 +247,7 @@ func TestTopicOfAnOfflineBrokerIsNeitherAbsentNorCreatedElsewhere(t *testing.T) 
 }
 
 func TestReplicaWithoutAMasterIsUnavailable(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for name, settings := range map[string][]string{
 		"no controller has elected one": {"enableControllerMode=true", "controllerAddr=10.0.0.9:9878"},
 		"only a slave runs":             {"brokerRole=SLAVE", "brokerId=1"},
