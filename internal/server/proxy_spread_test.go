@@ -50,6 +50,7 @@ func TestGroupBehindAProxyReadsAllOfASpreadAndDrainedBroker(t *testing.T) {
 			}
 			cluster.Must(b.Ack(ctx, gateway.Receipt{Group: "G", Topic: "Orders", Handle: m.Handle}))
 		}
+		synctest.Wait() // the log may still grow by what the acks have caused
 		if d := must(drain.Look(ctx, drain.EnvOf(cluster.Admin), "broker-b", false)); !d.Done {
 			t.Errorf("the drain is not done: %+v", d)
 		}
