@@ -122,7 +122,9 @@ func TestStandbyCost(t *testing.T) {
 	}
 
 	repair := s.wan.cutLink("east", "west")
-	cut.measure(s, lightRate, 20)
+	for range costTurns {
+		cut.measure(s, lightRate, 7) // together more than the 20 s of lag that are expected below
+	}
 
 	fmt.Printf("| | most sends a second | p50 at %d a second | p99 | max |\n|---|---|---|---|---|\n", lightRate())
 	for _, row := range []struct {
@@ -135,10 +137,9 @@ func TestStandbyCost(t *testing.T) {
 		if r.P99Ms > base.P99Ms+float64(wanRoundTrip.Milliseconds())/2 {
 			t.Errorf("%s, sends seem to wait for the link", row.name)
 		}
-	}
-	// The cut link has had one turn only, so its rate is not judged against the best of several.
-	if share := beside.perSecond / alone.perSecond; share < leastShare {
-		t.Errorf("with a standby, the group takes %.2f times as many sends, want at least %v", share, leastShare)
+		if share < leastShare {
+			t.Errorf("%s, the group takes %.2f times as many sends, want at least %v", row.name, share, leastShare)
+		}
 	}
 
 	if _, r := s.masterIn("east", defaultBroker); slices.ContainsFunc(r.Lags, func(l sitewire.Lag) bool { return l.Millis < 19000 }) {
