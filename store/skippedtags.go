@@ -105,10 +105,10 @@ func (s *Store) fetchRecords(units []consumequeue.Place) {
 	}
 }
 
-// hasWrongTags reports whether u is the unit of the record, with another tags code. Without a property CRC
-// the record may be the corrupt one.
+// hasWrongTags reports whether u is the unit of the record, with another tags code. Without a property CRC the
+// record may be the corrupt one. A rebuild then loses nothing, because filters judge by the record's tag in the end.
 func hasWrongTags(q *consumequeue.Queue, u consumequeue.Place, v *message.View) bool {
-	if u.Physical != v.PhysicalOffset || !v.HasPropertyCRC() || !derive.IsPlain(v) {
+	if u.Physical != v.PhysicalOffset || !derive.IsPlain(v) {
 		return false
 	}
 	tags := q.TagsOf(u.Unit)

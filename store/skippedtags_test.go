@@ -30,11 +30,14 @@ type taggedSite struct {
 	opts *Options
 }
 
-func withRareTag(t *testing.T, test func(*taggedSite)) {
+func withRareTag(t *testing.T, test func(*taggedSite), changes ...func(*Options)) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := memfs.New()
 		c := &taggedSite{t: t, disk: faultfs.New(fs), opts: bubbleOptions(fs)}
 		c.opts.FS, c.opts.Flush, c.opts.AwaitRebuild, c.opts.ConsumeQueueFileSize = c.disk, FlushAsync, true, 20_000
+		for _, change := range changes {
+			change(c.opts)
+		}
 		c.Store = mustOpen(t, c.opts)
 		defer func() { mustClose(t, c.Store) }()
 		for i := range taggedMessages {
@@ -113,6 +116,12 @@ func TestFilterSkipsNoUnitWithTheCodeOfAnotherTag(t *testing.T) {
 			corrupt(c)
 			check(c)
 		})
+	})
+	t.Run("records without a property CRC, as Java writes them", func(t *testing.T) {
+		withRareTag(t, func(c *taggedSite) {
+			c.restart(func(c *taggedSite) { corrupt(c); removeSums(c) })
+			check(c)
+		}, func(o *Options) { o.NoPropertyCRC = true })
 	})
 	for name, change := range sumsAtRestart {
 		t.Run("checksums are "+name, func(t *testing.T) {
