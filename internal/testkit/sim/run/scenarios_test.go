@@ -34,8 +34,8 @@ func TestEveryScenarioHasAProof(t *testing.T) {
 		if plan.Seed != 0 {
 			t.Errorf("%s has a seed, which means something else after the next change", sc.name)
 		}
-		if slices.Contains(plan.Proofs, sim.Proof{Kind: sim.ByMutation}) && !slices.Contains(mutationNames(), sc.name) {
-			t.Errorf("%s has no mutation of its name", sc.name)
+		if isProved, exists := slices.Contains(plan.Proofs, sim.Proof{Kind: sim.ByMutation}), slices.Contains(mutationNames(), sc.name); isProved != exists {
+			t.Errorf("%s has the line \"reaches mutation\": %t, and a mutation of its name: %t", sc.name, isProved, exists)
 		}
 	}
 }

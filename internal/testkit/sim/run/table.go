@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -20,8 +19,8 @@ const (
 	searchTime = 2 * time.Minute
 )
 
-// table searches for each mutation and each known fault, or for those that the arguments name. The fault's
-// scenario runs first. It costs little, and tells a fault that the search misses from one that has no effect any more.
+// table searches for each mutation and each known fault, or for those that the arguments name. A fault
+// that the search misses still has its effect, because the scenario of its name must fail with it.
 func table(s *simulator, flags source) error {
 	all := mutationNames()
 	for _, k := range sim.AllKnown {
@@ -34,24 +33,20 @@ func table(s *simulator, flags source) error {
 	if i := slices.IndexFunc(names, func(name string) bool { return !slices.Contains(all, name) }); i >= 0 {
 		return fmt.Errorf("%q is none of %v", names[i], all)
 	}
-	fmt.Printf("Seeds from %d.\n\n| fault | its scenario | CPU until a new seed finds it | seed | broken promise |\n|---|---|--:|--:|---|\n", flags.first)
+	fmt.Printf("Seeds from %d.\n\n| fault | CPU until a new seed finds it | seed | broken promise |\n|---|--:|--:|---|\n", flags.first)
 	var errs []error
 	for _, name := range names {
 		from, isKnown := source{first: flags.first, mutation: name, features: featuresOf[name] + " -outside"}, !slices.Contains(mutationNames(), name)
 		if isKnown {
 			from.mutation, from.known = "", []sim.Known{sim.Known(name)}
 		}
-		scenario, err := s.tryScenario(name, from.mutation)
-		if err != nil {
-			return err
-		}
 		cpu, finding, err := s.find(name, from)
 		errs = append(errs, err)
 		found := finding != nil
 		if found {
-			fmt.Printf("| %s | %s | %.0f s | %d | %s: %.140s |\n", name, scenario, cpu.Seconds(), finding.seed, finding.Broken, strings.Join(strings.Fields(finding.Failure), " "))
+			fmt.Printf("| %s | %.0f s | %d | %s: %.140s |\n", name, cpu.Seconds(), finding.seed, finding.Broken, strings.Join(strings.Fields(finding.Failure), " "))
 		} else {
-			fmt.Printf("| %s | %s | not in %.0f s | | |\n", name, scenario, cpu.Seconds())
+			fmt.Printf("| %s | not in %.0f s | | |\n", name, cpu.Seconds())
 		}
 		switch {
 		case !found && isKnown:
@@ -64,20 +59,6 @@ func table(s *simulator, flags source) error {
 		errs = append(errs, errors.New("too many mutations were not found"))
 	}
 	return errors.Join(errs...)
-}
-
-// tryScenario says whether the scenario of a fault shows it inside the fault model. It stops at the first seed that does.
-func (s *simulator) tryScenario(name, mutation string) (verdict string, err error) {
-	from := source{first: 1, mutation: mutation}
-	if from.fixed, err = readPlan(filepath.Join(s.root, simDir, "scenarios", name+".txt")); err != nil {
-		return "", err
-	}
-	for t := range s.trials(from, seedsForCase) {
-		if t.failed() && t.isInside() {
-			return "finds it", nil
-		}
-	}
-	return "misses it", nil
 }
 
 // find returns the first run that shows a fault, or nil. A failure counts only if its run is inside the
