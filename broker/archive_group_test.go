@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/archived"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/messaging/undo"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -72,6 +73,7 @@ func TestArchiveOfRetriesLacksOnlyTheUnconsumedOnesThatWereLeftOut(t *testing.T)
 }
 
 func TestArchivePassesDamageOnlyWhenNoReplicaHasTheRecord(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for name, want := range map[string][]string{"intact at the slave": {"first", "second", "third"}, "damaged there too": {"first", "third"}} {
 		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
 			disk := memfs.New()

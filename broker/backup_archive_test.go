@@ -327,6 +327,7 @@ func TestBackupHasWhatRestoreTopicHasBroughtBack(t *testing.T) {
 
 // An empty member of a restored group may be the master first, and then knows of no restore.
 func TestSlaveOfARestoredMasterReadsTheSharedArchiveAsItsMaster(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		disk := memfs.New()
 		r := startWithShortLog(t, disk, "/store", "backupLocation=/backup", "archiveLocation=/archive")

@@ -14,6 +14,7 @@ import (
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/storage/objects"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/backup"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
@@ -57,6 +58,7 @@ func storedTexts(t testing.TB, s *store.Store, topic string, queue int32) (texts
 }
 
 func TestBrokerUnderLoadIsRestoredToThreeMoments(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := startRig(t, withBackup(t, "/store"))
@@ -100,6 +102,7 @@ func TestBrokerUnderLoadIsRestoredToThreeMoments(t *testing.T) {
 }
 
 func TestWhatWaitsIsRestored(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	for _, how := range []string{"copy", "time", "command"} {
 		t.Run(how, func(t *testing.T) {

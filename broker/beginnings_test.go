@@ -8,6 +8,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/offsets"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -119,6 +120,7 @@ func (m *groupMember) wantRejected(resp *remoting.Command) {
 }
 
 func TestFirstOffsetIsRejectedUntilTheRequiredReplicasHaveIt(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for outage, begin := range map[string]func(g *replicaGroup) (master *groupMember, end func() (slave *groupMember)){
 		"the slave of a pair is down": func(g *replicaGroup) (*groupMember, func() *groupMember) {
 			master, slave := g.pair()

@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/roles"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 
@@ -99,6 +100,7 @@ func TestSlaveThatLagsKeepsTheOriginalsOfDeadLetters(t *testing.T) {
 }
 
 func TestDeadLettersOfAnIdleGroupGiveWayToAShortDisk(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		g.common = "fileReservedTime=0"
 		a, _ := g.controlledPair()

@@ -10,6 +10,7 @@ import (
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
 	"github.com/gantrymq/gantry/internal/rpc/nameservers"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -52,6 +53,7 @@ func TestDrainSurvivesFailOver(t *testing.T) {
 
 // A client looks its route up every 30 s, so one that misses a look-up sends here for a minute.
 func TestOneWaySenderThatMissesALookUpLosesNothing(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, upset := range []string{"none", "a failover"} {
 		runWithGroup(t, upset, func(t *testing.T, g *replicaGroup) {
 			a, b := g.controlledPair()

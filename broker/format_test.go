@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
@@ -57,6 +58,7 @@ func TestUpgradeSetsAnAbsentConsumerBack(t *testing.T) {
 }
 
 func TestUpgradeStartsGroupsEarlyForADay(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, dir := range []string{"awaiting", "lost"} {
 		runWithGroup(t, dir, func(t *testing.T, g *replicaGroup) {
 			m := g.start(writtenBy030(t, dir), asAsyncMaster+asWrittenBy030)

@@ -298,6 +298,7 @@ func TestForkOutlastsRestartAndFailOver(t *testing.T) {
 }
 
 func TestForkOutlastsFurtherStarts(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for name, failOver := range lossyFailOvers {
 		for how, end := range map[string]func(m *groupMember) *memfs.FS{
 			"a stop": (*groupMember).stop,

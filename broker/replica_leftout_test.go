@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/ops"
 	"github.com/gantrymq/gantry/internal/messaging/pop"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
@@ -281,6 +282,7 @@ func TestMemberWithoutARecordLetsNoReaderSkip(t *testing.T) {
 
 // A Java master does not tell what waits before the last file.
 func TestMemberThatWasNotToldReportsWhatMayWait(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for want, prepare := range map[string]func(*groupMember){
 		"possibly delayed":      func(a *groupMember) { a.Send("T", 0, "later", "DELAY", "2") },
 		"possibly timers":       func(a *groupMember) { a.popOne(time.Hour) }, // its checkpoint is a timer

@@ -124,6 +124,7 @@ func TestPullConsumerOfALostGroupGoesBackToTheFork(t *testing.T) {
 }
 
 func TestRunningConsumerOfALostGroupIsSetBack(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	commit := func(m *groupMember, offset int64) {
 		m.newPeer("consumer").Heartbeat("lost", "T")
 		m.Post(remoting.ReqUpdateConsumerOffset, &remoting.UpdateOffsetRequest{ConsumerGroup: "lost", Topic: "T", CommitOffset: offset}, nil)
@@ -214,6 +215,7 @@ func TestRunningConsumerOfALostGroupIsSetBack(t *testing.T) {
 }
 
 func TestOperatorEndsTheEarlyStart(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		_, disk := g.loseGroup()
 		master := g.start(disk, asAsyncMaster+choosesItsStart)
@@ -279,6 +281,7 @@ func TestNewGroupGetsTheEndADayAfterALostDisk(t *testing.T) {
 
 // The first master is promoted back before it has met the second one.
 func TestGroupsBeginEarlyAfterAMissedMaster(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withGroup(t, func(t *testing.T, g *replicaGroup) {
 		firstDisk, secondDisk := g.loseGroup()
 		g.start(secondDisk, asAsyncMaster).stop()

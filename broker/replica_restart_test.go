@@ -8,6 +8,7 @@ import (
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
 	"github.com/gantrymq/gantry/internal/storage/checkpoint"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
@@ -82,6 +83,7 @@ func (f changedAt) Stat(name string) (vfs.Entry, error) {
 
 // A pull consumer cannot be told from a script, and this one comes after two hours and another restart.
 func TestCopiedDirectoryMakesNoLatePullConsumerSkip(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for name, c := range map[string]struct{ changed, wantNext int64 }{"the same files": {1, 5}, "a copy": {2, 2}} {
 		runWithGroup(t, name, func(t *testing.T, g *replicaGroup) {
 			disk := memfs.NewCrashable(1)

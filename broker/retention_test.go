@@ -64,6 +64,7 @@ func TestSlaveKeepsAMessageInFlightOnAFullDisk(t *testing.T) {
 
 // A retention of 0 makes a group idle after two minutes.
 func TestAbsenceOutlastsFailOversAndRestarts(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, how := range []string{"failovers", "restarts"} {
 		runWithGroup(t, how, func(t *testing.T, g *replicaGroup) {
 			g.common = "fileReservedTime=0"

@@ -170,6 +170,7 @@ func TestArchiveErasesAlthoughTheStandbyAlwaysLacksTheLastPurge(t *testing.T) {
 }
 
 func TestArchiveDeletesNothingWhileTheStandbyIsAway(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for name, lift := range map[string]func(*sharingSites){
 		"it returns": func(s *sharingSites) { s.startAt("west") },
 		"it is retired": func(s *sharingSites) {
@@ -212,6 +213,7 @@ func TestArchiveDeletesNothingWhileTheStandbyIsAway(t *testing.T) {
 }
 
 func TestPromotedSiteTakesTheArchiveFromAHomeThatRunsOn(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, missesClaim := range []bool{false, true} {
 		t.Run(fmt.Sprint("missesClaim=", missesClaim), func(t *testing.T) {
 			withSharingSites(t, "", func(t *testing.T, s *sharingSites) {

@@ -9,6 +9,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	. "github.com/gantrymq/gantry/internal/api/remotingapi/remotingtest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vnet/memnet"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
@@ -31,6 +32,7 @@ var confirms = map[string]func(t *testing.T, from *memnet.Host, addr, text strin
 }
 
 func TestFormerHomeConfirmsOnlyItsOwnClients(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for name, send := range confirms {
 		t.Run(name, func(t *testing.T) {
 			withSites(t, func(t *testing.T, s *twoSites) {
@@ -58,6 +60,7 @@ func TestFormerHomeConfirmsOnlyItsOwnClients(t *testing.T) {
 }
 
 func TestLostSiteKeepsItsLogUntilItHasSetItAside(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withSharingSites(t, "", func(t *testing.T, s *sharingSites) {
 		s.east.leaveToArchive(s.west)
 		healLink := s.cut("east", "west")

@@ -143,6 +143,7 @@ func (m *groupMember) sendLocally(text string) {
 
 // Over the slower link the switchover outlasts the time for which a send is held, so one is rejected.
 func TestSwitchOfSitesLosesAndRepeatsNothing(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, further := range []time.Duration{0, siteRoundTrip} {
 		t.Run(fmt.Sprint(siteRoundTrip+further), func(t *testing.T) {
 			withSites(t, func(t *testing.T, s *twoSites) {
@@ -254,6 +255,7 @@ func TestStandbysNameServerListsTheMasterWhileTheLinkIsCut(t *testing.T) {
 }
 
 func TestAbandonedSwitchEnds(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withSites(t, func(t *testing.T, s *twoSites) {
 		east, west := s.startPairs("minInSyncReplicas=2")
 		all, g := s.status()
@@ -267,6 +269,7 @@ func TestAbandonedSwitchEnds(t *testing.T) {
 }
 
 func TestSwitchIsRepeatedIfItsSuccessorFallsBehind(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withSites(t, func(t *testing.T, s *twoSites) {
 		east, west := s.startPairs("minInSyncReplicas=2")
 		switched := make(chan error)
@@ -342,6 +345,7 @@ func TestLoneBrokerBecomesTheHomeAlthoughItsStandbyStartsFirst(t *testing.T) {
 }
 
 func TestSlowConsumersAreNotSentToTheStandby(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withSites(t, func(t *testing.T, s *twoSites) {
 		_, west := s.startPairs("slaveReadEnable=true accessMessageInMemoryMaxRatio=0")
 		west[0].must(s.switchTo(t.Context(), "west"))
@@ -353,6 +357,7 @@ func TestSlowConsumersAreNotSentToTheStandby(t *testing.T) {
 }
 
 func TestOnlyToolsMakeTheMasterMeasureTheLag(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withSites(t, func(t *testing.T, s *twoSites) {
 		east, _ := s.startPairs("")
 		polled, err := s.admin.Runtime(t.Context(), east[0].b.Addr())

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/testkit/golden"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // moveLine is any line of can-move --json.
@@ -24,6 +25,7 @@ const (
 )
 
 func TestCanMoveDirectory(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	const plain = "4.9.4-broker-dir"
 	for _, tc := range []struct {
 		name, store, conf, verdict string

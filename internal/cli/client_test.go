@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
 )
@@ -137,6 +138,7 @@ func TestSendDelayed(t *testing.T) {
 
 // TestReceive: what a group gets, and that it continues where it was.
 func TestReceive(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		s := newBench(t).serve()
 		var in strings.Builder
@@ -319,6 +321,7 @@ func TestQuery(t *testing.T) {
 
 // TestClientFails: no servers, no topic: code 3, at once, with the reason.
 func TestClientFails(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	const addr = "127.0.0.1:1" // nobody listens
 	commands := [][]string{{"send", "Orders", "--body", "x"}, {"receive", "Orders"}, {"query", "Orders", "k"}}
 	for _, args := range commands {

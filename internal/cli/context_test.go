@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // withContexts gives a test an empty file of contexts, and an environment that names no server.
@@ -72,6 +74,7 @@ func TestContextCommands(t *testing.T) {
 }
 
 func TestEveryCommandUsesTheContext(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	cert, key := writeCertificate(t)
 	inBubble(t, func(t *testing.T) {
 		file, b := withContexts(t), newBench(t)

@@ -3,10 +3,13 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // In virtual time all these messages are stored in the same millisecond, as those of a batch are.
 func TestAListSaysThatItIsCutAndOnlyThen(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		s := newBench(t).serve()
 		s.must(exitOK, "send", "Other", "--body", "the first record of the log")

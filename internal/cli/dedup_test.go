@@ -37,6 +37,7 @@ func TestWindowForDuplicates(t *testing.T) {
 }
 
 func TestCopiesOfAdministratorsAreNoDuplicates(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		b := newBench(t)
 		at := b.serve().at

@@ -18,6 +18,7 @@ import (
 // answer what the manifest says, with the exit codes of the contract, and do
 // not change a byte.
 func TestGolden(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	golden.EveryNth(t, tier.Stride(1, 13), func(t *testing.T, name string) {
 		m := golden.MustLoad(t, name)
 		b := newBench(t)
@@ -157,6 +158,7 @@ func (r readable) SyncDir(string) error            { return r.denied() }
 // TestWithoutPermission: the commands that read need no right to write,
 // whatever state the store is in.
 func TestWithoutPermission(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, name := range []string{"4.9.8-basic-clean", "4.9.8-crash-lag", "5.4.0-crash-middle"} {
 		b := newBench(t)
 		b.unpack("/store", name)
@@ -182,6 +184,7 @@ func TestWithoutPermission(t *testing.T) {
 // and one that crashed. Afterwards they are in order, and new files are like
 // those that are there.
 func TestGoldenPut(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, name := range tier.Sample(3, []string{"5.4.0-crash-torn", "4.9.8-basic-clean", "5.4.0-broker-dir"}) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

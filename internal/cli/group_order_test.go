@@ -10,6 +10,7 @@ import (
 )
 
 func TestNewGroupFollowsItsTopics(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		b := newBench(t)
 		n := " --namesrv " + b.serve().at.NameServer

@@ -4,9 +4,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func TestGuessesWork(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		s := newBench(t).serve()
 		s.must(exitOK, "send", "Orders", "--body", "x")
@@ -84,6 +87,7 @@ func TestSendTakesItsTextAsAnArgument(t *testing.T) {
 }
 
 func TestGuessesGetHints(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	b := newBench(t)
 	for line, want := range map[string]string{
 		// kubectl
@@ -200,6 +204,7 @@ func TestHelpBeginsWithTheBroker(t *testing.T) {
 }
 
 func TestNamesAreCompleted(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		s := newBench(t).serve()
 		s.must(exitOK, "topic", "create", "Orders")

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // importFile imports a file into a new store and returns what that holds then.
@@ -36,6 +38,7 @@ func asUTF16(text string) string {
 }
 
 func TestImportAsPeopleSaveIt(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	const (
 		head  = "topic,queueId,tags,keys,body\n"
 		row1  = "T,0,new,k1,5\" Zürich\n"

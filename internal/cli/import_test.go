@@ -40,6 +40,7 @@ func (b *bench) export(dir string, flags ...string) (text string, all []msgtext.
 // TestImportRoundTrip exports stores that Java wrote, with every kind of
 // message, and imports them: all fields come back but those that a store gives.
 func TestImportRoundTrip(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, tc := range tier.Sample(7, []struct {
 		name  string
 		flags []string
@@ -159,6 +160,7 @@ func TestImportLongLines(t *testing.T) {
 }
 
 func TestImportStopsInAnEndlessLine(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	b := newBench(t)
 	args := slices.Concat([]string{"store", "import", "/data", "--set", "maxMessageSize=2000"}, smallSizes)
 	in := `{"topic":"T","body":"first"}` + "\n" + strings.Repeat("x", 33<<20) + "\n" + `{"topic":"T","body":"last"}`

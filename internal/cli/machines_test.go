@@ -138,6 +138,7 @@ func TestLostMachineIsOneFinding(t *testing.T) {
 }
 
 func TestTwoLostMachinesAreTwoFindings(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		for _, m := range s.three[:2] {
@@ -182,6 +183,7 @@ func TestDoctorNamesAClosedPort(t *testing.T) {
 }
 
 func TestDoctorSeesThatAnotherProgramHasTheGRPCPort(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		l, err := s.three[1].host.Start().Listen(":8081")
 		if err != nil {
@@ -194,6 +196,7 @@ func TestDoctorSeesThatAnotherProgramHasTheGRPCPort(t *testing.T) {
 }
 
 func TestMachineThatIsCutOffIsOneFinding(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		s.net.Partition(s.three[2].host, s.three[0].host)

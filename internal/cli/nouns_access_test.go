@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // startGuarded starts a server with access control, and makes its super user the current context.
@@ -52,6 +54,7 @@ func TestUsersGetWhatIsAllowed(t *testing.T) {
 
 // A broker without topics still has users.
 func TestUsersOfAVanishedBrokerAreMissed(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		withContexts(t)
 		b := newBench(t)
@@ -85,6 +88,7 @@ func TestTheLastSuperUserStays(t *testing.T) {
 
 // The operator has the rights that the manual names.
 func TestRedeliveryNeedsRights(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		b := startGuarded(t)
 		id := jsonLines[sendJSON](t, b.says(exitOK, "send Orders --body x --json"))[0].MsgID

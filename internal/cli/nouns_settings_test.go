@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func TestSettingsOfAllReplicas(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		want := func(code int, line string, parts ...string) {

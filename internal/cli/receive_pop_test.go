@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func TestReceivePop(t *testing.T) {
@@ -55,6 +57,7 @@ func TestPopOutlivesItsTopic(t *testing.T) {
 }
 
 func TestPopsOfABacklogAreWide(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		s := newDistantBench(t).serve()
 		s.must(exitOK, "topic", "create", "T", "--queues", "8")
@@ -83,6 +86,7 @@ func (w *slowWorker) Write(p []byte) (int, error) {
 }
 
 func TestASlowReaderGetsNoPoppedMessageTwice(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		s := newBench(t).serve()
 		s.must(exitOK, "topic", "create", "T", "--queues", "8")

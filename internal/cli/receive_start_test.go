@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func TestALookCreatesNoGroup(t *testing.T) {
@@ -37,6 +39,7 @@ func TestNewNamedGroupStartsAsAnApplicationWould(t *testing.T) {
 
 // Without a name server, updateTopic gives the group no first offsets, as mqadmin does not.
 func TestReceiveSkipsNothingInAddedQueues(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, change := range []string{"topic update O --queues 4 --force", "admin updateTopic -b BROKER -n 127.0.0.1:1 -t O -r 2 -w 2"} {
 		inBubble(t, func(t *testing.T) {
 			b, s := startOpen(t)

@@ -36,6 +36,7 @@ func TestReceiveSaysWhyItWaits(t *testing.T) {
 }
 
 func TestNewGroupKeepsItsStartInACrash(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, mode := range []string{"--pop=false", "--pop"} {
 		t.Run(mode, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {

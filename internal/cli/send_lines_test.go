@@ -68,6 +68,7 @@ func TestManyMessagesShareARoundTrip(t *testing.T) {
 }
 
 func TestPoppedMessagesShareTheRoundTripOfTheirAcks(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		s := newDistantBench(t).serve()
 		s.mustIn(exitOK, numberedLines("%d", 640), "send", "T", "--lines")
@@ -102,6 +103,7 @@ func TestATypedLineLeavesAtOnce(t *testing.T) {
 }
 
 func TestNoLineFollowsOneThatIsTooLarge(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		s := newBench(t).serve("--set", "maxMessageSize=1000")
 		s.must(exitOK, "topic", "create", "T", "--queues", "1")

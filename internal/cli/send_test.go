@@ -63,6 +63,7 @@ func TestAllSendersKeepAMessageGroupInItsQueue(t *testing.T) {
 }
 
 func TestNoKeyMovesWhileABrokerIsAway(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		b, s := startOpen(t)
 		other := s.addBroker()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/messaging/ops"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func TestSendTimers(t *testing.T) {
@@ -79,6 +80,7 @@ func TestRecallOfATimer(t *testing.T) {
 }
 
 func TestRecallNeedsTheRightToPublish(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, via := range []string{"name server", "relay"} {
 		t.Run(via, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {

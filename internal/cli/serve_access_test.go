@@ -73,6 +73,7 @@ func TestSendWithoutTheRightToGetKeepsAKeyInOneQueue(t *testing.T) {
 }
 
 func TestUserVerbs(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		b, conf := newBench(t), writeFile(t, "broker.conf", usersConf)
 		from, to := b.serve("--config", conf), b.serve("--config", conf, "--data", "/other")
@@ -175,6 +176,7 @@ func TestBrokerWithoutCredentialsCannotRegister(t *testing.T) {
 }
 
 func TestWhereCommandsFindCredentials(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		s := newBench(t).serve("--set", "aclEnable=true", "--set", "aclFile="+writeFile(t, "acl.yml", accountsYAML))
 		home := t.TempDir()
@@ -278,6 +280,7 @@ func TestHangupReloads(t *testing.T) {
 // A master with name server and controller, and its slave, work with mutual TLS and access
 // control between all of them.
 func TestMutualTLSOnEveryPort(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		cert, key := certstest.Write(t)
 		peerCert, peerKey := certstest.Write(t)

@@ -83,6 +83,7 @@ func TestMachineFindsAMasterThatHasLeftTheOtherNameServers(t *testing.T) {
 }
 
 func TestClusterRejectsAGroupNameOfTheOtherCluster(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		old := s.startOld()
 		s.flags = append(s.flags, "--set", "namesrvAddr="+oldNameServer)
@@ -103,6 +104,7 @@ func TestClusterRejectsAGroupNameOfTheOtherCluster(t *testing.T) {
 }
 
 func TestClusterStaysOutOfALateNameServerThatHasItsName(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		old := s.startOld()
 		var heal []func()

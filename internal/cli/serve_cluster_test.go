@@ -194,6 +194,7 @@ func TestClusterIsNotFoundedAgainByWipedMachines(t *testing.T) {
 }
 
 func TestClusterRefusesAnotherOrder(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.three[0].join()
 		s.three[1].join()
@@ -298,6 +299,7 @@ func TestClusterWithUsersTLSAndAFurtherGroup(t *testing.T) {
 
 // As in the compose file: a name resolves only while its machine runs, and clients are told published ports.
 func TestClusterOfNamesWithPublishedPorts(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		for i, m := range s.three {
 			n := string(rune('1' + i))
@@ -367,6 +369,7 @@ func TestClusterSettingsSurviveReloadsAndChanges(t *testing.T) {
 }
 
 func TestClusterKeepsTwoCopiesAtRunTime(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		s.wantFailure("must stay at 2 or more", "settings", "set", "minInSyncReplicas=1")

@@ -12,11 +12,13 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base/certs"
 	"github.com/gantrymq/gantry/internal/base/certs/certstest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestTLS(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		cert, key := certstest.Write(t)
 		s := newBench(t).serve("--tls-cert", cert, "--tls-key", key, "--tls-required")

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/base/certs"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // wantPage asks for an address, which may contain a user, and checks the answer.
@@ -25,6 +26,7 @@ func (b *bench) wantPage(config *tls.Config, address string, status int, text st
 }
 
 func TestConsoleReachesItsOwnServers(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	cert, key := writeCertificate(t)
 	source, err := certs.Load(certs.Files{Cert: cert, Key: key})
 	if err != nil {
@@ -46,6 +48,7 @@ func TestConsoleReachesItsOwnServers(t *testing.T) {
 }
 
 func TestConsoleUnderAccessControl(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	const accounts = `accounts:
 - {accessKey: manager, secretKey: hush-one, admin: true}
 - {accessKey: visitor, secretKey: hush-two, topicPerms: [Orders=SUB]}
@@ -80,6 +83,7 @@ func TestConsoleUnderAccessControl(t *testing.T) {
 }
 
 func TestUserSeesItsOwnGroup(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		s := newBench(t).serve("--config", writeFile(t, "broker.conf", usersConf), "--http", "127.0.0.1:0")
 		for _, command := range []string{
@@ -104,6 +108,7 @@ func TestUserSeesItsOwnGroup(t *testing.T) {
 }
 
 func TestConsoleOfAnOpenNameServerSignsOnlyForItsUser(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		const inner = `innerClientAuthenticationCredentials={"accessKey":"inner","secretKey":"hush"}`
 		for status, login := range map[int][]string{403: nil, 200: {"--set", "consoleUser=op", "--set", "consolePassword=hush"}} {

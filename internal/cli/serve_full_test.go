@@ -191,6 +191,7 @@ func TestSmallestOfThreeMachinesDecides(t *testing.T) {
 }
 
 func TestFullDiskNamesThePurgeOfDeadLetters(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		b := newBench(t)
 		s := b.serve("--set", "cleanResourceInterval=1000")

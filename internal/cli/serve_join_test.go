@@ -136,6 +136,7 @@ func TestClusterReplacesASilentMachineThatReturns(t *testing.T) {
 }
 
 func TestClusterRetiresTheReplicaOfADeadMachine(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		s.three[2].die(s.three[2].process.Kill)
@@ -158,6 +159,7 @@ func TestClusterRetiresTheReplicaOfADeadMachine(t *testing.T) {
 }
 
 func TestRetireWarnsIfTheGroupHasNoReplacement(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		old, mistyped := s.three[2], s.add("10.0.0.4")
@@ -398,6 +400,7 @@ func (s *rack) operatorHost() *memnet.Host { return s.operator.b.network.(*memne
 // Retiring a machine changes the record three times: its controller moves, it is told to stop, and it is
 // removed. One machine loses power right after each of these has reached it, and is started again.
 func TestRetiringSurvivesACrashAtEachStep(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	type crash struct{ victim, step int }
 	var crashes []crash
 	for step := range 3 {

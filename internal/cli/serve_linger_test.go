@@ -215,6 +215,7 @@ func TestLingerFollowsTheNextSwitchoverWithUsersAndTLS(t *testing.T) {
 }
 
 func TestRecentMasterLingersForTheRest(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		sent := s.withSends().keepSending(routePoll)
 		s.elect(s.three[1])
@@ -349,6 +350,7 @@ func TestKillDuringTheLingerIsACleanStop(t *testing.T) {
 }
 
 func TestRelayOfARestartedMachineFindsTheMasterAtOnce(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.flags = append(s.flags, "--relay-listen", "0.0.0.0:8080")
 		s.withSends()

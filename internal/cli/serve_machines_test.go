@@ -29,6 +29,7 @@ func TestAnyRunningMachineIsEnoughToJoin(t *testing.T) {
 }
 
 func TestMachineThatListsItselfInPlaceOfADeadOneReplacesIt(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		load := s.startLoad()
@@ -56,6 +57,7 @@ func TestWipedFounderWithAMistypedListReturns(t *testing.T) {
 }
 
 func TestSeparateBrokerRegistersWithTheMachinesThatItsListLacks(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		s.add("10.0.0.4").launch("broker", "--cluster", "10.9.9.9,10.0.0.2,10.0.0.3", "--group", "broker-b", "--no-auth")
@@ -66,6 +68,7 @@ func TestSeparateBrokerRegistersWithTheMachinesThatItsListLacks(t *testing.T) {
 }
 
 func TestFurtherMachineRestartsWhenANameOfItsListIsGone(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.nameMachines()
 		d := s.grow("10.0.0.4")[0]

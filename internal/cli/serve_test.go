@@ -55,6 +55,7 @@ func TestASecondBrokerOfOneNameIsNotReady(t *testing.T) {
 
 // TestReadyLine: the ready line names the addresses for clients, and what protects them.
 func TestReadyLine(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	const open = "; TLS off, authentication off, authorization off"
 	cert, key := writeCertificate(t)
 	closed := func(args ...string) []string {

@@ -11,12 +11,15 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // TestServingTranscripts plays the files in testdata/serving, which look as those
 // of TestTranscripts do. "gantry serve" runs until "stop"; the commands between
 // find it by the environment. What differs from run to run is replaced.
 func TestServingTranscripts(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	files, err := filepath.Glob(filepath.Join("testdata", "serving", "*.txt"))
 	if err != nil || len(files) == 0 {
 		t.Fatal("no transcripts", err)

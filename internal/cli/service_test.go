@@ -8,10 +8,12 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/testkit/manual"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // systemd starts a service in the root directory, and not in the one with its files.
 func TestServiceOfThreeMachinesStartsAsPrinted(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	unit, err := os.ReadFile("../../deploy/gantry.service")
 	if err != nil {
 		t.Fatal(err)

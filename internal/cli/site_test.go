@@ -34,6 +34,7 @@ func TestSiteNameReachesEveryServer(t *testing.T) {
 }
 
 func TestReaderSeesSitesAndMovesNone(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inBubble(t, func(t *testing.T) {
 		withContexts(t)
 		b := newBench(t)

@@ -219,6 +219,7 @@ func TestTraceOfARejectedJobHasItsReason(t *testing.T) {
 }
 
 func TestResentJobsCountBehindTheJobThatHoldsTheirKey(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inShop(t, 1, "--order key", func(s *shop) {
 		s.send("a1 a2 a3 a4", "")
 		s.settle("reject", s.receive("a1")["a1"], "")
@@ -244,6 +245,7 @@ func TestResentJobsCountBehindTheJobThatHoldsTheirKey(t *testing.T) {
 }
 
 func TestQueueThatIsBlockedHasNothingReady(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inShop(t, 1, "--order queue", func(s *shop) {
 		s.send("a1 a2 b1", "")
 		held := s.receive("a1")

@@ -4,10 +4,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
 func TestMarkedSnapshotOfTheMasterLosesNothing(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		load, m := s.startLoad(), s.master()
@@ -39,6 +41,7 @@ func TestMarkedSnapshotOfTheMasterLosesNothing(t *testing.T) {
 }
 
 func TestMarkedSnapshotReturnsToARunningCluster(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	inRack(t, func(t *testing.T, s *rack) {
 		s.joinAll()
 		load, m := s.startLoad(), s.three[2]

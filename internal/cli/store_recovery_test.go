@@ -32,6 +32,7 @@ func readGroupRecovery(t *testing.T) groupRecovery {
 }
 
 func TestRecipeRecoversAGroup(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	recipe := readGroupRecovery(t)
 	t.Chdir(t.TempDir())
 	const controlled, classic = "enableControllerMode=true\ncontrollerAddr=10.0.0.1:9878\nminInSyncReplicas=2", "brokerRole=SLAVE\nbrokerId=1"
@@ -213,6 +214,7 @@ func (b *bench) serveThrottled(location objects.Store, throttles func(name strin
 }
 
 func TestCommandsWaitOutThrottling(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Setenv("AWS_ACCESS_KEY_ID", "key")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
 	inBubble(t, func(t *testing.T) {

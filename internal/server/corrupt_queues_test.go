@@ -92,6 +92,7 @@ func TestFilterSkipsNoMessageForACorruptTagsCode(t *testing.T) {
 }
 
 func TestPopSkipsNoUnitWithTheCodeOfAnotherTag(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, restarts := range []bool{false, true} {
 		withBacklog(t, func(s *tamperSite) {
 			s.drain("H", "tag=TagB")
@@ -133,6 +134,7 @@ func TestScrubRebuildsACorruptTagsCode(t *testing.T) {
 }
 
 func TestDelayedMessageWithACorruptUnitIsDelivered(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withBacklog(t, func(s *tamperSite) {
 		for range 20 {
 			m := &message.Message{Topic: "Delayed", Body: []byte("x"), Properties: message.Properties("").Set(message.PropDelay, "3")}
@@ -149,6 +151,7 @@ func TestDelayedMessageWithACorruptUnitIsDelivered(t *testing.T) {
 }
 
 func TestStartRebuildsACorruptQueueOfTransactions(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withBacklog(t, func(s *tamperSite) {
 		for range 20 {
 			props := message.Properties("").Set(message.PropRealTopic, "T").Set(message.PropRealQueueID, "0").Set(message.PropProducerGroup, "P")
@@ -235,6 +238,7 @@ func TestFilterSkipsNoGarbageThatLooksValid(t *testing.T) {
 
 // The search for a queue's first message must not take corrupt units for expired ones.
 func TestOldestUnitIsNotTakenForExpired(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for name, garbage := range map[string]string{"a position before the log": string(make([]byte, 8)), "zeros": string(make([]byte, 3*unitSize))} {
 		t.Run(name, func(t *testing.T) {
 			withBacklog(t, func(s *tamperSite) {
@@ -274,6 +278,7 @@ func TestPopGetsTheOldestMessageThatLooksExpired(t *testing.T) {
 }
 
 func TestDelayedMessageIsNeitherReplacedNorEarly(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	queue := message.ScheduleTopic + "/7" // four minutes
 	for name, corrupt := range map[string]func(*tamperSite){
 		"the unit of another message": func(s *tamperSite) { s.overwrite("consumequeue/"+queue, 10*unitSize, s.unitBytes(queue, 9, 1)) },
@@ -294,6 +299,7 @@ func TestDelayedMessageIsNeitherReplacedNorEarly(t *testing.T) {
 }
 
 func TestTimerWithACorruptUnitIsDelivered(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	queue := message.TimerTopic + "/0"
 	for name, corrupt := range map[string]func(*tamperSite){
 		"the unit of another timer": func(s *tamperSite) { s.overwrite("consumequeue/"+queue, 10*unitSize, s.unitBytes(queue, 9, 1)) },

@@ -6,11 +6,13 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 // grpc 8
 func TestDeadLetterOfAnOrderedGroupHasItsTries(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	atEachEndpoint(t, func(s *grpcSite) {
 		c := s.app("consumer")
 		for _, broker := range []string{"a", "b"} {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/remark"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -29,6 +30,7 @@ func TestReceiveOfANewGroupIsRejectedWithoutTheReplicas(t *testing.T) {
 
 // A receive reads one broker. A further group then consumes at both, and must not take the other one from the first group.
 func TestOnlyGroupGetsAnOldTopicAtAllBrokers(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, edge := range []string{"broker", "proxy"} {
 		t.Run(edge, func(t *testing.T) {
 			withWebSite(t, func(s *webSite) {

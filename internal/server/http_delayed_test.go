@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func TestHTTPListsAndRecallsDelayedMessages(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	atEachEdge(t, func(s *webSite) {
 		s.topicT("", "a", "b")
 		for range 4 {

@@ -21,6 +21,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base/certs/certstest"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
 	"github.com/gantrymq/gantry/internal/rpc/refused"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func TestHTTPMessagesNeedTheirFlag(t *testing.T) {
@@ -140,6 +141,7 @@ func (s *webSite) stall(to string, length int) net.Conn {
 }
 
 func TestHTTPStaysWithinTheBudget(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withWebSite(t, func(s *webSite) {
 		memory := base.NewBudget(2 << 20)
 		s.serve("a", func(o *Options) { o.Memory = memory })

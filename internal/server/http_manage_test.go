@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/catalog"
 	"github.com/gantrymq/gantry/internal/admin/provision"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -134,6 +135,7 @@ func TestHTTPLag(t *testing.T) {
 
 // An autoscaler starts the workers of each topic by its lag, whatever the group's other workers do.
 func TestHTTPLagOfAGroupThatIsOnlineAtAnotherTopic(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	atEachEdge(t, func(s *webSite) {
 		lag := func(want int) {
 			s.t.Helper()

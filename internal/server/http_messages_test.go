@@ -11,6 +11,7 @@ import (
 
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -237,6 +238,7 @@ func TestHTTPWaitEndsWithClientAndServer(t *testing.T) {
 }
 
 func TestHTTPFollowsAFailOver(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, edge := range []string{"slave", "proxy"} {
 		for _, planned := range []bool{false, true} {
 			t.Run(fmt.Sprint(edge, " planned=", planned), func(t *testing.T) {

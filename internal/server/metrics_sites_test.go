@@ -9,6 +9,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/gantrymq/gantry/internal/admin/admintest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
@@ -34,6 +35,7 @@ func metricsOfAHome(t *testing.T) (families map[string]*dto.MetricFamily) {
 }
 
 func TestStandbyMetrics(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	synctest.Test(t, func(t *testing.T) {
 		s, disk := admintest.StartSites(t, "third"), memfs.New()
 		p := startHome(t, s, disk)

@@ -191,6 +191,7 @@ func TestGroupContinuesAfterLogFilesAreLost(t *testing.T) {
 }
 
 func TestSendsAreRejectedWhenTheNewestLogFileIsLost(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for name, lose := range map[string]func(s *tamperSite, log []string){
 		"removed":   func(s *tamperSite, log []string) { s.remove(log[len(log)-1]) },
 		"truncated": func(s *tamperSite, log []string) { s.truncate(log[len(log)-1], 0) },
@@ -229,6 +230,7 @@ func TestFixForAWholeLogThatIsLostCanBeCarriedOut(t *testing.T) {
 }
 
 func TestNothingIsGivenUpWhenAllFilesAreMoved(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, dir := range []string{"/data", "/data/commitlog"} {
 		withBacklog(t, func(s *tamperSite) {
 			files := s.files(strings.TrimPrefix(dir, "/data"))

@@ -12,6 +12,7 @@ import (
 	pb "github.com/apache/rocketmq-clients/golang/v5/protocol/v2"
 
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -113,6 +114,7 @@ func TestGroupGoesBackAndForthBetweenRemotingAndGRPC(t *testing.T) {
 
 // grpc 5
 func TestGroupThatPullsAndPopsAtOnceLosesNothing(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withChangingGroup(t, func(g *changingGroup) {
 		for _, ids := range [][2]string{{"0 sorts first", "pulls on"}, {"z sorts last", "pops on"}} { // either kind gets the retry queue
 			old := g.startPulling(func(m *message.Ext) client.Result {

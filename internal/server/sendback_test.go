@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/access"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -20,6 +21,7 @@ func (s *site) dial(from, addr string) *remoting.Conn {
 }
 
 func TestRefusalOfASendBackIsWithheldFromClientsThatIgnoreIt(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	const master, slave = "10.0.0.3:10911", "10.0.0.4:10911"
 	const timeout = -1
 	for name, addr := range map[string]string{"master": master, "slave": slave, "relay": relayAddr} {

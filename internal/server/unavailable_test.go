@@ -117,6 +117,7 @@ func (s *outageSite) routeAtRelay(topic string) int32 {
 
 // programs 10
 func TestProxyIsUnavailableWhileItsClusterIs(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for name, tc := range map[string]struct {
 		begin, end func(*outageSite)
 		atRelay    int32

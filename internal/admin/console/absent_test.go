@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/broker"
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -30,6 +31,7 @@ func (r *rig) withSecondBroker(settings ...string) *broker.Broker {
 }
 
 func TestLagIsTheSameOnAllPagesAndNamesABrokerThatLacksTheGroup(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{})
 		r.withSecondBroker("autoCreateSubscriptionGroup=false")
@@ -48,6 +50,7 @@ func TestLagIsTheSameOnAllPagesAndNamesABrokerThatLacksTheGroup(t *testing.T) {
 }
 
 func TestVanishedBrokerIsShown(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{})
 		b := r.withSecondBroker()

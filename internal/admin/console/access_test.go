@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 const rootPassword = "root-password"
@@ -20,6 +21,7 @@ func newGuardedRig(t testing.TB, opts Options) *rig {
 }
 
 func TestUsersAndPolicies(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
@@ -89,6 +91,7 @@ func TestSeveralEntriesForAResourceAreKept(t *testing.T) {
 }
 
 func TestNamesOfUsersStayText(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newGuardedRig(t, Options{})

@@ -11,11 +11,13 @@ import (
 	"github.com/gantrymq/gantry/internal/admin/lags"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestGroupShowsItsQueueByState(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	for _, ordered := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -54,6 +56,7 @@ func TestGroupShowsItsQueueByState(t *testing.T) {
 }
 
 func TestRetryOfAGroupThatPullsWaitsForItsDelay(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()

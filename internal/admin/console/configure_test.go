@@ -21,6 +21,7 @@ import (
 	"github.com/gantrymq/gantry/internal/messaging/lifetime"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/testkit/servertest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -320,6 +321,7 @@ func checkRoundTrip[T catalog.Config](t *testing.T, k *kind[T], form url.Values)
 }
 
 func TestPreviewHasTheWarningsOfTheCommands(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	for _, tc := range []struct{ page, first, change, warning string }{
 		{"topic", "type=fifo", "messageType=normal", "a topic that is no longer ordered could deliver 1 message out of order (on broker-a)"},

@@ -20,6 +20,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin/sending"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -239,6 +240,7 @@ func (p page) hasForeignScript() bool {
 }
 
 func TestUsersTextStaysText(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()
 		r.giveUp(r.send(markup, "KEYS", markup, "TAGS", markup, "UNIQ_KEY", markup, markup, markup))

@@ -6,9 +6,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func TestFilters(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()
 		r.giveUp(r.send("m1 Ada", "TAGS", "paid", "region", "eu", "note", "a=b"))
@@ -49,6 +52,7 @@ func TestFilterSaysHowFarItHasSearched(t *testing.T) {
 }
 
 func TestToIncludesItsDayOrMinute(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()
 		time.Sleep(83*time.Second + 500*time.Millisecond)

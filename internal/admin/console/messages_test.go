@@ -7,11 +7,13 @@ import (
 	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/client"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 )
 
 // The messages of a batch share their store time, so pages end inside a millisecond.
 func TestOlderShowsEachMessageOnce(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()
 		producer := must(client.NewProducer(r.client, client.ProducerOptions{Group: "shop"}))

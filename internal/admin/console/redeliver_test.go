@@ -7,10 +7,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestRedeliver(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	synctest.Test(t, func(t *testing.T) {
 		var refused int32
 		r := newRig(t, Options{Users: Users{Login: func(string, string, netip.Addr) (Rights, error) {

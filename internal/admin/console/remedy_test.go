@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/doctor"
 	"github.com/gantrymq/gantry/internal/admin/seeking"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -70,6 +71,7 @@ func TestRemedyIsAButtonWithAPreview(t *testing.T) {
 }
 
 func TestRemediesChangeOnlyWhatTheyName(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()
 		b, both := r.addBroker("broker-b"), []string{"broker-a", "broker-b"}
@@ -95,6 +97,7 @@ func TestRemediesChangeOnlyWhatTheyName(t *testing.T) {
 }
 
 func TestRemediesThatMoveAGroup(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()
 		for range 4 {

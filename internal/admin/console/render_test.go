@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"unicode"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // A document is the JSON of a page.
@@ -47,6 +49,7 @@ func fieldsOf(value any, path string, paths map[string]bool) {
 }
 
 func TestEveryPageIsJSON(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).busy()
 		pages, token := r.crawl(), r.get("send").all(`name="token" value="(\w+)"`)[0]
@@ -90,6 +93,7 @@ var update = flag.Bool("update", false, "add the present fields to testdata/fiel
 
 // Scripts rely on the names of fields, so those in testdata/fields.txt must stay.
 func TestFieldsStay(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newGuardedRig(t, Options{}).busy()

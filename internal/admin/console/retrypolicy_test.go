@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"testing"
 	"testing/synctest"
+
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func TestRetryPolicyIsShownInWords(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()
 		shown := "default"

@@ -9,9 +9,11 @@ import (
 	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/testkit/servertest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func TestStandbySites(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	synctest.Test(t, func(t *testing.T) {
 		s := admintest.StartSites(t, "third")
 		master, standby := s.Start("east", "a"), s.Start("west", "a")

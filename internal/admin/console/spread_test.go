@@ -5,9 +5,11 @@ import (
 	"testing/synctest"
 
 	"github.com/gantrymq/gantry/internal/admin/doctor"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 func TestSpread(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, Options{}).orders()

@@ -494,6 +494,7 @@ func TestEachCauseIsFoundAlone(t *testing.T) {
 
 // Each of these looks like a cause at first sight.
 func TestLookalikesAreNoFindings(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	for name, do := range map[string]func(r *rig) (between func()){
 		"a backlog that shrinks, with a burst in the window": func(r *rig) func() {
@@ -628,6 +629,7 @@ func TestCompactionTopicDoesNotExpire(t *testing.T) {
 }
 
 func TestHealthyBusyCluster(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/broker"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
@@ -23,6 +24,7 @@ func TestAsyncFlushIsANote(t *testing.T) {
 }
 
 func TestSlowDiskIsANoteWhileItLimitsSenders(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	for name, c := range map[string]struct {
 		sync, interval time.Duration

@@ -17,6 +17,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/archive"
 	"github.com/gantrymq/gantry/internal/storage/objects"
 	"github.com/gantrymq/gantry/internal/storage/objects/objectstest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
@@ -244,6 +245,7 @@ func leaveOutLog(r *rig) func() {
 
 // A full disk takes messages from groups that are not idle yet.
 func TestLossOfAGroupInUseComesFirst(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

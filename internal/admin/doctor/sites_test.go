@@ -14,6 +14,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin/sites"
 	"github.com/gantrymq/gantry/internal/testkit/platform"
 	"github.com/gantrymq/gantry/internal/testkit/servertest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // siteCauses are planted in this file.
@@ -32,6 +33,7 @@ func expectAtSites(t *testing.T, s *admintest.Sites, want string, parts ...strin
 }
 
 func TestStandbyIsJudgedApartFromSlaves(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := admintest.StartSites(t, "third")
@@ -67,6 +69,7 @@ func TestStandbyIsJudgedApartFromSlaves(t *testing.T) {
 }
 
 func TestSiteMajority(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	for third, want := range map[string]string{"east": "warning", "west": "note"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -80,6 +83,7 @@ func TestSiteMajority(t *testing.T) {
 }
 
 func TestSiteMissing(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := admintest.StartSites(t, "third")
@@ -94,6 +98,7 @@ func TestSiteMissing(t *testing.T) {
 }
 
 func TestLostSiteAndItsReturn(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := admintest.StartSites(t, "third")

@@ -22,6 +22,7 @@ import (
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/cluster/controller"
 	"github.com/gantrymq/gantry/internal/testkit/servertest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/namesrv"
@@ -246,6 +247,7 @@ func accessConfig(r *rig) access.Config {
 }
 
 func TestNoSymptomIsSilent(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	testTroubles(t, symptoms)
 }
@@ -294,6 +296,7 @@ func TestFindingsThatConcernATopic(t *testing.T) {
 }
 
 func TestOnlyASuspicionCostsTheWindow(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t).live()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin/admintest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 )
 
 // followLacks checks that the drain of broker-b is rejected, runs the printed commands that begin with
@@ -41,6 +42,7 @@ func (r *rig) followWarnings(pattern string) {
 }
 
 func TestDrainUndoesASpreadUnderARate(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withRig(t, func(r *rig) {
 		r.prints("group update G --rate 100", "")
 		r.StartBroker("broker-c")
@@ -72,6 +74,7 @@ func TestDrainNeedsForceOnlyForALoss(t *testing.T) {
 }
 
 func TestSpreadNeedsForceOnlyForALoss(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for setting, needsForce := range map[string]bool{
 		"maxMessageSize=1048576":            false,
 		"autoCreateSubscriptionGroup=false": false,
@@ -128,6 +131,7 @@ func TestEveryCommandTakesTheSameTopicsForOrdered(t *testing.T) {
 }
 
 func TestDrainAndSpreadNameTheSumsOfLimits(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withRig(t, func(r *rig) {
 		r.prints("topic update T --send-rate 100", "")
 		r.prints("group update G --rate 10", "")

@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin/drain"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -60,6 +61,7 @@ func isClosing(req *remoting.Command) bool {
 }
 
 func TestJavaBrokerIsDrainedAndUndrained(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withJava(t, func(r *rig, _ *admintest.Java) {
 		r.prints("topic create ReadOnly --permission read-only", "")
 		r.prints("cluster drain broker-b --dry-run", `(?s)is not draining.*make it\s+read-only`)
@@ -91,6 +93,7 @@ func TestJavaBrokerIsDrainedAndUndrained(t *testing.T) {
 }
 
 func TestStatusShowsTheDrainOfAJavaBroker(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withJava(t, func(r *rig, _ *admintest.Java) {
 		r.AsJava(r.StartBroker("broker-b", "brokerId=1", "brokerRole=SLAVE"))
 		time.Sleep(time.Minute)
@@ -108,6 +111,7 @@ func TestStatusShowsTheDrainOfAJavaBroker(t *testing.T) {
 }
 
 func TestJavaDrainCountsEveryStateOfAMessage(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withJava(t, func(r *rig, _ *admintest.Java) {
 		const look = "cluster drain broker-b --wait 0"
 		first := r.Put(r.B, 0, "first")
@@ -141,6 +145,7 @@ func TestJavaDrainCountsEveryStateOfAMessage(t *testing.T) {
 }
 
 func TestJavaDrainNamesWhatWouldWaitForEver(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withJava(t, func(r *rig, java *admintest.Java) {
 		r.AddTopic("Unread", 1, 1)
 		r.Must(r.sendToB("Unread"))
@@ -194,6 +199,7 @@ func TestJavaDrainDoesNotWaitForGRPCClientsOfGantry(t *testing.T) {
 }
 
 func TestJavaDrainNamesClientsThatIgnoreTheRoute(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withJava(t, func(r *rig, _ *admintest.Java) {
 		r.Must(r.Do(r.t.Context(), r.B.Addr(), remoting.ReqHeartBeat, nil, []byte(`{"clientID":"host@4711@0@5x1k9qz","producerDataSet":[{"groupName":"T"}]}`)))
 		r.prints("cluster drain broker-b --dry-run", "A proxy in this broker has gRPC clients")
@@ -215,6 +221,7 @@ func TestJavaDrainNamesClientsThatIgnoreTheRoute(t *testing.T) {
 
 // A producer that has got a route to the broker may use it for 30 s.
 func TestJavaDrainBeginsAgainWhenProducersMayHaveReturned(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for name, disturb := range map[string]func(*rig, *admintest.Java){
 		"the name server forgets": func(r *rig, _ *admintest.Java) {
 			r.Must(r.Do(r.t.Context(), admin.AnyNameServer, remoting.ReqAddWritePermOfBroker, &remoting.BrokerNameRequest{BrokerName: "broker-b"}, nil))
@@ -243,6 +250,7 @@ func TestJavaDrainBeginsAgainWhenProducersMayHaveReturned(t *testing.T) {
 
 // A closed broker rejects send-backs, and some clients then lose the retry.
 func TestJavaBrokerIsNeverLeftClosedWithAMessage(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withJava(t, func(r *rig, java *admintest.Java) {
 		var once sync.Once
 		java.Before(func(req *remoting.Command) error {
@@ -280,6 +288,7 @@ func TestJavaBrokerIsNeverLeftClosedWithAMessage(t *testing.T) {
 }
 
 func TestJavaDrainNeedsEveryReplica(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withJava(t, func(r *rig, java *admintest.Java) {
 		slave := r.StartBroker("broker-b", "brokerId=1", "brokerRole=SLAVE")
 		time.Sleep(time.Minute)
@@ -337,6 +346,7 @@ func TestJavaDrainIsRefusedBeforeItsFirstChange(t *testing.T) {
 }
 
 func TestNoDrainWaitsForTheTopicOfApachesProxies(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	drain := func(r *rig) {
 		r.AddTopic("DefaultHeartBeatSyncerTopic", 1, 1)
 		r.Must(r.sendToB("DefaultHeartBeatSyncerTopic"))
@@ -423,6 +433,7 @@ func TestWaitingJavaDrainLeavesTheLastBrokerToItsProducers(t *testing.T) {
 }
 
 func TestJavaDrainDoesNotTrustNameServersThatTheBrokerLooksUp(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for setting, value := range map[string]string{"namesrvAddr": "", "fetchNameSrvAddrByDnsLookup": "true"} {
 		withJava(t, func(r *rig, java *admintest.Java) {
 			java.Show(setting, value)
@@ -432,6 +443,7 @@ func TestJavaDrainDoesNotTrustNameServersThatTheBrokerLooksUp(t *testing.T) {
 }
 
 func TestJavaDrainNoticesARouteDuringItsLastCount(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withJava(t, func(r *rig, java *admintest.Java) {
 		undisturbed := r.drainsWhile(0, func() {})
 		r.prints("cluster undrain broker-b", "")

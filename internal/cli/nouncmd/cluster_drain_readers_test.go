@@ -11,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin/statictopics"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/rpc/drainwire"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -143,6 +144,7 @@ func TestDrainLeavesABroadcastingGroupToTheOperator(t *testing.T) {
 }
 
 func TestDrainOfAStaticTopic(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withRig(t, func(r *rig) {
 		_, err := statictopics.Grow(r.t.Context(), r.Admin, "S", 2, []string{"broker-a", "broker-b"})
 		r.Must(err)

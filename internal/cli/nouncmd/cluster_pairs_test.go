@@ -220,6 +220,7 @@ func (r *rig) isDenied(line string) string {
 }
 
 func TestCommandsNeedTheirRights(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for name, c := range pairCommands {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -248,6 +249,7 @@ func TestForgettingAMasterNeedsItsRight(t *testing.T) {
 }
 
 func TestSubscriptionsAreListedWithTheRightAlsoAfterAFailOver(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	synctest.Test(t, func(t *testing.T) {
 		p := startPairs(t)
 		p.leaveSubscription()
@@ -325,6 +327,7 @@ func TestCommandsAcrossAFailOver(t *testing.T) {
 }
 
 func TestWaitingDrainFollowsTheNewMaster(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	synctest.Test(t, func(t *testing.T) {
 		p := startPairs(t)
 		p.spread()

@@ -11,6 +11,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin/doctor"
 	"github.com/gantrymq/gantry/internal/admin/reading"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -134,6 +135,7 @@ func TestListThatAMoveOvertakesHasEachDeadLetterOnce(t *testing.T) {
 }
 
 func TestCopyIsNoNewDeadLetterForTheDoctor(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withDeadLetters(t, func(r *rig, _ []deadletters.DeadLetter) {
 		r.Consume(false)
 		time.Sleep(20 * time.Minute)

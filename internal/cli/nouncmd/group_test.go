@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/catalog"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/remoting"
 )
 
@@ -37,6 +38,7 @@ func TestGroupUpdateChangesOnlyWhatItNames(t *testing.T) {
 }
 
 func TestHarmfulGroupUpdatesNeedForce(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, tc := range []struct{ name, first, flags, stake string }{
 		{"ordered off", "--ordered", "--ordered=false", "backlog of 8 messages, and all later ones, out of order"},
 		{"order by key off", "--order key", "--order none", "backlog of 8 messages, and all later ones, out of order"},

@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin/admintest"
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/testkit/servertest"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -31,6 +32,7 @@ func (r *rig) failsWith(line, text, pattern string) {
 }
 
 func TestSiteSwitch(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withTwoSites(t, "west", func(r *rig, s *admintest.Sites) {
 		s.Start("east", "plain", "enableControllerMode=false", "siteName=")
 		r.refuses("site status", "no broker has a siteName")
@@ -61,6 +63,7 @@ func TestSiteSwitch(t *testing.T) {
 }
 
 func TestSitePromoteWhileTheHomeIsSilent(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withTwoSites(t, "third", func(r *rig, s *admintest.Sites) {
 		s.Send("east", s.Start("east", "a"))
 		s.Start("west", "a", "minInSyncReplicas=2")
@@ -83,6 +86,7 @@ func TestSitePromoteWhileTheHomeIsSilent(t *testing.T) {
 }
 
 func TestCommandsWorkAfterAPromotion(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withTwoSites(t, "third", func(r *rig, s *admintest.Sites) {
 		s.Credentials = access.Credentials{AccessKey: "root", SecretKey: "hush"}
 		guarded := []string{

@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/admin/catalog"
 	"github.com/gantrymq/gantry/internal/cli/columns"
 	"github.com/gantrymq/gantry/internal/cli/verbs"
+	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -152,6 +153,7 @@ func TestTopicUpdateChangesOnlyWhatItNames(t *testing.T) {
 }
 
 func TestHarmfulTopicUpdatesNeedForce(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	for _, tc := range []struct{ name, first, flags, stake string }{
 		{"fewer queues", "", "--queues 1", "hide 6 messages (4 unread) in the queues that are dropped (on broker-a, broker-b)"},
 		{"fewer queues on one broker", "", "--queues 1 -b broker-b", "hide 3 messages (2 unread)"},
@@ -180,6 +182,7 @@ func TestHarmfulTopicUpdatesNeedForce(t *testing.T) {
 }
 
 func TestShorterRetentionNeedsForceForOlderMessages(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withRig(t, func(r *rig) {
 		r.fill("T", 2, 2)
 		r.readUpTo("G", 1)
@@ -464,6 +467,7 @@ func TestSetPointsToTheFlag(t *testing.T) {
 }
 
 func TestTopicIsUsableWithAllItsQueuesOrRefused(t *testing.T) {
+	tier.Full(t, "it is slow under the race detector")
 	withRig(t, func(r *rig) {
 		r.refuses("topic create Wide --queues 65537", "from 1 to 65536")
 		wide := admin.NewTopicConfig("Wide")
