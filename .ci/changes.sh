@@ -31,12 +31,12 @@ has_changed() {
 	return 1
 }
 
-# changed_packages prints the packages that have a changed file, and those that import one of them directly,
-# also in their tests. A file belongs to the nearest package above it, unless that is the root or the file is a page.
+# changed_packages [--importers] prints the packages that have a changed file. The flag adds those that import one of them
+# directly, also in their tests. A file belongs to the nearest package above it, unless that is the root or the file is a page.
 changed_packages() {
 	changed_files . ':!*.md' >"$work/changed" || return
 	go list -tags sim -f '{{.ImportPath}} {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports " "}}' ./... >"$work/imports" || return
-	awk -v module="$(go list -m)" '
+	awk -v module="$(go list -m)" -v importers="${1:-}" '
 		FILENAME == ARGV[1] { imports[$1] = $0; next }
 		$0 == "go.mod" { all = 1 }
 		/^[^\/]*\.go$/ { changed[module] }
@@ -50,7 +50,8 @@ changed_packages() {
 		}
 		END {
 			for (package in imports) {
-				for (i = split(imports[package], named, " "); i > 0; i--) {
+				count = split(imports[package], named, " ") # the package itself, and then its imports
+				for (i = importers ? count : 1; i > 0; i--) {
 					if (all || named[i] in changed) {
 						print package
 						break

@@ -2,12 +2,12 @@ package archtest
 
 import "testing"
 
-// runScript stands in for .ci/run. Its one part prints the packages that the race detector would get, and
-// whether go.mod has changed. It fails if the variable FAIL is set.
+// runScript stands in for .ci/run. Its one part prints the changed packages, those that the race detector would get,
+// and whether go.mod has changed. It fails if the variable FAIL is set.
 const runScript = `source .ci/lib.sh
 source .ci/changes.sh
 own_disk() { :; }
-part_a() { list=$(changed_packages); echo packages: $list end; has_changed go.mod || true; [ -z "${FAIL:-}" ]; }
+part_a() { own=$(changed_packages); echo changed: $own end; list=$(changed_packages --importers); echo packages: $list end; has_changed go.mod || true; [ -z "${FAIL:-}" ]; }
 run_parts a "$@"
 `
 
@@ -27,7 +27,7 @@ func newModule(t *testing.T) clone {
 
 func TestAChangeIsCheckedWithItsDirectImporters(t *testing.T) {
 	c := newModule(t)
-	c.prints(`echo 2 >low/testdata/case && commit low && bash .ci/run`, `packages: m/low m/middle m/tested end`, `unchanged since \w+: go.mod`)
+	c.prints(`echo 2 >low/testdata/case && commit low && bash .ci/run`, `changed: m/low end`, `packages: m/low m/middle m/tested end`, `unchanged since \w+: go.mod`)
 	c.prints(`echo 2 >low/notes.md && echo 2 >high/new.txt && bash .ci/run`, `packages: m/high end`)
 	c.prints(`echo >>go.mod && bash .ci/run`, `packages: m/high m/low m/middle m/store m/tested end\n==`)
 }

@@ -1,9 +1,10 @@
 // Package tier lets a test do less in a plain go test than in the scripts of .ci, which set
-// GANTRY_TEST_SLOW, and still less under -short.
+// GANTRY_TEST_SLOW, and still less under -short. With the value "sample" the slow tests run, but
+// each test still takes only a sample of its cases. With any other value all cases run.
 //
 // Importing it also sets defaults of the test binary. Properties are checked with a fixed
-// seed, so that a run does not depend on luck; -rapid.seed=0 takes a fresh one. Outside the
-// slow tier they get a fifth of the cases. And the garbage collector runs less often.
+// seed, so that a run does not depend on luck; -rapid.seed=0 takes a fresh one. A sample
+// has a fifth of their cases. And the garbage collector runs less often.
 package tier
 
 import (
@@ -25,7 +26,7 @@ func init() {
 	ballast = make([]byte, 32<<20)
 	runtime.KeepAlive(ballast)
 	replaceDefault("rapid.seed", "0", "1")
-	if os.Getenv(slowVariable) == "" {
+	if !wantsAllCases() {
 		replaceDefault("rapid.checks", "100", "20")
 	}
 }
@@ -64,13 +65,18 @@ func Full(tb testing.TB, why string) {
 	}
 }
 
-// RunsSlow reports whether the slow tests and cases run.
-func RunsSlow() bool { return os.Getenv(slowVariable) != "" && !testing.Short() }
+func wantsAllCases() bool {
+	value := os.Getenv(slowVariable)
+	return value != "" && value != "sample"
+}
+
+// RunsSlow reports whether the slow cases run.
+func RunsSlow() bool { return wantsAllCases() && !testing.Short() }
 
 // Slow skips the test unless the slow tests run. why says what makes it slow.
 func Slow(tb testing.TB, why string) {
 	tb.Helper()
-	if !RunsSlow() {
+	if os.Getenv(slowVariable) == "" || testing.Short() {
 		tb.Skip("only with GANTRY_TEST_SLOW=1:", why)
 	}
 }
