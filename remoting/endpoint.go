@@ -98,6 +98,8 @@ type endpoint struct {
 	lastID         atomic.Uint64
 	refused        atomic.Uint64
 
+	rejectsStartsUntil atomic.Int64 // a result of now; see mayFollowFailedQuery
+
 	grpcClients, httpClients wrongPortLog
 	refusals                 refusalLogs
 

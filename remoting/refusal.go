@@ -16,9 +16,10 @@ var errPlain = frameErrorf("%v", certs.ErrPlain)
 // refusalLogs report the connections that a server closes before their first request, and the
 // rejections that it withholds.
 type refusalLogs struct {
-	handshakes certs.FailureLog
-	others     base.RefusalLog
-	sendBacks  base.RefusalLog
+	handshakes    certs.FailureLog
+	others        base.RefusalLog
+	sendBacks     base.RefusalLog
+	offsetQueries base.RefusalLog
 }
 
 // isFailure reports whether a response code says more than that a consumer has found no message.

@@ -208,7 +208,7 @@ func (c *Conn) readRequest(h frameHead, in *inbound) (err error) {
 	c.mu.Unlock()
 
 	switch {
-	case draining:
+	case draining && !takesRejectionForNoOffset(&in.cmd): // after a timeout, a restarted server would tell C++ the queue's end
 		c.answer(in, NewResponse(CodeServiceNotAvailable, "the server is shutting down"), false)
 	case !ok:
 		c.answer(in, notSupported(in.cmd.Code), false)
@@ -216,6 +216,8 @@ func (c *Conn) readRequest(h frameHead, in *inbound) (err error) {
 		c.answer(in, noMemory(&in.cmd), false)
 	case full:
 		c.answer(in, NewResponse(CodeSystemBusy, "[REJECTREQUEST] too many requests are held"), false)
+	case c.mayFollowFailedQuery(&in.cmd):
+		c.answer(in, NewResponse(CodeServiceNotAvailable, "a consumer's offset query has just failed, and it would skip messages if it began here; try again"), false)
 	case inline:
 		in.inline = true
 		if deferred := c.run(in, handler, false); !deferred {
@@ -407,6 +409,9 @@ func (c *Conn) settle(in *inbound, resp *Command, write bool) (writer, others bo
 	if c.withholds(req, resp) {
 		c.noteWithheld(req, resp)
 		resp = nil
+	}
+	if resp != nil && req.Code == ReqQueryConsumerOffset {
+		resp = c.screenOffsetResponse(req, resp)
 	}
 	c.mu.Lock()
 	switch in.state {

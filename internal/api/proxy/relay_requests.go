@@ -60,9 +60,6 @@ func detach(req *remoting.Command) *remoting.Command {
 // toOne passes a request to the broker that it is meant for.
 func (r *Relay) toOne(ctx context.Context, client *remoting.Conn, req *remoting.Command) (*remoting.Command, error) {
 	reply := func(resp *remoting.Command) {
-		if mistakesForNoOffset(req, resp) {
-			resp = nil
-		}
 		if resp != nil && handler.IsClientsSend(req) { // some brokers, such as Java's, report an unsafe send as a success
 			handler.FailUnsafeSend(resp)
 		}
@@ -93,17 +90,6 @@ func (r *Relay) toOne(ctx context.Context, client *remoting.Conn, req *remoting.
 func identifiesItsTransaction(req *remoting.Command) bool {
 	var h remoting.EndTransactionRequest
 	return req.Code == remoting.ReqEndTransaction && remoting.DecodeHeader(req.Ext, &h) == nil && h.FromTransactionCheck && handler.UniqKeyOf(&h) != ""
-}
-
-// mistakesForNoOffset reports whether the client would take a passing failure for "the group has no
-// offset", as Java's does before 5.0. If the next master then tells it the end of the queue, it skips
-// all that waits. Such a client gets no response instead, and asks again after its timeout.
-func mistakesForNoOffset(req, resp *remoting.Command) bool {
-	if req.Code != remoting.ReqQueryConsumerOffset || req.Language == remoting.LanguageGo ||
-		req.Language == remoting.LanguageJava && req.Version >= remoting.Version5_0_0 {
-		return false
-	}
-	return isTransient(resp) || resp.Code == remoting.CodeSystemError
 }
 
 // brokerFor returns the name of the broker that a request is meant for.

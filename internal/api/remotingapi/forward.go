@@ -25,13 +25,14 @@ var forMaster = withOwnForwarded(map[int32]forward.Kind{
 	remoting.ReqEndTransaction:             forward.Change,
 	remoting.ReqRecallMessage:              forward.Change,
 	remoting.ReqUpdateConsumerOffset:       forward.Change,
-	remoting.ReqQueryConsumerOffset:        forward.Change, // it must not overtake a commit
 	remoting.ReqLockBatchMQ:                forward.Change,
 	remoting.ReqUnlockBatchMQ:              forward.Change,
 	remoting.ReqAckMessage:                 forward.Change,
 	remoting.ReqBatchAckMessage:            forward.Change,
 	remoting.ReqChangeMessageInvisibleTime: forward.Change,
 	remoting.ReqLiteSubscriptionCtl:        forward.Change,
+
+	remoting.ReqQueryConsumerOffset: forward.Query,
 
 	remoting.ReqPopMessage:             forward.Read,
 	remoting.ReqPopLiteMessage:         forward.Read,

@@ -73,6 +73,9 @@ const (
 	Change
 	// Read is one that may wait at the master for long, and needs no order.
 	Read
+	// Query is one that changes nothing, but must not overtake a Change. If the master does not respond in
+	// time, the broker serves it from what it has, because some clients take a failure for "nothing found".
+	Query
 )
 
 // A Forwarder passes the requests of one broker's clients on.

@@ -84,7 +84,7 @@ func (r *request) serve(ctx context.Context) (*remoting.Command, error) {
 		return nil, ctx.Err()
 	}
 	// A paused master must not take a commit that its successor will not get.
-	writesDuringSwitch := r.f.Duty().Switching && r.kind != Read
+	writesDuringSwitch := r.f.Duty().Switching && (r.kind == Store || r.kind == Change)
 	if conn.Forwarded() || writesDuringSwitch || !r.f.admits(conn, r.kind) {
 		return notMaster(), nil
 	}
@@ -102,7 +102,11 @@ func (r *request) send(ctx context.Context, t *tunnel) (*remoting.Command, error
 		return nil, errRetry
 	}
 	r.turn.sent(t)
-	waiting, cancel := context.WithTimeout(ctx, responseTimeout)
+	timeout := responseTimeout
+	if r.kind == Query {
+		timeout = time.Until(r.deadline)
+	}
+	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if r.kind == Read {
 		defer context.AfterFunc(r.f.reads, cancel)()

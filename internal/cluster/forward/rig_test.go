@@ -24,6 +24,7 @@ const (
 	reqStore  = remoting.ReqSendMessageV2
 	reqChange = remoting.ReqUpdateConsumerOffset
 	reqRead   = remoting.ReqPopMessage
+	reqQuery  = remoting.ReqQueryConsumerOffset
 )
 
 // A member is a Forwarder with a server and a host of its own. It is its own Node, whose duty the test sets.
@@ -163,7 +164,7 @@ func (g *group) start(name string) *member {
 		}
 	})
 	mux := remoting.NewMux()
-	for code, kind := range map[int32]Kind{reqStore: Store, reqChange: Change, reqRead: Read} {
+	for code, kind := range map[int32]Kind{reqStore: Store, reqChange: Change, reqRead: Read, reqQuery: Query} {
 		mux.Handle(m.Wrap(kind, m.own, isInline), code)
 	}
 	mux.Handle(func(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
