@@ -86,6 +86,17 @@ func (f *frameReader) noteMoved(n int) {
 // fail a send at SYSTEM_BUSY and repeat it after SYSTEM_ERROR.
 const busyRetriedFrom int32 = 473
 
+// codeForSender returns the response code that a request gets in place of code, so that a send is repeated.
+func codeForSender(request, version, code int32) int32 {
+	if code != CodeSystemBusy || version >= busyRetriedFrom {
+		return code
+	}
+	if request == ReqSendMessage || request == ReqSendMessageV2 || request == ReqSendBatchMessage {
+		return CodeSystemError
+	}
+	return code
+}
+
 // noMemory returns the rejection of a request whose body was skipped.
 func noMemory(req *Command) *Command {
 	code := CodeSystemBusy

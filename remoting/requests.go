@@ -437,6 +437,7 @@ func (c *Conn) settle(in *inbound, resp *Command, write bool) (writer, others bo
 		c.unchargeLocked(in)
 		if resp != nil && resp.mapped == nil && !req.IsOneway() { // answerMapped writes its response itself
 			reply := *resp
+			reply.Code = codeForSender(req.Code, req.Version, reply.Code)
 			reply.answerTo(req.Opaque, req.Header, req.isFromOldPeer())
 			if in.lent && len(reply.Body) > copiedBody { // it may be the request's
 				reply.Body = bytes.Clone(reply.Body)

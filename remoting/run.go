@@ -120,6 +120,7 @@ func (r *Run) settle(respond func(int) *Command, outcomes []countedOutcome) (_ [
 		}
 		outcomes[len(outcomes)-1].n++
 		if resp != nil && !m.oneway && !c.mu.closed && err == nil {
+			resp.Code = codeForSender(m.code, r.version, resp.Code)
 			resp.answerTo(m.opaque, m.header, m.oldPeer)
 			err = c.queueLocked(withOwnBody(resp))
 		}
