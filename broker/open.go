@@ -72,7 +72,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 		Forks: b.replica.Forks, EarlyStart: b.replica.EarlyStart, EndEarlyStart: b.replica.EndEarlyStart,
 		Holds: b.holdSources(), PermissionChanged: b.registrar.BrokerChanged, Withdraw: b.registrar.Withdraw,
 		OtherBrokers: roles.OtherBrokers{Registrar: &b.registrar, Invoke: call.Via(b.peers)},
-		FindProducer: checker.FindProducer, FindSender: checker.FindSender,
+		FindProducer: checker.FindProducer, FindProducerOfUser: checker.FindProducerOfUser, FindSender: checker.FindSender,
 	})
 	b.hooks.ops.Store(b.ops)
 	if late := settings.SyncFromLastFile.Of(b.values.Load()); late || b.inGroup {

@@ -149,6 +149,7 @@ func (l *Local) Announce(c *Client, hb *remoting.Heartbeat) error {
 	l.Ops.Changes().AwaitRetryTopics(noWait, pending)
 	member := membership.Client{Language: c.Language(), Version: remoting.Version5_0_0, GRPC: true}
 	member.Describe(c.Kind(), c.Version())
+	member.SetUser(c.key.User.Name)
 	if _, err := l.Members.HeartbeatOf(c, member, hb); err != nil {
 		return err
 	}

@@ -13,6 +13,9 @@ func (c Caller) nameSender(m *message.Message, route Route) {
 	switch {
 	case m.SysFlag&message.TxPrepared != 0:
 		transaction.NameSender(m, c.Client.memberID())
+		if user := c.Client.key.User.Name; user != "" {
+			transaction.NameSenderUser(m, user)
+		}
 	case route.Dedup && c.Client.hasTwin():
 		transaction.NameSender(m, c.Client.key.ID+" at "+c.From.String())
 	case route.Dedup:

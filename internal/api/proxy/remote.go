@@ -137,6 +137,9 @@ func (b remote) heartbeat(ctx context.Context, of *gateway.Client, hb *remoting.
 	req.Ext.Set(ownfield.Protocol, "grpc")
 	req.Ext.Set(ownfield.ClientKind, of.Kind())
 	req.Ext.Set(ownfield.ClientVersion, of.Version())
+	if user := of.Key().User.Name; user != "" {
+		req.Ext.Set(ownfield.ClientUser, user)
+	}
 	if len(hb.Consumers) > 0 { // a client has one group
 		order := of.OrderOf(hb.Consumers[0].GroupName)
 		if order == gateway.Ordered {

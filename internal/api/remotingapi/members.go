@@ -94,6 +94,7 @@ func (a *API) applyHeartbeat(c *remoting.Conn, cmd *remoting.Command, pending *c
 	client := membership.Client{Language: cmd.Language, Version: cmd.Version, GRPC: cmd.Ext.Value(ownfield.Protocol) == "grpc"}
 	if client.GRPC {
 		client.Describe(cmd.Ext.Value(ownfield.ClientKind), cmd.Ext.Value(ownfield.ClientVersion))
+		client.SetUser(cmd.Ext.Value(ownfield.ClientUser))
 	}
 	to, err := a.Clients.HeartbeatOf(c, client, &hb)
 	if err != nil {

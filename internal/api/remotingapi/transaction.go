@@ -61,6 +61,15 @@ func (k Checker) FindProducer(group, topic string) func(transaction.Check) error
 	return k.asking(producer)
 }
 
+// FindProducerOfUser is ops.Env.FindProducerOfUser.
+func (k Checker) FindProducerOfUser(group, topic, user string) func(transaction.Check) error {
+	producer, ok := k.Clients.Producers.PickOfUser(group, user, k.mayBeAsked(group, topic))
+	if !ok {
+		return nil
+	}
+	return k.asking(producer)
+}
+
 // FindSender is ops.Env.FindSender.
 func (k Checker) FindSender(group, topic string, s transaction.Sender) (ask func(transaction.Check) error, isExpected bool) {
 	producers := k.Clients.Producers

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 	"time"
+	"unique"
 
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -31,6 +32,7 @@ type Client struct {
 	GRPC     bool  // it speaks gRPC, to this process or to one that represents it here
 	// A gRPC client has these, as in remoting.Library; see Describe.
 	kind, release string
+	user          unique.Handle[string] // of a gRPC client; see SetUser
 }
 
 // maxDescription bounds the texts that Describe keeps.
@@ -46,6 +48,16 @@ func (c *Client) Describe(kind, version string) {
 		return strings.Clone(text)
 	}
 	c.kind, c.release = keep(kind), keep(version)
+}
+
+// maxUserLength bounds the name that SetUser keeps. No user has a longer one.
+const maxUserLength = 1024
+
+// SetUser sets the user with which a gRPC client has logged in.
+func (c *Client) SetUser(name string) {
+	if name != "" && len(name) <= maxUserLength {
+		c.user = unique.Make(name)
+	}
 }
 
 // IsHTTP reports whether the client is an HTTP worker. It has GRPC set too, because the gateway represents both alike.

@@ -3,6 +3,7 @@ package membership
 import (
 	"net/netip"
 	"time"
+	"unique"
 
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/remoting"
@@ -104,6 +105,16 @@ func (ps *Producers) Client(clientID string) (Conn, bool) {
 // time. It gets the checks of transactions whose sender has gone.
 // It skips the connections that fits, unless nil, rejects.
 func (ps *Producers) Pick(groupName string, fits func(Conn) bool) (Member, bool) {
+	return ps.pick(groupName, func(m *member) bool { return fits == nil || fits(m.Conn) })
+}
+
+// PickOfUser is Pick among the gRPC clients of one user.
+func (ps *Producers) PickOfUser(groupName, user string, fits func(Conn) bool) (Member, bool) {
+	wanted := unique.Make(user)
+	return ps.pick(groupName, func(m *member) bool { return m.user == wanted && fits(m.Conn) })
+}
+
+func (ps *Producers) pick(groupName string, fits func(*member) bool) (Member, bool) {
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
 	g := ps.mu.groups[groupName]
@@ -113,7 +124,7 @@ func (ps *Producers) Pick(groupName string, fits func(Conn) bool) (Member, bool)
 	n := uint32(len(g.members))
 	first := g.next.Add(1) - 1
 	for i := range n {
-		if m := g.members[(first%n+i)%n]; !closed(m.Conn) && (fits == nil || fits(m.Conn)) {
+		if m := g.members[(first%n+i)%n]; !closed(m.Conn) && fits(m) {
 			return m.Member, true
 		}
 	}

@@ -19,7 +19,8 @@ func newTransactions(b *Broker) *transaction.Coordinator {
 	return transaction.New(transaction.Env{
 		Meter: b.env.Memory.Quota().Meter(base.ForTransactions, "transactions"),
 		Store: env.Store, StoreHost: env.StoreHost, Topics: env.Topics, Offsets: env.Offsets, Settings: env.Settings, Now: env.Now, Log: env.Log,
-		FindProducer: env.FindProducer, FindSender: env.FindSender, CheckMaster: b.checkMaster, NamedMessage: b.lookup.NamedMessage, MakeReadable: b.lookup.MakeReadable,
+		FindProducer: env.FindProducer, FindProducerOfUser: env.FindProducerOfUser, FindSender: env.FindSender,
+		CheckMaster: b.checkMaster, NamedMessage: b.lookup.NamedMessage, MakeReadable: b.lookup.MakeReadable,
 		Deliver: b.deliverCommitted, TopicsChanged: b.changes.TopicsChanged, Ended: env.Observer.TransactionEnded,
 		Put: func(m *message.Message) (store.PutResult, error) {
 			res, err := env.Store.PutAside(m)

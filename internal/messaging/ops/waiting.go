@@ -211,8 +211,9 @@ func (l *listing) transactions() (waitwire.Transactions, error) {
 		}
 	})
 	return tally.Result(func(x *waitwire.Transaction) {
-		x.ProducerConnected = l.b.env.FindProducer(x.Group, x.Topic) != nil
-		if m := l.read(message.PhysicalOffset(x.At)); m != nil {
+		m := l.read(message.PhysicalOffset(x.At))
+		x.ProducerConnected = l.b.transactions.HasProducer(x.Group, x.Topic, m)
+		if m != nil {
 			x.Label = l.query.Label(m)
 		}
 	}), nil

@@ -201,7 +201,7 @@ func (t *table) check(ctx context.Context, h *half, givesUp bool, beforeRead fun
 		return err
 	}
 	t.increment(&t.stats.Checks)
-	c.Properties = m.Properties.Delete(PropSender)
+	c.Properties = withoutSender(m.Properties)
 	return ask(Check{Message: *c, Half: named})
 }
 
@@ -275,7 +275,7 @@ func (c *Coordinator) GiveUp(ctx context.Context, group, topic string) (ended wa
 	}
 	t.mu.Unlock()
 	for _, h := range open {
-		if t.env.FindProducer(group, topic) == nil {
+		if t.env.findProducer(group, topic, h.sender.Value().user) == nil {
 			if err := cmp.Or(ctx.Err(), t.check(ctx, h, true, func() {})); err != nil {
 				return ended, err
 			}

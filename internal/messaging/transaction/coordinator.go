@@ -35,7 +35,7 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// Env holds what a Coordinator gets from the broker. Every field but Meter and FindSender must be set.
+// Env holds what a Coordinator gets from the broker. Every field but Meter, FindProducerOfUser and FindSender must be set.
 type Env struct {
 	Store     *store.Store
 	StoreHost netip.AddrPort // part of message ids
@@ -49,6 +49,8 @@ type Env struct {
 	// FindProducer looks for a connected producer of a group that may send to topic. It returns a
 	// func that sends that producer a Check without waiting, or nil.
 	FindProducer func(group, topic string) func(Check) error
+	// FindProducerOfUser is FindProducer among the gRPC producers of one user. nil: users do not count.
+	FindProducerOfUser func(group, topic, user string) func(Check) error
 	// FindSender is FindProducer for the sender of a half message. Without a result, isExpected says
 	// that the sender is likely to be back soon. nil: any producer of the group is asked.
 	FindSender func(group, topic string, s Sender) (ask func(Check) error, isExpected bool)

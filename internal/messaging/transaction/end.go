@@ -128,7 +128,7 @@ func (t *table) commit(ctx context.Context, m *message.Ext, h *half) (stored boo
 			return false, err
 		}
 	}
-	c.Properties = c.Properties.Delete(message.PropRealTopic).Delete(message.PropRealQueueID).Delete(PropSender)
+	c.Properties = withoutSender(c.Properties).Delete(message.PropRealTopic).Delete(message.PropRealQueueID)
 	if IsCopy(&m.Message) && !c.Properties.WaitStoreOK() { // copies are stored with WAIT=false, as RocketMQ's are
 		c.Properties = c.Properties.Set(message.PropWait, "true")
 	}

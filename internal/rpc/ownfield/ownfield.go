@@ -116,6 +116,9 @@ const PopIDs = "gantryPopIds"
 // ClientKind and ClientVersion go with Protocol. They have the fields of a remoting.Library.
 const ClientKind, ClientVersion = "gantryClientKind", "gantryClientVersion"
 
+// ClientUser goes with Protocol, and has the user with which the client has logged in.
+const ClientUser = "gantryClientUser"
+
 // Search is Gantry's addition to QUERY_MESSAGE and its response, by which a client searches an archive
 // in steps; see archivewire.SearchLog. A response without it is the last one.
 const Search = "gantrySearch"
