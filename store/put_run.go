@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
@@ -49,7 +50,13 @@ func (s *Store) PutRunAndDispatch(items []PutItem) (flushTo message.PhysicalOffs
 // ErrFlushTimeout or ErrReadOnly. No goroutine waits meanwhile. done may run on the
 // goroutine that syncs, so it must neither block nor call the store.
 func (s *Store) NotifyFlushed(end message.PhysicalOffset, done func(error)) {
-	s.log.NotifyFlushed(end, func(err error) { done(flushError(err)) }) // step: notify-flush
+	s.NotifyFlushedBy(end, time.Time{}, done)
+}
+
+// NotifyFlushedBy is NotifyFlushed with a deadline, which ends the wait with ErrFlushTimeout if it
+// comes before Options.SyncFlushTimeout is over. The zero time is no deadline.
+func (s *Store) NotifyFlushedBy(end message.PhysicalOffset, deadline time.Time, done func(error)) {
+	s.log.NotifyFlushed(end, deadline, func(err error) { done(flushError(err)) }) // step: notify-flush
 }
 
 // An origin says where the messages of a run come from, and so which checks they need.

@@ -80,8 +80,11 @@ func (a *API) decodeSend(c *remoting.Conn, cmd *remoting.Command, req *ops.SendR
 		return err
 	}
 	*req = sendRequest(c, cmd, &h)
+	req.FailsEarly = handler.IsClientsSend(cmd) && !req.Oneway
 	if strings.Contains(h.Properties, message.PropTransactionPrepared) { // ops decides whether it is a transaction
 		req.Sender = a.Clients.Producers.NoteSender(c)
+		// A half message that succeeded after a proxy's client had given up would stay open.
+		req.FailsEarly = !req.Oneway
 	}
 	req.IsCopy = cmd.Ext.Value(ownfield.Copy) == "true" || strings.Contains(h.ProducerGroup, traceProducer)
 	if h.Batch {
@@ -145,7 +148,9 @@ func (r *responder) toOutcome(o *ops.SendOutcome) *remoting.Command {
 func (r *responder) toResult(sent *ops.SendResult) *remoting.Command {
 	resp, h := &r.resp, &r.header
 	*resp = *handler.Success()
-	if sent.Unreplicated != nil {
+	// The slaves get no time after a late disk, and are not to blame. A proxy needs their error, to notice a failover.
+	blamesDisk := sent.SyncTimedOut && r.isForClient
+	if sent.Unreplicated != nil && !blamesDisk {
 		resp.Code = errorResponse(sent.Unreplicated).Code
 		if resp.Code != remoting.CodeFlushSlaveTimeout {
 			resp.Remark = sent.Unreplicated.Error()

@@ -118,12 +118,18 @@ func (q *Quorum) Await(ctx context.Context, end offset) error {
 // calls done once, perhaps before it returns: enough replicas have the first confirmed
 // messages, and err is the error of the others. done must neither block nor call the quorum.
 func (q *Quorum) Notify(ends []offset, done func(confirmed int, err error)) {
-	if noSlave := q.notify(ends, done); noSlave && q.lacksSlaves != nil {
+	q.NotifyBy(ends, time.Time{}, done)
+}
+
+// NotifyBy is Notify with a deadline, which ends the wait with ErrSlaveTimeout if it comes before
+// slaveTimeout is over. The zero time is no deadline.
+func (q *Quorum) NotifyBy(ends []offset, deadline time.Time, done func(confirmed int, err error)) {
+	if noSlave := q.notify(ends, deadline, done); noSlave && q.lacksSlaves != nil {
 		q.lacksSlaves()
 	}
 }
 
-func (q *Quorum) notify(ends []offset, done func(confirmed int, err error)) (noSlave bool) {
+func (q *Quorum) notify(ends []offset, deadline time.Time, done func(confirmed int, err error)) (noSlave bool) {
 	cfg, w, last := q.config(), waiter{ends: ends, done: done}, ends[len(ends)-1]
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -137,8 +143,11 @@ func (q *Quorum) notify(ends []offset, done func(confirmed int, err error)) (noS
 		return true
 	default:
 		w.deadline = time.Now().Add(settings.SlaveTimeout.Of(cfg.Settings))
+		if !deadline.IsZero() && deadline.Before(w.deadline) {
+			w.deadline = deadline
+		}
 		q.waiters = append(q.waiters, w)
-		if len(q.waiters) == 1 || w.deadline.Before(q.expiresAt) { // slaveTimeout may have been lowered
+		if len(q.waiters) == 1 || w.deadline.Before(q.expiresAt) {
 			q.expireAtLocked(w.deadline)
 		}
 	}

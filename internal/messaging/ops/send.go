@@ -53,6 +53,9 @@ type SendRequest struct {
 	MaxRetries int32
 	// Oneway says that the producer does not learn the result, so no slave is waited for.
 	Oneway bool
+	// FailsEarly says that the producer must learn of a failure while it has time left; see earlyDeadline.
+	// It applies to all sends of the run, and only to the waits of Sends.
+	FailsEarly bool
 	// Follows is that of throttle.Send.
 	Follows bool
 	// Sender is the client id of the producer, or "". It matters for a transaction, and in a topic whose window covers ids.
@@ -105,6 +108,7 @@ func (b *Broker) Send(ctx context.Context, req *SendRequest) (SendResult, error)
 	o := &sends.Outcomes[0]
 	if o.awaitsReplicas {
 		o.Unreplicated = sends.quorum.Await(ctx, o.end())
+		sends.abortFailedHalves()
 	}
 	return o.SendResult, o.Err
 }
@@ -192,7 +196,7 @@ func (r *sendRun) addPhysical(ctx context.Context, req *SendRequest, o *SendOutc
 		if window == 0 && sharding.DedupKey(props.Keys) != "" {
 			m.Properties = m.Properties.Set(propNoWindow, "true")
 		}
-		return r.putHalf(m, req.Sender, o)
+		return r.putHalf(req, o)
 	}
 	o.QueueID, o.UniqKey = m.QueueID, props.UniqKey
 	return r.addUnlessDuplicate(ctx, window, req, store.PutItem{Message: m}, o, kind)

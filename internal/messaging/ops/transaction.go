@@ -35,8 +35,8 @@ func (b *Broker) Transactions() *transaction.Coordinator { return b.transactions
 
 // putHalf stores a transactional message as a half message, which consumers cannot see until its
 // producer commits it.
-func (r *sendRun) putHalf(m *message.Message, sender string, o *SendOutcome) error {
-	b := r.b
+func (r *sendRun) putHalf(req *SendRequest, o *SendOutcome) error {
+	b, m := r.b, &req.Message
 	if settings.RejectTransactionMessage.Of(b.env.Settings()) {
 		return errorf(ErrForbidden, "the broker[%s] sending transaction message is forbidden", settings.Advertise.Of(b.env.Settings()))
 	}
@@ -44,8 +44,8 @@ func (r *sendRun) putHalf(m *message.Message, sender string, o *SendOutcome) err
 	if err != nil {
 		return &Error{Kind: NotStored(store.PropertiesSizeExceeded), Text: err.Error()}
 	}
-	if sender != "" { // the message of a gRPC server names its sender already
-		transaction.NameSender(&half, sender)
+	if req.Sender != "" { // the message of a gRPC server names its sender already
+		transaction.NameSender(&half, req.Sender)
 	}
 	o.QueueID, o.UniqKey = m.QueueID, m.Properties.UniqKey()
 	err = b.transactions.Begin(&half, func() (store.PutResult, error) {
@@ -56,6 +56,9 @@ func (r *sendRun) putHalf(m *message.Message, sender string, o *SendOutcome) err
 	if err != nil && o.Err == nil { // it has not reached the store
 		b.env.Observer.Sent(message.HalfTopic, 0, 0, false)
 		return putError(err)
+	}
+	if err == nil && !req.Oneway { // the producer of a one-way send learns of no failure
+		o.half = new(o.Stored)
 	}
 	return nil
 }

@@ -31,13 +31,18 @@ func (l *Log) WaitFlushed(ctx context.Context, end message.PhysicalOffset) error
 }
 
 // NotifyFlushed is WaitFlushed without a waiting goroutine. It calls done once, perhaps
-// before it returns. done must neither block nor call the Log.
-func (l *Log) NotifyFlushed(end message.PhysicalOffset, done func(error)) {
+// before it returns. done must neither block nor call the Log. A deadline that is not zero
+// ends the wait with ErrFlushTimeout, if it comes before SyncFlushTimeout is over.
+func (l *Log) NotifyFlushed(end message.PhysicalOffset, deadline time.Time, done func(error)) {
 	if l.Flushed() >= end {
 		done(nil)
 		return
 	}
-	l.flushWaiters.notify(int64(end), time.Duration(l.syncTimeout.Load()), func(err error) {
+	timeout := time.Duration(l.syncTimeout.Load())
+	if !deadline.IsZero() {
+		timeout = min(timeout, max(time.Until(deadline), time.Nanosecond)) // 0 would mean no timeout
+	}
+	l.flushWaiters.notify(int64(end), timeout, func(err error) {
 		if l.Flushed() >= end {
 			err = nil // the flush completed just in time
 		}
