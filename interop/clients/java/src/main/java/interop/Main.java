@@ -32,6 +32,7 @@ public final class Main {
         Backlog.register(ALL);
         Light.register(ALL);
         Doctor.register(ALL);
+        Rejections.register(ALL);
     }
 
     public static void main(String[] args) throws Exception {
