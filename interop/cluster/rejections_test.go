@@ -20,6 +20,11 @@ func (s *server) signal(t testing.TB, signal syscall.Signal) {
 	}
 }
 
+// hangOrContinue does what the event of a scenario asks for.
+func (h *logHolder) hangOrContinue(event string) {
+	h.signal(h.t, map[string]syscall.Signal{"hang": syscall.SIGSTOP, "continue": syscall.SIGCONT}[event])
+}
+
 // createOneQueue creates a topic with one queue at a broker, once its slaves take part.
 func createOneQueue(t testing.TB, broker, topic string) {
 	t.Helper()
@@ -30,8 +35,8 @@ func createOneQueue(t testing.TB, broker, topic string) {
 	})
 }
 
-// startMasterAndSlave starts broker-a as a synchronous master with one slave, and returns when it takes sends.
-func startMasterAndSlave(t *testing.T, names *server) (master, slave *logHolder) {
+// startSyncPair starts broker-a as a synchronous master with one slave, and returns when it takes sends.
+func startSyncPair(t *testing.T, names *server) (master, slave *logHolder) {
 	master = newLogHolder(t, gantry, names, nil).runAs("SYNC_MASTER")
 	slave = newLogHolder(t, gantry, names, nil).runAs("SLAVE")
 	master.sendUntilOK("", 1)
@@ -65,17 +70,16 @@ func TestJava4ConsumerKeepsItsOffsetInASlowSwitchover(t *testing.T) {
 func TestJavaSendIsRetriedBesideAHangingSlave(t *testing.T) {
 	names := newNamesrv(t, gantry)
 	names.start(t)
-	master, slave := startMasterAndSlave(t, names)
+	master, slave := startSyncPair(t, names)
 	healthy := newBroker(t, gantry, brokerConfig{name: "broker-b", namesrv: names.namesrvs})
 	healthy.start(t)
 	for _, version := range clientVersions {
 		suffix := newSuffix()
 		createOneQueue(t, master.broker, "T_hanging_"+suffix)
 		createOneQueue(t, healthy.broker, "T_hanging_"+suffix)
-		r := newJavaClient(t, version, names.namesrvs[0]).run(t, "send-beside-hanging-slave", suffix, func(string) { slave.signal(t, syscall.SIGSTOP) })
+		r := newJavaClient(t, version, names.namesrvs[0]).run(t, "send-beside-hanging-slave", suffix, slave.hangOrContinue)
 		r.check(t)
 		t.Logf("Java %s: the slowest send took %s ms", version, r.fact("slowestMs"))
-		slave.signal(t, syscall.SIGCONT)
 		master.sendUntilOK("", 1)
 	}
 }
@@ -84,11 +88,10 @@ func TestFailedHalfMessagesOfJavaLeaveNoOpenTransaction(t *testing.T) {
 	t.Parallel()
 	names := newNamesrv(t, gantry)
 	names.start(t)
-	master, slave := startMasterAndSlave(t, names)
+	master, slave := startSyncPair(t, names)
 	suffix := newSuffix()
 	createOneQueue(t, master.broker, "T_half_"+suffix)
-	newJavaClient(t, "5.4.0", names.namesrvs[0]).run(t, "half-beside-hanging-slave", suffix, func(string) { slave.signal(t, syscall.SIGSTOP) }).check(t)
-	slave.signal(t, syscall.SIGCONT)
+	newJavaClient(t, "5.4.0", names.namesrvs[0]).run(t, "half-beside-hanging-slave", suffix, slave.hangOrContinue).check(t)
 	open, err := exec.CommandContext(t.Context(), gantryBinary(t), "transaction", "list", "--json", "-n", names.namesrvs[0]).Output()
 	if err != nil || len(open) > 0 {
 		t.Errorf("the open transactions: %s, %v", open, err)

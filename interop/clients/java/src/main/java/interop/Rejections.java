@@ -58,6 +58,7 @@ final class Rejections {
             equal(SendStatus.SEND_OK, r.getSendStatus(), "status");
             equal("broker-b", r.getMessageQueue().getBrokerName(), "broker");
         }
+        k.pause("continue"); // the shutdown would wait for the slave
         check(slowest > 1000, "no send has waited for the slave");
         k.facts.put("slowestMs", slowest);
     }
@@ -85,6 +86,7 @@ final class Rejections {
         } catch (MQClientException e) {
             check(String.valueOf(e.getCause()).contains("Send [3] times"), "the failure: " + e.getCause());
         }
+        k.pause("continue");
         equal(0, executed.get(), "local transactions");
     }
 }
