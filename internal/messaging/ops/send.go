@@ -297,9 +297,10 @@ func (b *Broker) Reply(ctx context.Context, req *SendRequest, push func(*message
 			return SendResult{}, err
 		}
 		if isStored(err) && pushErr == nil {
+			unreplicated := opserr.Unreplicated(err)
 			return SendResult{
 				Stored: res, QueueID: m.QueueID, RecallHandle: b.recallHandle(m.Topic, "", res.Due),
-				SyncTimedOut: err != nil, Unreplicated: opserr.Unreplicated(err),
+				SyncTimedOut: err != nil && unreplicated == nil, Unreplicated: unreplicated,
 			}, nil
 		}
 	}
