@@ -16,7 +16,14 @@ func (s *Store) correctTimers(ctx context.Context, timeOf TimeOf) error {
 	if !s.runsTimers() {
 		return nil
 	}
-	replaced, err := s.timers.Replace(ctx, func(m *message.Ext) (int64, bool) { return s.trueDue(m, timeOf) })
+	erased, err := s.erasuresIn(message.TimerTopic)
+	if err != nil {
+		return err
+	}
+	replaced, err := s.timers.Replace(ctx, func(m *message.Ext) (int64, bool) {
+		asked, isLate := s.trueDue(m, timeOf)
+		return asked, isLate && !erased.Covers(m)
+	})
 	if err != nil {
 		return fmt.Errorf("correct the timers that were sent under the wrong clock; repeat the correction: %w", err)
 	}

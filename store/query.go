@@ -98,6 +98,13 @@ func (s *Store) query(ctx context.Context, topic, key string, opts QueryOptions,
 		if !opts.Matches(&v, topic, key) {
 			continue
 		}
+		erased, err := s.erasuresIn(topic)
+		if err != nil {
+			return err
+		}
+		if !opts.WithPurged && erased.CoversView(&v) {
+			continue
+		}
 		if err := fn(v); err != nil {
 			return err
 		}

@@ -62,7 +62,8 @@ func (s *Store) reportDeletedDelays(count int64) {
 	}
 }
 
-// readDelayed reads the message of a unit of the schedule topic that is due. Errors are those of readQueued.
+// readDelayed reads the message of a unit of the schedule topic that is due. Errors are those of
+// readQueued, and delay.ErrErased.
 func (s *Store) readDelayed(q *consumequeue.Queue, p consumequeue.Place) (message.Ext, error) {
 	v, _, err := s.readQueued(q, p, nil)
 	if err == nil && s.hasCorruptTime(q, p, &v) {
@@ -70,6 +71,13 @@ func (s *Store) readDelayed(q *consumequeue.Queue, p consumequeue.Place) (messag
 	}
 	if err != nil {
 		return message.Ext{}, fmt.Errorf("message at %d: %w", p.Physical, err)
+	}
+	erased, err := s.erasuresIn(message.ScheduleTopic)
+	if err != nil {
+		return message.Ext{}, err
+	}
+	if erased.CoversView(&v) {
+		return message.Ext{}, delay.ErrErased
 	}
 	return v.Decode(), nil
 }

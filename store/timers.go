@@ -56,10 +56,20 @@ func (s *Store) PendingTimers(ctx context.Context, topic string, visit func(m *m
 	if s.closed.Load() {
 		return ErrClosed
 	}
-	if s.runsTimers() {
-		return s.timers.Pending(ctx, topic, visit)
+	erased, err := s.erasuresIn(message.TimerTopic)
+	if err != nil {
+		return err
 	}
-	return s.peekTimers(ctx, topic, visit)
+	visitUnerased := func(m *message.Ext) error {
+		if erased.Covers(m) {
+			return nil
+		}
+		return visit(m)
+	}
+	if s.runsTimers() {
+		return s.timers.Pending(ctx, topic, visitUnerased)
+	}
+	return s.peekTimers(ctx, topic, visitUnerased)
 }
 
 // CancelTimer cancels the timer for a topic that has the property UNIQ_KEY uniqKey.

@@ -35,7 +35,7 @@ func (s *Store) openTimers() (err error) {
 
 func (s *Store) newTimerEngine(fsys vfs.FS) (*timer.Engine, error) {
 	return timer.New(timer.Env{
-		FS: fsys, Dir: s.dir, Log: timerLog{s}, Ahead: s.log.Ahead(),
+		FS: fsys, Dir: s.dir, Log: timerLog{s}, Ahead: s.log.Ahead(), IsErased: s.isErasedTimer,
 		Precision: s.opts.TimerPrecision.Milliseconds(), RollSlots: int64(s.opts.TimerRollSlots), LogFileSize: s.opts.TimerLogFileSize,
 		Now: s.opts.Now, Logger: s.opts.Logger, Damage: s.reportDamage, Deleted: s.reportDeletedDelays, Deriving: s.opts.Events.DerivingTimers,
 		Failed: func(err error) { s.reportWriteError("timers", err) },

@@ -18,6 +18,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/storage/erasure"
 	"github.com/gantrymq/gantry/internal/storage/storetime"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
 	"github.com/gantrymq/gantry/message"
@@ -267,7 +268,7 @@ var errOfOtherLog = errors.New("it is of another log")
 // check returns why a record is not to be stored, if that is known beforehand.
 func (i *importer) check(ctx context.Context, r *record) error {
 	err := r.err
-	if err == nil && r.m.Topic == storetime.Topic {
+	if err == nil && (r.m.Topic == storetime.Topic || r.m.Topic == erasure.Topic) {
 		return errOfOtherLog
 	}
 	if err == nil && i.replayer != nil {

@@ -98,6 +98,18 @@ func WeighPurge(ctx context.Context, a *admin.Admin, brokers []admin.Broker, req
 		stakes.AddUnread(b, phrase.Of("the purge would delete %s"), held.Tally())
 		stakes.Add(b, phrase.Of("the purge would end the retries of %s"), harms.Tally{Messages: ended.Retries, Unread: ended.Retries})
 	}
+	if req.Erase {
+		delayed, err := pending.Delayed(ctx, a, waitwire.Query{Topic: req.Topic, Max: waitwire.MaxMax})
+		if admin.Failed(err) {
+			return nil, fmt.Errorf("nothing was purged: count the delayed messages: %w", err)
+		}
+		for _, c := range delayed.Counts {
+			i := slices.IndexFunc(brokers, func(b admin.Broker) bool { return b.Name == c.BrokerName })
+			if i >= 0 && c.Topic == req.Topic { // with a time, the count includes the later ones
+				stakes.Add(brokers[i], phrase.Of("the erasure would also delete up to %s with a delay"), harms.Tally{Messages: c.Count, Unread: c.Count})
+			}
+		}
+	}
 	return stakes, nil
 }
 

@@ -38,6 +38,8 @@ consumers may run. A topic that was created again keeps its newer messages.`, "O
 
 var topics = kind[remoting.TopicConfig]{catalog.TopicKind}
 
+const erasesCopies = "--erase also deletes the topic's delayed messages, open transactions, retries and dead letters"
+
 func topicDelete(f flags) action {
 	erase := f.Bool("erase", false, verbs.EraseHelp)
 	var deleted []string
@@ -65,6 +67,9 @@ func topicDelete(f flags) action {
 			if isDeleted, err := s.eraseDeleted(ctx, f, s.Args[0]); isDeleted || err != nil {
 				return err
 			}
+		}
+		if *erase {
+			s.Note(erasesCopies)
 		}
 		weighing = s.Remembering()
 		err := remove(ctx, s)
@@ -104,6 +109,7 @@ func topicPurge(f flags) action {
 		}
 		if req.Erase {
 			s.Note("--erase is final, also for the messages of earlier purges, which are not counted here")
+			s.Note(erasesCopies)
 		} else if !req.DryRun {
 			defer s.NoteUndo(topic)
 		}

@@ -25,15 +25,21 @@ func (e *Editor) DeleteTopic(ctx context.Context, topics ...string) error {
 }
 
 // EraseTopic is DeleteTopic that RestoreTopic cannot undo, and after which no message is found by id or key.
-// The topic may have been deleted already.
+// It includes delayed messages, open transactions, retries and dead letters. The topic may have been deleted already.
 func (e *Editor) EraseTopic(ctx context.Context, topic string) error {
 	if !e.env.IsMaster() {
 		return opserr.ErrChangeAtMaster
 	}
+	if err := e.checkDeletable([]string{topic}); err != nil {
+		return err
+	}
 	if err := e.env.Archive.CheckErasable(ctx, topic); err != nil {
 		return fmt.Errorf("topic %s is not deleted, because its archive cannot be erased now: %w", topic, err)
 	}
-	return e.deleteMakingRoom(ctx, []string{topic}, true)
+	if err := e.env.CheckCopiesErasable(ctx, topic, math.MaxInt64); err != nil {
+		return err
+	}
+	return e.eraseWithCopies(ctx, topic, math.MaxInt64, func() error { return e.deleteMakingRoom(ctx, []string{topic}, true) })
 }
 
 // deleteMakingRoom deletes topics, also if their archives have left no room for the tables that
@@ -58,13 +64,20 @@ func (e *Editor) deleteMakingRoom(ctx context.Context, topics []string, erase bo
 	return nil
 }
 
-func (e *Editor) deleteTopics(topics []string, erase bool) error {
+func (e *Editor) checkDeletable(topics []string) error {
 	if len(topics) == 0 || slices.ContainsFunc(topics, isBlank) {
 		return opserr.Errorf(opserr.ErrInvalid, "The specified topic is blank.")
 	}
 	if i := slices.IndexFunc(topics, e.env.Topics.IsSystem); i >= 0 {
 		_, refusal := e.env.Topics.Delete(topics[i])
 		return opserr.InvalidParameter(refusal)
+	}
+	return nil
+}
+
+func (e *Editor) deleteTopics(topics []string, erase bool) error {
+	if err := e.checkDeletable(topics); err != nil {
+		return err
 	}
 	if err := e.env.Replication.SaveExpiredEnds(topics); err != nil {
 		return err

@@ -47,6 +47,7 @@ func withRig(t *testing.T, test func(r *rig)) {
 				r.withdrawn = append(r.withdrawn, topics...)
 			},
 		})
+		hasNoCopies := func(context.Context, string, int64) error { return nil }
 		never := func(string) bool { return false }
 		r.Editor = New(Env{
 			Topics: b.Topics, Groups: b.Groups, Offsets: b.Offsets, Modes: metadata.OpenModes(b.FS, partstest.Dir+"/config", b.Log), Static: b.Static,
@@ -60,7 +61,8 @@ func withRig(t *testing.T, test func(r *rig)) {
 			DropLiteClients:  func(map[string]bool) {},
 			DropReaders:      func(func(group, topic string) bool) {},
 			PurgeByDeath:     func(p store.Purge) (store.Purge, error) { return p, nil },
-			WatchPurge:       func(*remoting.TopicConfig) func() { return func() {} },
+			EraseCopies:      hasNoCopies, CheckCopiesErasable: hasNoCopies,
+			WatchPurge: func(*remoting.TopicConfig) func() { return func() {} },
 			QueuesRemoved: func(topics []string) {
 				r.removed = append(r.removed, topics...)
 				if r.onRemoval != nil {

@@ -35,6 +35,11 @@ func (e *Editor) Purge(ctx context.Context, p archived.Purge) (messages int64, e
 	if err := base.CheckCutoff(before, time.UnixMilli(e.env.Now())); err != nil && before != math.MaxInt64 {
 		return 0, opserr.Errorf(opserr.ErrInvalid, "topic %s is not purged: %v by the broker's clock; to purge all messages, give no time", topic, err)
 	}
+	if p.Erase {
+		if err := e.env.CheckCopiesErasable(ctx, topic, before); err != nil {
+			return 0, err
+		}
+	}
 	// A message that was acknowledged before this call may not be in its queue yet.
 	waiting, cancel := context.WithTimeout(ctx, lookup.PositionWait)
 	defer cancel()
@@ -77,7 +82,7 @@ func (e *Editor) Purge(ctx context.Context, p archived.Purge) (messages int64, e
 	// A purge may be all that can free the disk. Only an erasure has to be durable before it succeeds.
 	purge.FreesDisk = !p.Erase
 	var isPurged bool
-	err = e.env.Publisher.Administer(ctx, func() (err error) {
+	purgeLog := func() (err error) {
 		var inLog int64
 		if p.Erase {
 			inLog, err = e.env.Undo.Erase(ctx, purge)
@@ -89,7 +94,12 @@ func (e *Editor) Purge(ctx context.Context, p archived.Purge) (messages int64, e
 		}
 		isPurged = err == nil
 		return err
-	})
+	}
+	if p.Erase && e.env.IsMaster() {
+		err = e.eraseWithCopies(ctx, topic, before, func() error { return e.env.Publisher.Administer(ctx, purgeLog) })
+	} else {
+		err = e.env.Publisher.Administer(ctx, purgeLog)
+	}
 	if purge.FreesDisk && isPurged && errors.Is(err, base.ErrDiskFull) { // the version of the tables found no room
 		return messages, nil
 	}

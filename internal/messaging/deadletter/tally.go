@@ -150,7 +150,8 @@ func (k *Keeper) placeOfLast(q queueKey, known *queueLedger) message.PhysicalOff
 	return at
 }
 
-// examine adds the dead letters of one read to a ledger. One that is corrupt counts as open.
+// examine adds the dead letters of one read to a ledger. One that is corrupt counts as open, and an erased one
+// does not count.
 func (k *Keeper) examine(ctx context.Context, search resendSearch, q queueKey, known *queueLedger, end message.QueueOffset) error {
 	from := known.end
 	if err := k.env.Queues.Await(ctx, q.topic, q.id, from); err != nil {
@@ -165,6 +166,11 @@ func (k *Keeper) examine(ctx context.Context, search resendSearch, q queueKey, k
 		return fmt.Errorf("queue %d of %s has no message at offset %d: %v", q.id, q.topic, from, got.Status)
 	}
 	times := make([]int64, min(got.NextOffset, end)-from)
+	if len(letters) < int(got.NextOffset-from) { // the read has skipped some
+		if err := k.markErased(q, from, times); err != nil {
+			return err
+		}
+	}
 	for i := range letters {
 		stored := &letters[i]
 		stored.QueueOffset = got.Records[i].QueueOffset
@@ -185,6 +191,24 @@ func (k *Keeper) examine(ctx context.Context, search resendSearch, q queueKey, k
 			known.close(known.end, at)
 		}
 		known.end++
+	}
+	return nil
+}
+
+// markErased sets letterwire.Repeated as the time of each erased dead letter. times begins at the offset from.
+func (k *Keeper) markErased(q queueKey, from message.QueueOffset, times []int64) error {
+	for i := range times {
+		stored, err := recordAt(k.env.Store, q, from+message.QueueOffset(i))
+		if err != nil { // it is corrupt or archived
+			continue
+		}
+		isErased, err := k.env.Store.Replication().IsErased(&stored)
+		if err != nil {
+			return err
+		}
+		if isErased {
+			times[i] = letterwire.Repeated
+		}
 	}
 	return nil
 }

@@ -64,6 +64,7 @@ type Replication interface {
 	Readable() message.PhysicalOffset
 	Flush(ctx context.Context) error
 	FormerEnds() (_ removals.Formers, changes uint64)
+	IsErased(m *message.Ext) (bool, error)
 }
 
 // Queues has the methods of archived.Store that read queues, which may begin in the archive.

@@ -91,13 +91,21 @@ func (f *Finder) namedRecord(at message.PhysicalOffset) ([]byte, error) {
 	return rec, nil
 }
 
-// unpurgedRecord is store.Store.RecordAt, but returns store.ErrPurged for a purged message.
+// unpurgedRecord is store.Store.RecordAt, but returns store.ErrPurged for a purged message and for an erased copy.
 func (f *Finder) unpurgedRecord(at message.PhysicalOffset) ([]byte, error) {
 	rec, err := f.env.Store.RecordAt(at)
 	if err != nil {
 		return nil, err
 	}
-	if m, err := message.Decode(rec); err == nil && f.env.Store.IsPurged(m.Topic, at) {
+	m, err := message.Decode(rec)
+	if err != nil { // the caller reports the record when it decodes it
+		return rec, nil
+	}
+	isErased, err := f.env.Replication.IsErased(&m)
+	if err != nil {
+		return nil, err
+	}
+	if isErased || f.env.Store.IsPurged(m.Topic, at) {
 		return nil, store.ErrPurged
 	}
 	return rec, nil

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/storage/erasure"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -114,7 +115,7 @@ func ValidGroup(name string) error {
 func IsForbiddenForSend(topic string) bool {
 	switch topic {
 	case message.ScheduleTopic, message.HalfTopic, message.OpHalfTopic, rocksDBHalfTopic, rocksDBOpHalfTopic,
-		TransCheckMaxTimeTopic, SelfTestTopic, OffsetMovedTopic, message.TimerTopic, EndedRetriesTopic:
+		TransCheckMaxTimeTopic, SelfTestTopic, OffsetMovedTopic, message.TimerTopic, EndedRetriesTopic, erasure.Topic:
 		return true
 	}
 	return IsReviveTopic(topic)

@@ -42,14 +42,14 @@ func list[T any](ctx context.Context, b *Broker, q waitwire.Query, build func(*l
 
 func (l *listing) isSpent() bool { return l.left <= 0 || l.ctx.Err() != nil }
 
-// read returns a message without its body, or nil if it cannot be read or the listing is spent.
+// read returns a message without its body, or nil if it cannot be read, was erased, or the listing is spent.
 func (l *listing) read(at message.PhysicalOffset) *message.Ext {
 	if l.isSpent() {
 		return nil
 	}
 	m, err := l.b.lookup.MessageAt(at)
 	l.left -= max(int(l.b.env.Store.SizeAt(at)), leastRecordCost)
-	if err != nil {
+	if err != nil || l.b.isErased(&m) {
 		return nil
 	}
 	return &m

@@ -220,5 +220,8 @@ func (t *table) scan(topic string, from message.QueueOffset, fn func(*message.Ex
 		}
 		at = got.NextOffset
 	}
+	if topic == message.HalfTopic { // the last ones may be erased, and would keep the log
+		t.halfEnd = max(t.halfEnd, end)
+	}
 	return nil
 }

@@ -21,7 +21,7 @@ type Run struct {
 }
 
 // Repeated is the Run.At of records that do not count, because an interrupted move has copied them
-// from earlier ones of their queue.
+// from earlier ones of their queue, or because they were erased with their topic.
 const Repeated = -1
 
 // Count counts the dead letters between two offsets, as far as t covers them.

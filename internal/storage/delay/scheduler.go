@@ -21,6 +21,9 @@ import (
 	"github.com/gantrymq/gantry/message"
 )
 
+// ErrErased says that a delayed message was erased with its topic, and is not to be delivered.
+var ErrErased = errors.New("the delayed message was erased")
+
 // Env is what a Scheduler gets from the store.
 type Env struct {
 	FS        vfs.FS
@@ -35,6 +38,7 @@ type Env struct {
 	Now    func() int64 // ms
 	LogEnd func() message.PhysicalOffset
 	// Read returns the message of a unit. base.ErrCorrupt and base.ErrNotFound say that it is lost.
+	// After ErrErased, the message is skipped and no copy of it is expected.
 	Read      func(*consumequeue.Queue, consumequeue.Place) (message.Ext, error)
 	Ahead     *readahead.Reader // is told of the records that Read will be asked for
 	StoreTime func(message.PhysicalOffset) (int64, error)
@@ -225,6 +229,9 @@ func (d *Scheduler) set(level int, off message.QueueOffset) {
 func (d *Scheduler) deliver(ctx context.Context, q *consumequeue.Queue, u consumequeue.Place) error {
 	at := u.Physical
 	m, err := d.env.Read(q, u)
+	if errors.Is(err, ErrErased) {
+		return nil
+	}
 	if errors.Is(err, base.ErrNotFound) {
 		d.env.Deleted(1)
 		return nil

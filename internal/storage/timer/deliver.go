@@ -66,18 +66,23 @@ func (s *schedule) readAhead() (more bool, err error) {
 }
 
 // finish processes the first entry of o. It drops the entry if its delivery or roll
-// record is already in the commit log, or if it is cancelled. Otherwise a master delivers
-// or rolls it.
+// record is already in the commit log, or if it is cancelled or erased. Otherwise a master
+// delivers or rolls it.
 //
 // A slave cannot do that, and returns false until the master's record has arrived. If the
 // master's deliveries are already more than skipGrace past the slot, that record will not
 // come: the slave drops the entry and counts a mismatch.
 func (s *schedule) finish(ctx context.Context, o *openSlot) (finished bool, err error) {
 	e := o.entries[0]
+	isErased, err := s.env.isErased(e.at)
+	if err != nil {
+		return false, err
+	}
 	at, done := s.unmatched.take(e.id)
 	switch {
 	case done:
 		s.slotScanFrom = min(s.slotScanFrom, at)
+	case isErased:
 	case !e.rolls && o.cancelled.has(e.target):
 		if !s.isSlave && o.cancelled[e.target] < e.at {
 			if err := s.cancelAgain(ctx, e); err != nil {

@@ -47,6 +47,9 @@ type Env struct {
 	Log Log
 	// Ahead is told of the records that Log.Read will be asked for.
 	Ahead *readahead.Reader
+	// IsErased, unless nil, reports whether the timer at a position was erased with its topic. A master and
+	// its slaves each drop such a timer without a record, as they drop a cancelled one.
+	IsErased func(message.PhysicalOffset) (bool, error)
 
 	Precision   int64 // the length of a slot, in ms
 	RollSlots   int64 // a timer that is at least this many slots ahead is rolled
@@ -65,6 +68,13 @@ type Env struct {
 	Deriving func(done, total int64)
 
 	started int64
+}
+
+func (e *Env) isErased(at message.PhysicalOffset) (bool, error) {
+	if e.IsErased == nil {
+		return false, nil
+	}
+	return e.IsErased(at)
 }
 
 // floor rounds a time down to the start of a slot.

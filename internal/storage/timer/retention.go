@@ -109,7 +109,7 @@ func (s *schedule) imminentCancellations(ctx context.Context) (cancellations, er
 }
 
 // rollBefore rolls either the pending cancellations or the pending timers before a position. It leaves
-// out the timers that ending cancels.
+// out the timers that ending cancels, and the erased ones.
 func (s *schedule) rollBefore(ctx context.Context, to message.PhysicalOffset, cancels bool, ending cancellations) error {
 	wanted := func(u Unit) bool { return u.Physical < to && u.Cancels() == cancels }
 	return s.walkRecords(ctx, wanted, func(u Unit) error {
@@ -124,6 +124,9 @@ func (s *schedule) rollBefore(ctx context.Context, to message.PhysicalOffset, ca
 				base.ReachedIf(done, "timers-delivered-by-wrong-clock")
 				return nil
 			}
+		}
+		if isErased, err := s.env.isErased(u.Physical); isErased || err != nil {
+			return err
 		}
 		return s.deliverOrRoll(ctx, entry{at: u.Physical, written: u.Written, rolls: true})
 	})

@@ -119,8 +119,13 @@ func (s *schedule) findFinished(ctx context.Context) (finished []entry, pendingF
 		} else if !isLost(err) {
 			return err
 		}
-		pendingFrom = u.Physical
-		return nil
+		isErased, err := s.env.isErased(u.Physical)
+		if isErased { // the master writes no record for it
+			finished = append(finished, entry{at: u.Physical})
+		} else {
+			pendingFrom = u.Physical
+		}
+		return err
 	})
 	return finished, pendingFrom, err
 }

@@ -61,6 +61,9 @@ func (s *schedule) findStranded(ctx context.Context, before message.PhysicalOffs
 		if !wanted(u) {
 			return nil
 		}
+		if isErased, err := s.env.isErased(u.Physical); isErased || err != nil {
+			return err
+		}
 		r, ok, err := s.read(u.Physical)
 		if !ok || ending.has(r.target(r.key)) {
 			return err
