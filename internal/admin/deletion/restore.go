@@ -90,6 +90,7 @@ func SkippedIn(all []Restoration) (groups []archivewire.Skipped) {
 				continue
 			}
 			groups[i].Messages, groups[i].FromTimestamp = groups[i].Messages+s.Messages, min(groups[i].FromTimestamp, s.FromTimestamp)
+			groups[i].HadRetries = groups[i].HadRetries || s.HadRetries
 		}
 	}
 	return groups

@@ -35,11 +35,15 @@ func (s *Session) NoteUnkept(ctx context.Context, all []deletion.Restoration) {
 // ShowSkipped names the groups that have gone past restored messages, and the command that lets each read those.
 func (s *Session) ShowSkipped(topic string, all []deletion.Restoration, dryRun bool) {
 	for _, g := range deletion.SkippedIn(all) {
+		passed := base.Plural(g.Messages, "message") + " that it had not committed"
+		if g.HadRetries {
+			passed = base.Plural(g.Messages, "message") + ", including those whose retries the purge has ended"
+		}
 		if dryRun {
-			s.Text("group %s has gone past %s that it had not committed; it gets them after a seek\n", g.Group, base.Plural(g.Messages, "message"))
+			s.Text("group %s has gone past %s; it gets them after a seek\n", g.Group, passed)
 			continue
 		}
-		s.Text("group %s has gone past %s that it had not committed; this delivers them, and all later ones again:\n  %s\n",
-			g.Group, base.Plural(g.Messages, "message"), s.Reaching(deletion.SeekCommand(topic, g)))
+		s.Text("group %s has gone past %s; this delivers them, and all later ones again:\n  %s\n",
+			g.Group, passed, s.Reaching(deletion.SeekCommand(topic, g)))
 	}
 }

@@ -22,8 +22,23 @@ func (b *Broker) PurgeWithRetries(ctx context.Context, p archived.Purge) (messag
 			before[group] = began
 		}
 	}
+	var pulledBeforeErasure int64 // no read finds them afterwards
+	if p.Erase && !p.DryRun {
+		preview := p
+		preview.DryRun = true
+		pulledBeforeErasure, _ = b.endPullRetries(ctx, b.env.Offsets.Groups(p.Topic), b.purgedRetries(preview, began), nil) // the second call reports an error
+	}
 	if messages, err = b.changes.Purge(ctx, p); err != nil || b.pops.CheckStarted() != nil {
 		return messages, 0, err
+	}
+	retried := newRetriedOriginals(b, p.Topic)
+	var addPulled func(group, uniqKey string)
+	if mayComeBack := !p.DryRun && !p.Erase; mayComeBack {
+		addPulled = func(group, uniqKey string) { retried.add(ctx, group, uniqKey) }
+		for group := range before {
+			retried.addPopped(ctx, group)
+		}
+		b.undo.NoteRetried(p.Topic, retried.first)
 	}
 	for group, at := range before {
 		n, failure := b.pops.EndRetries(group, p.Topic, at, p.DryRun)
@@ -35,8 +50,9 @@ func (b *Broker) PurgeWithRetries(ctx context.Context, p archived.Purge) (messag
 	if err == nil && retries > 0 && !p.DryRun {
 		err = b.awaitPopWrites(ctx)
 	}
-	pulled, failure := b.endPullRetries(ctx, b.env.Offsets.Groups(p.Topic), b.purgedRetries(p, began))
-	retries, err = retries+pulled, errors.Join(err, failure)
+	pulled, failure := b.endPullRetries(ctx, b.env.Offsets.Groups(p.Topic), b.purgedRetries(p, began), addPulled)
+	b.undo.NoteRetried(p.Topic, retried.first)
+	retries, err = retries+max(pulled, pulledBeforeErasure), errors.Join(err, failure)
 	if errors.Is(err, base.ErrDiskFull) && retries == 0 { // the purge is what frees the disk, and its messages come no more
 		return messages, 0, nil
 	}

@@ -26,7 +26,7 @@ func (b *Broker) EndRetries(ctx context.Context, r waitwire.RetryEnd) (waitwire.
 	if err := b.checkMaster(); err != nil {
 		return waitwire.Ended{}, err
 	}
-	n, err := b.endPullRetries(ctx, []string{r.Group}, r)
+	n, err := b.endPullRetries(ctx, []string{r.Group}, r, nil)
 	if errors.Is(err, base.ErrDiskFull) { // the seek is what frees the disk
 		b.env.Log.Warn("the disk is full, so a seek leaves retries; repeat it when there is room", "group", r.Group, "topic", r.Topic, "retries", n)
 		return waitwire.Ended{Left: n}, nil
@@ -34,8 +34,8 @@ func (b *Broker) EndRetries(ctx context.Context, r waitwire.RetryEnd) (waitwire.
 	return waitwire.Ended{Count: n}, err
 }
 
-// endPullRetries is EndRetries for several groups in place of r.Group.
-func (b *Broker) endPullRetries(ctx context.Context, groups []string, r waitwire.RetryEnd) (n int64, err error) {
+// endPullRetries is EndRetries for several groups in place of r.Group. Unless visit is nil, it gets each retry that counts.
+func (b *Broker) endPullRetries(ctx context.Context, groups []string, r waitwire.RetryEnd, visit func(group, uniqKey string)) (n int64, err error) {
 	// The end of the log is read first. A message that comes after the look at the queues then fails too late to be covered.
 	failedBefore, storedBefore := b.logEnd(), r.Before
 	if storedBefore == 0 {
@@ -53,7 +53,18 @@ func (b *Broker) endPullRetries(ctx context.Context, groups []string, r waitwire
 		return n, nil
 	}
 	b.lookup.AwaitDispatch(ctx)
-	if n, err = b.endings.Count(ctx, b.env.Offsets, endings); err != nil || r.DryRun {
+	type retry struct{ group, uniqKey string }
+	var found []retry // visit may read the log, which must not hold up the timers
+	err = b.endings.EachToEnd(ctx, b.env.Offsets, endings, func(group, uniqKey string) {
+		n++
+		if visit != nil {
+			found = append(found, retry{group, uniqKey})
+		}
+	})
+	for _, x := range found {
+		visit(x.group, x.uniqKey)
+	}
+	if err != nil || r.DryRun {
 		return n, err
 	}
 	// The marks are stored also if the count is 0, since it can miss a retry that is being sent back.

@@ -2,16 +2,17 @@ package retries
 
 import (
 	"context"
+	"strings"
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
 
-// Count returns how many retries some endings would end, each of another group. It leaves out those that have
-// ended before, and those that their groups have consumed.
-func (e *Endings) Count(ctx context.Context, offsets *metadata.Offsets, endings []Ending) (int64, error) {
-	c := counter{planned: make(map[string][]Ending), earlier: make(map[string][]Ending)}
+// EachToEnd visits the retries that some endings would end, each of another group. It leaves out those that have
+// ended before, and those that their groups have consumed. No timer is delivered during a visit.
+func (e *Endings) EachToEnd(ctx context.Context, offsets *metadata.Offsets, endings []Ending, visit func(group, uniqKey string)) error {
+	c := counter{planned: make(map[string][]Ending), earlier: make(map[string][]Ending), visit: visit}
 	// All ranges are taken first, so that a retry which comes due during the count is in only one.
 	var ranges []queueRange
 	levels, _ := e.store.Delays()
@@ -36,11 +37,10 @@ func (e *Endings) Count(ctx context.Context, offsets *metadata.Offsets, endings 
 			return nil
 		})
 		if err != nil {
-			return 0, err
+			return err
 		}
 	}
-	err := c.read(ctx, e.store, ranges)
-	return c.count, err
+	return c.read(ctx, e.store, ranges)
 }
 
 type queueRange struct {
@@ -49,11 +49,11 @@ type queueRange struct {
 	from, to message.QueueOffset
 }
 
-// A counter is a store.Filter that counts the retries which the planned endings add, and chooses nothing.
+// A counter is a store.Filter that visits the retries which the planned endings add, and chooses nothing.
 type counter struct {
 	planned, earlier map[string][]Ending // by group
 	reading          queueRange
-	count            int64
+	visit            func(group, uniqKey string)
 }
 
 func (c *counter) read(ctx context.Context, s *store.Store, ranges []queueRange) error {
@@ -74,7 +74,8 @@ func (c *counter) read(ctx context.Context, s *store.Store, ranges []queueRange)
 
 func (c *counter) add(r record) {
 	if group, ok := r.group(); ok && isEnded(group, c.planned[group], r) && !isEnded(group, c.earlier[group], r) {
-		c.count++
+		key, _ := r.property(message.PropUniqKey)
+		c.visit(group, strings.Clone(key))
 	}
 }
 

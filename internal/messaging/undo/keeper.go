@@ -154,15 +154,33 @@ func (k *Keeper) NoteEnded(ranges []store.Expiry, unconsumed func(group string, 
 	for topic, offsets := range unread {
 		r := k.recordOf(topic)
 		if !k.isRecent(r.Time) {
-			r.Unread = nil
+			r.Unread, r.Retrying = nil, nil
 		}
 		if all := r.Unread.with(offsets, lower); !maps.EqualFunc(all, r.Unread, maps.Equal) {
-			k.change(topic, r, func(r *record) { r.Unread = all })
+			k.change(topic, r, func(changed *record) { changed.Unread, changed.Retrying = all, r.Retrying })
 			isChanged = true
 		}
 	}
 	if isChanged {
 		k.saveOrWarn()
+	}
+}
+
+// NoteRetried is told of purged messages whose retries end with them. first has, by group and queue id, the
+// lowest offset of such a message. The groups have passed those offsets, so a restore must name a seek to them.
+func (k *Keeper) NoteRetried(topic string, first map[string]map[int32]int64) {
+	if len(first) == 0 {
+		return
+	}
+	err := k.env.Change(func() error {
+		k.change(topic, k.recordOf(topic), func(r *record) {
+			r.Unread = r.Unread.with(first, lower)
+			r.Retrying = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Retrying, slices.Collect(maps.Keys(first))))))
+		})
+		return k.save()
+	})
+	if err != nil { // the purge may be what frees the disk
+		k.env.Log.Warn("after a restart, gantry topic restore may not name the groups whose retries this purge has ended", "topic", topic, "err", err)
 	}
 }
 
@@ -275,7 +293,8 @@ func (k *Keeper) noteDeleted(topic string, before record, d *deletion, erase boo
 		r.UnrecordedRemoval, r.UnrecordedPurge = before.UnrecordedRemoval, before.UnrecordedPurge
 		switch earlier := before.Deletion; {
 		case erase:
-			r.ErasedTo, r.Deletion, r.Shortening, r.Unread = max(r.ErasedTo, removed, purged), nil, nil, nil
+			r.ErasedTo, r.Deletion, r.Shortening = max(r.ErasedTo, removed, purged), nil, nil
+			r.Unread, r.Retrying = nil, nil
 		case d != nil:
 			r.Deletion = k.joined(earlier, *d, formers[topic].Ends)
 			r.Unread = r.Unread.with(unreadAt(d.Offsets, r.Deletion.Ends), lower)

@@ -49,6 +49,8 @@ type record struct {
 	Shortening *shortening `json:"shortening,omitempty"`
 	// Unread has the first message of each queue that has ended before a group had consumed it.
 	Unread groupOffsets `json:"unread,omitempty"`
+	// Retrying has the groups, sorted, whose Unread includes messages that waited for a retry.
+	Retrying []string `json:"retrying,omitempty"`
 
 	// RestoredTo is the highest position that a restore has begun to move back. IsUnfinished is set until it has ended.
 	RestoredTo   message.PhysicalOffset `json:"restoredTo,omitempty"`
@@ -188,7 +190,8 @@ func (k *Keeper) pruneLocked() {
 		if size+len(topic)+len(data) <= maxBytes {
 			size += len(topic) + len(data)
 		} else if r.ErasedTo > 0 || r.ErasedBefore > 0 || r.RestoredTo > 0 {
-			r.Deletion, r.Shortening, r.Unread, r.UnrecordedRemoval = nil, nil, nil, r.Removal
+			r.Deletion, r.Shortening, r.UnrecordedRemoval = nil, nil, r.Removal
+			r.Unread, r.Retrying = nil, nil
 			k.records[topic] = r
 		} else {
 			delete(k.records, topic)

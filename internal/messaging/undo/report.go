@@ -100,7 +100,7 @@ func (p *plan) notes(inArchive []archived.Deleted) (list []string) {
 // It also counts the newer messages that a group has skipped because the deletion had taken its offsets.
 func (p *plan) skipped(ctx context.Context, back []archivewire.Part) (all []archivewire.Skipped) {
 	for _, group := range slices.Sorted(maps.Keys(p.record.Unread)) {
-		s := archivewire.Skipped{Group: group}
+		s := archivewire.Skipped{Group: group, HadRetries: slices.Contains(p.record.Retrying, group)}
 		missed := slices.Clone(back)
 		if d := p.deletion; d != nil {
 			for id, began := range d.Began[group] {

@@ -216,7 +216,7 @@ func (p *plan) end(ctx context.Context) error {
 		p.change(p.Topic, p.record, func(r *record) {
 			r.Removal, r.Purge = min(r.Removal, max(removed, start)), purged
 			if r.IsUnfinished, r.Shortening = false, nil; p.refusal == nil {
-				r.Deletion, r.Unread = nil, nil
+				r.Deletion, r.Unread, r.Retrying = nil, nil, nil
 			}
 		})
 		p.env.Log.Info("topic restored", "topic", p.Topic, "physicalOffset", p.log.Position)

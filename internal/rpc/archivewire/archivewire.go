@@ -36,6 +36,8 @@ type Skipped struct {
 	Messages int64  `json:"messages"`
 	// FromTimestamp is the store time of the first of them, or 0 if that is not known.
 	FromTimestamp int64 `json:"fromTimestamp,omitempty"`
+	// HadRetries says that a purge has ended the retries of some of them. The group may have finished the others.
+	HadRetries bool `json:"hadRetries,omitempty"`
 }
 
 // Lacking is the response to 60302 GANTRY_GIVE_UP_ARCHIVE. A part without offsets stands for a
