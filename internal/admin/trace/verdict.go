@@ -149,8 +149,10 @@ func (e *evidence) verdict() (state string, detail phrase.Phrase) {
 	case len(e.Events) == 0 || e.Events[0].Kind == waitwire.Unsure:
 		return e.withoutReads()
 	}
-	last, delivered := e.Events[0], slices.IndexFunc(e.Events, e.delivers)
+	last, delivered := e.Events[0], slices.IndexFunc(e.sinceInterruption(), e.delivers)
 	switch {
+	case last.Kind == waitwire.Removed && (delivered < 0 || e.State != waitwire.StateInFlight):
+		return statePurged, phrase.Of("it was purged or had expired before the group had finished it")
 	case last.Kind == waitwire.Reset && delivered >= 0:
 		return statePassedOver, phrase.Of("it had been delivered, but a seek has then moved the group's offset past it")
 	case last.Kind == waitwire.Reset:
@@ -163,6 +165,16 @@ func (e *evidence) verdict() (state string, detail phrase.Phrase) {
 		return stateFiltered, phrase.Of("skipped by the group's filter %q", last.Expression)
 	}
 	return stateFiltered, phrase.Of("skipped by the filter %q of the member %s, which read its queue and subscribes differently from the rest of the group", last.OwnTags, last.ClientID)
+}
+
+// sinceInterruption returns the events without those before an earlier seek or purge. A delivery that one of
+// these has cut short does not show what became of the message afterwards.
+func (e *evidence) sinceInterruption() []waitwire.Read {
+	i := slices.IndexFunc(e.Events, func(r waitwire.Read) bool { return r.Kind != waitwire.Pulled && r.Kind != waitwire.Popped })
+	if i > 0 {
+		return e.Events[:i]
+	}
+	return e.Events
 }
 
 func (e *evidence) afterDelivery(r waitwire.Read) (state string, detail phrase.Phrase) {

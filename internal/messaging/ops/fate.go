@@ -46,6 +46,31 @@ func (b *Broker) notePopped(group, topic string, queueID int32, from, to message
 	b.noteRead(metadata.GroupQueueOf(group, topic, queueID), reads.Entry{Range: base.Range[message.QueueOffset]{From: from, To: to}, Read: waitwire.Read{Kind: waitwire.Popped}}, filter)
 }
 
+// noteRemoved implements pop.Env.Removed.
+func (b *Broker) noteRemoved(group, topic string, queueID int32, from, to message.QueueOffset) {
+	b.noteRead(metadata.GroupQueueOf(group, topic, queueID), entryOf(waitwire.Removed, from, to), nil)
+}
+
+// noteRemovedUncommitted records the messages of ranges that have ended before their groups had committed them.
+// Those groups will commit a later offset, which must not count as a commit of these messages.
+func (t progressTable) noteRemovedUncommitted(ranges []store.Expiry) {
+	byTopic := make(map[string][]store.Expiry)
+	for _, e := range ranges {
+		byTopic[e.Topic] = append(byTopic[e.Topic], e)
+	}
+	for _, q := range t.b.reads.Queues() { // a group may have read without having an offset yet
+		for _, e := range byTopic[q.Topic] {
+			if e.QueueID == q.ID {
+				t.b.reads.Overrule(q, entryOf(waitwire.Removed, max(t.of(q.Group, e).committed, e.From), e.To))
+			}
+		}
+	}
+}
+
+func entryOf(kind string, from, to message.QueueOffset) reads.Entry {
+	return reads.Entry{Range: base.Range[message.QueueOffset]{From: from, To: to}, Read: waitwire.Read{Kind: kind}}
+}
+
 // BeginReset is called before an administrator moves a group's offset in a queue. The caller then
 // passes the new offset to done, so that the messages in between do not look consumed.
 func (b *Broker) BeginReset(group, topic string, queueID int32) (done func(to int64)) {

@@ -56,4 +56,5 @@ func (b *Broker) warnOfDisorder(group *remoting.GroupConfig, topic string) {
 func (b *Broker) dropReaders(match func(group, topic string) bool) {
 	b.subs.Forget(match)
 	b.dropPops(match)
+	b.reads.Drop(match)
 }

@@ -22,6 +22,7 @@ func newPopTracker(b *Broker) *pop.Tracker {
 		CheckSkip:       b.keeper.CheckSkip,
 		RewriteBefore:   b.rewriteCheckPointsBefore,
 		Popped:          b.notePopped,
+		Removed:         b.noteRemoved,
 		IsDisputed:      func(group, topic string, f store.Filter) bool { return b.standingOf(group, topic, f).IsDisputed },
 		StartFromEnd:    func(group, topic string, id int32) message.QueueOffset { return b.offsets.PopStart(group, topic, id) },
 		Reads:           func(group, topic string) { b.retries.Popped(group, topic) },

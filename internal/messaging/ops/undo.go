@@ -3,8 +3,11 @@ package ops
 import (
 	"time"
 
+	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/undo"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
+	"github.com/gantrymq/gantry/message"
 )
 
 func newUndo(b *Broker) *undo.Keeper {
@@ -16,6 +19,8 @@ func newUndo(b *Broker) *undo.Keeper {
 		IsStatic:   func(topic string) bool { return env.Static.Get(topic) != nil },
 		Unconsumed: b.keeper.Unconsumed,
 		RaiseOffset: func(group, topic string, queueID int32, offset int64) error {
+			// The history has forgotten the deleted topic, and must not conclude that the group has never read it.
+			b.noteRead(metadata.GroupQueueOf(group, topic, queueID), entryOf(waitwire.Unsure, 0, message.QueueOffset(offset)), nil)
 			return b.offsets.RaiseOffset(group, topic, queueID, offset)
 		},
 		Administer: b.publisher.AdministerTopics,

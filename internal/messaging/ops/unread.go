@@ -66,6 +66,7 @@ func (t progressTable) report(ranges []store.Expiry) {
 	if len(ranges) == 0 || !isMaster && ranges[0].Purged {
 		return
 	}
+	t.noteRemovedUncommitted(ranges)
 	ranges, ofOwners := b.lostDeadLetters(ranges)
 	lost, ofMissing := t.unreadAmong(ranges)
 	for k, n := range ofOwners {

@@ -132,7 +132,14 @@ func (r *popCall) notePopped(q *queue, from, to message.QueueOffset) {
 	if q.retry != popwire.NotRetried {
 		filter = nil
 	}
-	if popped := r.tracker.env.Popped; popped != nil {
+	if popped := r.tracker.env.Popped; popped != nil && !r.hasJumped {
 		popped(r.group, q.topic, q.id, from, to, filter)
+	}
+}
+
+// noteRemoved tells Env.Removed of a range of a queue.
+func (g *groupTopic) noteRemoved(q *queue, from, to message.QueueOffset) {
+	if removed := g.tracker.env.Removed; removed != nil {
+		removed(g.group, q.topic, q.id, from, to)
 	}
 }

@@ -57,6 +57,7 @@ func (g *groupTopic) endRetriesIn(q *queue, before int64, dryRun bool) (int64, e
 	}
 	slices.Sort(popped)
 	for _, off := range popped {
+		g.noteRemoved(q, off, off+1)
 		if err := g.acknowledge(q.inFlight[off], off); err != nil {
 			return n, err
 		}
@@ -64,6 +65,7 @@ func (g *groupTopic) endRetriesIn(q *queue, before int64, dryRun bool) (int64, e
 	if to == from {
 		return n, nil
 	}
+	g.noteRemoved(q, from, to)
 	return n, cmp.Or(g.writeQueueRecord(q, reviveRecord{tag: tagProgress, Next: to}), g.commit(q, to))
 }
 
@@ -95,10 +97,15 @@ func (t *Tracker) EndPurged(topic string) (err error) {
 		var handles []popwire.Handle
 		for _, q := range g.queues {
 			first, _ := t.queueRange(q.topic, q.id)
+			var purged []message.QueueOffset
 			for u := range g.unfinishedIn(q) {
 				if u.offset < first && u.state == waitwire.StateRetrying {
-					handles = append(handles, u.handle())
+					handles, purged = append(handles, u.handle()), append(purged, u.offset)
 				}
+			}
+			slices.Sort(purged) // neighbours then share an entry of the history
+			for _, off := range purged {
+				g.noteRemoved(q, off, off+1)
 			}
 		}
 		for i := 0; i < len(handles) && err == nil; i++ {

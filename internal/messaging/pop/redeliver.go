@@ -237,6 +237,7 @@ func (g *groupTopic) readRecord(q *queue, off message.QueueOffset, room store.Ro
 	case got.Status == store.OffsetFoundNull:
 		return nil, fmt.Errorf("offset %d of %s/%d is %w", off, q.topic, q.id, errNotYet)
 	}
+	g.noteRemoved(q, off, off+1)                                                                 // the ack that follows is not the consumer's
 	if k := q.inFlight[off]; k != nil && k.isAdmission() && got.Status == store.OffsetTooSmall { // it has expired unread
 		return nil, nil
 	}

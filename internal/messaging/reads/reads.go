@@ -118,6 +118,14 @@ func (h *History) Add(key metadata.GroupQueue, e Entry) {
 	}
 }
 
+// Overrule is Add for an entry that only takes back what earlier reads would prove. It adds nothing
+// unless the history has a read in its range.
+func (h *History) Overrule(key metadata.GroupQueue, e Entry) {
+	if slices.ContainsFunc(h.Entries(key), func(read Entry) bool { return read.From < e.To && e.From < read.To }) {
+		h.Add(key, e)
+	}
+}
+
 // summarize adds an entry that is dropped to the summary of its queue. A full summary keeps the oldest
 // reads, because those are the ones that came before a latecomer; see package conflict.
 func (h *History) summarize(q *queue, e *Entry) {
@@ -181,6 +189,13 @@ func (h *History) Of(key metadata.GroupQueue, offset message.QueueOffset) waitwi
 	return known
 }
 
+// Queues returns the groups and queues of which something is known.
+func (h *History) Queues() []metadata.GroupQueue {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return slices.Collect(maps.Keys(h.queues))
+}
+
 // Entries returns the pulls and pops of a queue. Older reads in which filters took turns come as one entry
 // for each filter, from its first read to its last, so that its range includes the turns of the others.
 func (h *History) Entries(key metadata.GroupQueue) []Entry {
@@ -198,10 +213,18 @@ func (h *History) Entries(key metadata.GroupQueue) []Entry {
 // DropTopics forgets topics whose queues were removed, because their offsets begin again.
 func (h *History) DropTopics(topics []string) {
 	sorted := slices.Sorted(slices.Values(topics))
+	h.Drop(func(_, topic string) bool {
+		_, found := slices.BinarySearch(sorted, topic)
+		return found
+	})
+}
+
+// Drop forgets the reads of deleted groups or topics. A new group of the same name has not made them.
+func (h *History) Drop(match func(group, topic string) bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	maps.DeleteFunc(h.queues, func(key metadata.GroupQueue, q *queue) bool {
-		_, drop := slices.BinarySearch(sorted, key.Topic)
+		drop := match(key.Group, key.Topic)
 		if drop {
 			h.bytes -= q.bytes
 		}

@@ -33,10 +33,11 @@ type Read struct {
 
 // Kinds of a Read.
 const (
-	Pulled = "pull"
-	Popped = "pop"
-	Reset  = "reset" // an administrator has moved the group's offset past it
-	Unsure = "unsure"
+	Pulled  = "pull"
+	Popped  = "pop"
+	Reset   = "reset"   // an administrator has moved the group's offset past it
+	Removed = "removed" // it was purged or has expired before the group had finished it
+	Unsure  = "unsure"
 )
 
 // A State says what became of a half message.
