@@ -177,13 +177,18 @@ func (a *app) noteArchive(dir, topic string) {
 
 // archiveIDs returns the attribute archive.id of the store's topics that have it.
 func (a *app) archiveIDs(dir string) map[string]string {
+	ids, _ := a.loadArchiveIDs(dir) // store verify reports a corrupt file
+	return ids
+}
+
+func (a *app) loadArchiveIDs(dir string) (map[string]string, error) {
 	ids := make(map[string]string)
-	_, _, _ = javajson.Load(a.fs, statefile.Topics.PathIn(dir), func(t derive.TopicAttributes) { // store verify reports a corrupt file
+	_, _, err := javajson.Load(a.fs, statefile.Topics.PathIn(dir), func(t derive.TopicAttributes) {
 		for name, c := range t.Topics {
 			if id := c.Attributes[metadata.AttrArchiveID]; id != "" {
 				ids[name] = id
 			}
 		}
 	})
-	return ids
+	return ids, err
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gantrymq/gantry/internal/human"
+	"github.com/gantrymq/gantry/internal/messaging/undo"
+	"github.com/gantrymq/gantry/internal/storage/erasure"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/tools/inspect"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
@@ -23,6 +25,8 @@ type exportJSON struct {
 	Bytes              int64 `json:"bytes"`
 	DamagedRanges      int64 `json:"damagedRanges"`
 	NextPhysicalOffset int64 `json:"nextPhysicalOffset"`
+	// Missing describes the messages that consumers can get and the export lacks.
+	Missing []string `json:"missing,omitempty"`
 }
 
 // exportFlags say how and where an export is written.
@@ -64,7 +68,11 @@ A FILE is called FILE.part until it is whole. --resume FILE continues with an
 export that was interrupted, or adds what was stored since one was finished:
 behind the last whole line. --from-physical does so for an export elsewhere; the
 position is printed at the end. What is corrupt in the log is skipped and reported;
-the exit code is then 1.`,
+the exit code is then 1.
+
+Erased messages are left out. The exit code is also 1 if consumers can get
+messages that are not exported, and the end names them: those that only the
+archive has, and with --topic its delayed messages and open transactions.`,
 		Example: "  gantry store export ./data --out messages.ndjson\n" +
 			"  gantry store export ./data --topic Orders --from -2h --format csv > orders.csv\n" +
 			"  gantry store export ./old --raw | gantry store import ./new --keep-times",
@@ -91,6 +99,9 @@ the exit code is then 1.`,
 			return err
 		}
 		e := exporter{a: a, out: cmp.Or(output.out, *resume), raw: *output.raw, csv: output.isCSV(), w: a.console, next: *from, whole: *from == 0, removed: s.Removed(), archived: a.archiveIDs(args[0])}
+		if filter.Omit, err = a.erasedIn(ctx, args[0], s, e.removed); err != nil {
+			return failed(err)
+		}
 		switch {
 		case output.out != "":
 			e.file, err = createOut(output.out)
@@ -105,8 +116,27 @@ the exit code is then 1.`,
 		if e.file != nil {
 			e.w = e.file
 		}
-		return e.run(ctx, s, filter, f.scan)
+		return e.run(ctx, s, exportScope{dir: args[0], live: *f.live, filter: filter, from: e.next}, f.scan)
 	})
+}
+
+// erasedIn returns a func that reports whether a record of a store was erased. removed has the store's purges and deletions.
+func (a *app) erasedIn(ctx context.Context, dir string, s *inspect.Store, removed removals.Table) (func(*message.View) bool, error) {
+	inTopics, err := undo.LoadErased(a.fs, dir)
+	if err != nil && len(removed) > 0 {
+		return nil, fmt.Errorf("%w; remove that file to export erased messages too", err)
+	}
+	copies, err := s.Erasures(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return func(v *message.View) bool {
+		isRemoved := v.PhysicalOffset < removed[string(v.TopicBytes())]
+		if isRemoved && inTopics.Covers(v.Topic(), v.PhysicalOffset, v.StoreTimestamp) {
+			return true
+		}
+		return string(v.TopicBytes()) == erasure.Topic || copies.CoversView(v) // a mark means nothing in another log
+	}, nil
 }
 
 // exporter is one run of export.
@@ -124,7 +154,7 @@ type exporter struct {
 	deleted  sync.Map          // its keys are the topics of which removed messages were exported
 }
 
-func (e *exporter) run(ctx context.Context, s *inspect.Store, filter inspect.Filter, logOnly bool) error {
+func (e *exporter) run(ctx context.Context, s *inspect.Store, scope exportScope, logOnly bool) error {
 	a := e.a
 	meter := a.meter()
 	var err error
@@ -134,7 +164,7 @@ func (e *exporter) run(ctx context.Context, s *inspect.Store, filter inspect.Fil
 	var res inspect.ScanResult
 	if err == nil {
 		res, err = s.Scan(ctx, inspect.ScanOptions{
-			Filter: filter, From: e.next, LogOnly: logOnly, Format: e.format, Damage: a.damageNotes(),
+			Filter: scope.filter, From: e.next, LogOnly: logOnly, Format: e.format, Damage: a.damageNotes(),
 			Take: func(found inspect.Found) error {
 				n, err := e.w.Write(found.Data)
 				e.bytes += int64(n)
@@ -159,9 +189,12 @@ func (e *exporter) run(ctx context.Context, s *inspect.Store, filter inspect.Fil
 	}
 	a.scanNotes(res)
 	e.noteDeleted()
-	sum := exportJSON{res.Messages, e.bytes, res.Damaged, e.next}
+	sum := exportJSON{res.Messages, e.bytes, res.Damaged, e.next, a.missingFromExport(ctx, s, scope)}
+	for _, missing := range sum.Missing {
+		a.note("not exported: %s", missing)
+	}
 	next := fmt.Sprintf("; a later export continues with --from-physical %d", e.next)
-	return conclude(a.reportExport(sum, sum.Messages, sum.Bytes, e.out, next), res.Damaged > 0)
+	return conclude(a.reportExport(sum, sum.Messages, sum.Bytes, e.out, next), res.Damaged > 0 || len(sum.Missing) > 0)
 }
 
 // reportExport prints the sum of an export into a file. An export to the standard output gets a

@@ -34,7 +34,12 @@ func (r recorded) checkWhole(t *testing.T, name string) {
 	t.Helper()
 	m := newMachine()
 	m.run(t, "store", "verify", "--deep", r.dir(name))
-	r.checkExport(t, name, m.run(t, "store", "export", r.dir(name)))
+	code, export, notes := m.try(t, "store", "export", r.dir(name))
+	namesArchive := code == 1 && strings.Contains(notes, "which only its archive has")
+	if code != 0 && !namesArchive {
+		t.Fatalf("the export of %s has the exit code %d\n%s", name, code, notes)
+	}
+	r.checkExport(t, name, export)
 }
 
 // checkExport checks that an export begins with the one that the release saved under this name.

@@ -23,7 +23,12 @@ type Filter struct {
 	// they belong to transactions that were not committed. Without Topic they
 	// are always chosen.
 	Prepared bool
+	// Omit, unless nil, names records that are not chosen. It is called by several goroutines.
+	Omit func(*message.View) bool
 }
+
+// Matches reports whether f chooses a record.
+func (f *Filter) Matches(v *message.View) bool { return newMatcher(f).match(v) }
 
 // matcher is a Filter ready for use by one goroutine.
 type matcher struct {
@@ -61,6 +66,9 @@ func (m *matcher) match(v *message.View) bool {
 		if !ok || p[1] != "" && string(value) != p[1] {
 			return false
 		}
+	}
+	if m.Omit != nil && m.Omit(v) {
+		return false
 	}
 	return m.Body == nil || m.matchBody(v)
 }
