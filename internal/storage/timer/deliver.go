@@ -135,7 +135,7 @@ func (s *schedule) deliverOrRoll(ctx context.Context, e entry) error {
 	case e.rolls:
 		s.rolledTo = s.env.Log.Bounds().Assigned
 	default:
-		s.wheel.count(e.topicHash, TopicStats{Delivered: 1})
+		s.wheel.count(e.topic, TopicStats{Delivered: 1})
 	}
 	return nil
 }

@@ -79,7 +79,7 @@ type Unit struct {
 	Physical  message.PhysicalOffset
 	Size      int32 // of the record
 	TopicHash int32 // of the topic that the message is delivered to
-	Reserved  int64
+	Reserved  int64 // RocketMQ writes 0 and never reads it; an Engine writes topicID.index
 }
 
 // DecodeUnit reads the unit that b begins with, if it begins with one.
@@ -106,6 +106,9 @@ func (u Unit) Due() int64 { return u.Written + int64(u.Delay) }
 
 // Cancels reports whether the unit's record cancels another timer.
 func (u Unit) Cancels() bool { return u.Magic&magicCancel != 0 }
+
+// topic returns the topic of a timer's unit. The unit of a cancellation has only the hash.
+func (u Unit) topic() topicID { return topicID{u.TopicHash, int32(u.Reserved)} }
 
 func (u Unit) rolls() bool { return u.Magic&magicRoll != 0 }
 

@@ -35,7 +35,7 @@ func (e *Engine) complete(ctx context.Context) (*schedule, error) {
 // is the record of that timer.
 func (s *schedule) list(ctx context.Context, topic string, visit func(*message.Ext) error) error {
 	hash := message.JavaHash(topic)
-	if t := s.wheel.topics[hash]; topic != "" && (t == nil || t.Pending == 0) {
+	if topic != "" && !s.wheel.hasPending(hash) {
 		return nil
 	}
 	finished := unmatched{readTo: s.scanFrom()}

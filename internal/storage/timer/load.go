@@ -164,14 +164,14 @@ func (s *schedule) restoreUnit(pos int64, u Unit, raw []byte) error {
 		return nil
 	}
 	one := TopicStats{Pending: 1}
-	if t := s.wheel.topics[u.TopicHash]; t == nil || t.Topic == "" {
-		// A unit has only the hash of its topic, so read the name from the record. An
+	if t := s.wheel.topics[u.topic()]; t == nil || t.Topic == "" {
+		// A unit has only the id of its topic, so read the name from the record. An
 		// error is ignored here; it is reported when the timer is due.
 		if v, _, err := s.env.Log.Read(u.Physical, nil); err == nil {
 			one.Topic, _ = v.Props().Get(message.PropRealTopic)
 		}
 	}
-	s.wheel.count(u.TopicHash, one)
+	s.wheel.count(u.topic(), one)
 	return nil
 }
 

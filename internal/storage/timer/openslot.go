@@ -19,12 +19,13 @@ const maxEntries = 1 << 18
 // entry is a timer of an open slot: the fields of its unit and its record that delivery
 // needs.
 type entry struct {
-	due             int64
-	at              message.PhysicalOffset
-	id, target      digest // for matching delivery or roll records, and cancellations
-	written         int64
-	topicHash, size int32
-	rolls, cancels  bool
+	due            int64
+	at             message.PhysicalOffset
+	id, target     digest // for matching delivery or roll records, and cancellations
+	written        int64
+	topic          topicID
+	size           int32
+	rolls, cancels bool
 }
 
 func (e entry) span() readahead.Span { return readahead.Span{At: e.at, Size: e.size} }
@@ -185,7 +186,7 @@ func (s *schedule) collect(r run, wanted func(Unit) bool) (units []Unit, before 
 }
 
 func (s *schedule) makeEntry(o *openSlot, u Unit) error {
-	e := entry{at: u.Physical, size: u.Size, written: u.Written, topicHash: u.TopicHash, rolls: u.rolls(), cancels: u.Cancels()}
+	e := entry{at: u.Physical, size: u.Size, written: u.Written, topic: u.topic(), rolls: u.rolls(), cancels: u.Cancels()}
 	r, ok, err := s.read(u.Physical)
 	if !ok {
 		s.uncount(e)
@@ -210,6 +211,6 @@ func (s *schedule) makeEntry(o *openSlot, u Unit) error {
 // uncount decrements the number of pending timers of an entry's topic.
 func (s *schedule) uncount(e entry) {
 	if !e.cancels {
-		s.wheel.count(e.topicHash, TopicStats{Pending: -1})
+		s.wheel.count(e.topic, TopicStats{Pending: -1})
 	}
 }

@@ -132,10 +132,10 @@ func (s *schedule) addNew(r *record) {
 	if r.rolls > 0 || r.cancels != "" {
 		return
 	}
-	hash := message.JavaHash(r.topic)
-	s.wheel.count(hash, TopicStats{Scheduled: 1})
+	id := s.wheel.idOf(r.topic)
+	s.wheel.count(id, TopicStats{Scheduled: 1})
 	if s.env.Scheduled != nil && r.stored >= s.env.started { // r.topic is valid only until the next read
-		s.env.Scheduled(s.wheel.topics[hash].Topic, r.due(s.env.Precision)-r.bornOrStored())
+		s.env.Scheduled(s.wheel.topics[id].Topic, r.due(s.env.Precision)-r.bornOrStored())
 	}
 }
 
@@ -157,7 +157,9 @@ func (s *schedule) add(r *record) {
 	if r.cancels != "" {
 		u.Magic |= magicCancel
 	} else {
-		s.wheel.count(u.TopicHash, TopicStats{Topic: r.topic, Pending: 1})
+		id := s.wheel.idOf(r.topic)
+		u.Reserved = int64(id.index)
+		s.wheel.count(id, TopicStats{Pending: 1})
 	}
 	pos, raw := s.units.append(u)
 	s.wheel.add(pos, u, raw)

@@ -2,14 +2,14 @@ package timer
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/gantrymq/gantry/message"
 )
 
-// TopicStats counts the timers for one topic. Units know only the hash of a topic,
-// so two topics with one hash are counted under one name.
+// TopicStats counts the timers for one topic.
 type TopicStats struct {
 	Topic string
 	// Pending includes a cancelled timer until its time has come.
@@ -46,14 +46,15 @@ func (e *Engine) Stats() Stats {
 func (w *wheel) topicStats() []TopicStats {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var list []TopicStats
+	// A topic can have two ids if the timer log was written before the topics of one hash were numbered.
+	byName := make(map[string]TopicStats, len(w.topics))
 	for _, t := range w.topics {
 		if t.Topic != "" {
-			list = append(list, *t)
+			sum := byName[t.Topic]
+			byName[t.Topic] = TopicStats{t.Topic, sum.Pending + t.Pending, sum.Scheduled + t.Scheduled, sum.Delivered + t.Delivered}
 		}
 	}
-	slices.SortFunc(list, func(a, b TopicStats) int { return strings.Compare(a.Topic, b.Topic) })
-	return list
+	return slices.SortedFunc(maps.Values(byName), func(a, b TopicStats) int { return strings.Compare(a.Topic, b.Topic) })
 }
 
 // CountBefore returns the number of timers, minus cancellations, in the slots before a time.

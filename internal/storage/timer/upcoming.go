@@ -51,11 +51,12 @@ func (e *Engine) Upcoming(ctx context.Context, n int, match func(topic string) b
 
 // lookOut walks the slots until it has n near timers. It reads at most maxFar far ones.
 func (e *Engine) lookOut(ctx context.Context, n, maxFar int, match func(topic string) bool, deadline int64) (_ *lookout, err error) {
-	l := &lookout{e: e, s: e.schedule, n: n, maxFar: maxFar, match: match, hashes: make(map[int32]bool), cancelled: make(cancellations)}
+	l := &lookout{e: e, s: e.schedule, n: n, maxFar: maxFar, match: match, cancelled: make(cancellations)}
+	l.topics, l.hashes = make(map[topicID]bool), make(map[int32]bool)
 	l.turnEnd, l.deadline = turnBytes, deadline
-	for hash, t := range l.s.wheel.topics {
+	for id, t := range l.s.wheel.topics {
 		if t.Pending > 0 && match(t.Topic) {
-			l.hashes[hash] = true
+			l.topics[id], l.hashes[id.hash] = true, true
 		}
 	}
 	if len(l.hashes) == 0 {
@@ -81,7 +82,8 @@ type lookout struct {
 	n      int
 	maxFar int
 	match  func(topic string) bool
-	hashes map[int32]bool // of the topics that match
+	topics map[topicID]bool // those that match
+	hashes map[int32]bool   // of those topics
 
 	found     []entry
 	near, far int // the numbers of timers seen in their final slot, and before it
@@ -184,7 +186,7 @@ func (l *lookout) takeRest(o *openSlot) {
 	l.leftOut = len(o.runs) > 0
 	for _, e := range o.entries {
 		switch {
-		case l.near >= l.n || !l.hashes[e.topicHash] || o.cancelled.has(e.target):
+		case l.near >= l.n || !l.topics[e.topic] || o.cancelled.has(e.target):
 		case e.rolls: // the entry has the time of its roll, and not the timer's
 			l.leftOut = true
 		default:

@@ -3,7 +3,6 @@ package timer
 import (
 	"hash/crc32"
 	"math"
-	"strings"
 	"sync"
 
 	"github.com/gantrymq/gantry/message"
@@ -47,7 +46,8 @@ type wheel struct {
 	precision int64
 	readTime  int64            // of the slot that is being delivered
 	chains    map[int64]*chain // by the time of the slot
-	topics    map[int32]*TopicStats
+	topics    map[topicID]*TopicStats
+	topicIDs  map[string]topicID
 	dirty     map[int64]bool // the numbers of the pages that have changed since the last save
 	// copiedTo is the position before which CopyForward has copied all pending records.
 	// The units of the originals stay in their chains and are ignored.
@@ -55,7 +55,10 @@ type wheel struct {
 }
 
 func newWheel(precision int64) *wheel {
-	return &wheel{precision: precision, chains: make(map[int64]*chain), topics: make(map[int32]*TopicStats), dirty: make(map[int64]bool)}
+	return &wheel{
+		precision: precision, chains: make(map[int64]*chain), dirty: make(map[int64]bool),
+		topics: make(map[topicID]*TopicStats), topicIDs: make(map[string]topicID),
+	}
 }
 
 func (w *wheel) empty() bool { return len(w.chains) == 0 }
@@ -89,23 +92,6 @@ func (w *wheel) add(pos int64, u Unit, raw []byte) {
 		c.oldest = min(c.oldest, u.Physical)
 	}
 	w.dirty[c.Time%Slots/pageSlots] = true
-}
-
-// count adds to the statistics of the topic with a hash. d.Topic may be empty.
-func (w *wheel) count(hash int32, d TopicStats) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	t := w.topics[hash]
-	if t == nil {
-		t = new(TopicStats)
-		w.topics[hash] = t
-	}
-	if t.Topic == "" {
-		t.Topic = strings.Clone(d.Topic)
-	}
-	t.Pending += d.Pending
-	t.Scheduled += d.Scheduled
-	t.Delivered += d.Delivered
 }
 
 // moveTo drops the slot of the read time and sets another read time.

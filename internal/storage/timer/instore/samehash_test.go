@@ -1,0 +1,69 @@
+package instore
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gantrymq/gantry/message"
+)
+
+// wantTimersOf checks the count and the list of the pending timers of a topic.
+func (r *rig) wantTimersOf(topic, bodies string) {
+	r.t.Helper()
+	r.pass(0)
+	var listed []string
+	_, err := r.UpcomingTimers(r.t.Context(), 9, func(name string) bool { return name == topic }, func(at message.PhysicalOffset, _ int64) {
+		m, err := r.MessageAt(at)
+		r.must(err)
+		listed = append(listed, string(m.Body))
+	})
+	r.must(err)
+	var counted int64
+	for _, t := range r.Timers().Topics {
+		if t.Topic == topic {
+			counted = t.Pending
+		}
+	}
+	want := strings.Fields(bodies)
+	if fmt.Sprint(listed) != fmt.Sprint(want) || counted != int64(len(want)) {
+		r.t.Errorf("%s lists %q and counts %d, want %q", topic, listed, counted, want)
+	}
+}
+
+func TestTopicsWithOneHashHaveTheirOwnTimers(t *testing.T) {
+	const first, second = "shop-0a", "shop-1B"
+	if message.JavaHash(first) != message.JavaHash(second) {
+		t.Fatal("the names have different hashes")
+	}
+	run(t, func(r *rig) {
+		send := func(topic, body string, d time.Duration) {
+			m := delayed(body, d)
+			m.Topic = topic
+			r.put(m)
+		}
+		r.open()
+		send(first, "a1", 5200*time.Millisecond)
+		send(first, "a2", 5700*time.Millisecond)
+		send(second, "b1", 5800*time.Millisecond)
+		send(second, "b2", time.Hour)
+		send(second, "b3", 2*time.Hour)
+		r.wantTimersOf(first, "a1 a2")
+		r.wantTimersOf(second, "b1 b2 b3")
+
+		r.stop()
+		r.open()
+		r.pass(5500 * time.Millisecond) // in the middle of their slot
+		r.wantTimersOf(first, "a2")
+		r.wantTimersOf(second, "b1 b2 b3")
+
+		// Only the second topic is left in the files, and the first one returns.
+		r.pass(time.Minute)
+		r.stop()
+		r.open()
+		send(first, "a3", time.Hour)
+		r.wantTimersOf(first, "a3")
+		r.wantTimersOf(second, "b2 b3")
+	})
+}
