@@ -32,6 +32,8 @@ type QueueLag struct {
 const (
 	lagBudget = 128 << 20
 	lagShares = 64
+	// lagTagBudget is for the records whose tag has the hash of a wanted one.
+	lagTagBudget = 64 << 20
 
 	lagUnitCost   = 20
 	lagRecordCost = 1 << 10 // besides its size
@@ -67,13 +69,13 @@ type LagMeter struct {
 
 	report *lookup.Report
 	// These are apart, or the backlogs of a few ordered groups would make all filtered groups seem to lag.
-	budget, keyBudget int64
-	named             int // keys, by KeyLag
+	budget, keyBudget, tagBudget int64
+	named                        int // keys, by KeyLag
 }
 
 // NewLagMeter returns a meter that reads the queues through r.
 func NewLagMeter(env *LagEnv, r *lookup.Report) *LagMeter {
-	return &LagMeter{LagEnv: env, report: r, budget: lagBudget, keyBudget: lagBudget}
+	return &LagMeter{LagEnv: env, report: r, budget: lagBudget, keyBudget: lagBudget, tagBudget: lagTagBudget}
 }
 
 // TopicsOf returns in order the topics in which a group has a lag: those of committed, in which it
@@ -200,7 +202,8 @@ func (m *LagMeter) between(topic string, id int32, from, to message.QueueOffset,
 func (m *LagMeter) matching(topic string, id int32, from, to message.QueueOffset, filter store.Filter, byTag bool) (first message.QueueOffset, count int64) {
 	count = int64(to - from)
 	if share := m.budget / lagShares; filter != nil && share > lagRecordCost {
-		c := matchCounter{filter: filter, byTag: byTag, limit: count, budget: share}
+		tagShare := m.tagBudget / lagShares
+		c := matchCounter{filter: filter, byTag: byTag, limit: count, budget: share, tagBudget: tagShare}
 		for at := from; at < to && !c.done(); {
 			got, err := m.Store.Get(topic, id, at, store.GetOptions{Filter: &c})
 			if err != nil || got.NextOffset <= at {
@@ -209,8 +212,9 @@ func (m *LagMeter) matching(topic string, id int32, from, to message.QueueOffset
 			at = got.NextOffset
 		}
 		m.budget -= share - c.budget
+		m.tagBudget -= tagShare - c.tagBudget
 		if c.seen > 0 {
-			count = int64(math.Round(float64(count) * float64(c.matched) / float64(c.seen)))
+			count = int64(math.Round(float64(count) * c.matches() / float64(c.seen)))
 			from += message.QueueOffset(c.skipped)
 		}
 	}
@@ -219,14 +223,31 @@ func (m *LagMeter) matching(topic string, id int32, from, to message.QueueOffset
 
 // A matchCounter is a store.Filter that counts what another filter chooses, and
 // chooses nothing itself.
+//
+// Two tags can have the same hash, so a message whose hash matches is read too, while tagBudget lasts.
+// The remaining ones are taken to match as often as those that were read.
 type matchCounter struct {
 	filter store.Filter
-	byTag  bool  // the hash in the queue decides, the record is not read
+	byTag  bool  // the hash in the queue tells which messages cannot match
 	limit  int64 // messages to look at
 	budget int64
 
 	seen, matched int64
 	skipped       int64 // messages before the first match
+
+	tagBudget int64
+	// These count the messages whose hash matches: those that were read, the matches among those, and the others.
+	compared, confirmed, uncompared int64
+	isComparing                     bool // the next record is read for its tag
+}
+
+// matches returns how many of the messages that were seen match.
+func (c *matchCounter) matches() float64 {
+	share := 1.0
+	if c.compared > 0 {
+		share = float64(c.confirmed) / float64(c.compared)
+	}
+	return float64(c.matched) + share*float64(c.uncompared)
 }
 
 func (c *matchCounter) done() bool { return c.seen >= c.limit || c.budget <= 0 }
@@ -239,17 +260,36 @@ func (c *matchCounter) MatchUnit(code message.TagsCode) bool {
 		return false
 	}
 	c.budget -= lagUnitCost
-	if !c.byTag || code == store.AnyTags {
+	c.isComparing = false
+	switch {
+	case !c.byTag || code == store.AnyTags:
 		c.budget -= lagRecordCost
 		return true
+	case !c.filter.MatchUnit(code):
+		c.count(false)
+	case c.tagBudget > 0:
+		c.tagBudget -= lagRecordCost
+		c.isComparing = true
+		return true
+	default:
+		c.seen++
+		c.uncompared++
 	}
-	c.count(c.filter.MatchUnit(code))
 	return false
 }
 
 func (c *matchCounter) MatchRecord(v *message.View) bool {
-	c.budget -= int64(v.Size)
-	c.count(c.filter.MatchRecord(v))
+	matches := c.filter.MatchRecord(v)
+	c.count(matches)
+	if !c.isComparing {
+		c.budget -= int64(v.Size)
+		return false
+	}
+	c.tagBudget -= int64(v.Size)
+	c.compared++
+	if matches {
+		c.confirmed++
+	}
 	return false
 }
 
@@ -257,7 +297,7 @@ func (c *matchCounter) count(matches bool) {
 	c.seen++
 	if matches {
 		c.matched++
-	} else if c.matched == 0 {
+	} else if c.matched+c.uncompared == 0 {
 		c.skipped++
 	}
 }
