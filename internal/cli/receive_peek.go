@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/client"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
+	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -95,7 +96,7 @@ func (p groupProbe) waitsAt(ctx context.Context, addr string) bool {
 	return list.WaitMs > 0 && !list.IsDefault
 }
 
-// lastReader finds an application that is stopped. A broker remembers its pulls until it restarts.
+// lastReader finds an application that is stopped. A broker remembers its pulls and pops until it restarts.
 func (p groupProbe) lastReader(ctx context.Context) string {
 	route, err := p.c.Route(ctx, p.topic)
 	if err != nil {
@@ -112,8 +113,14 @@ func (p groupProbe) lastReader(ctx context.Context) string {
 		if err != nil {
 			return ""
 		}
-		if len(reads.Events) > 0 && reads.Events[0].ClientID != "" && !receiveID.MatchString(reads.Events[0].ClientID) {
-			return fmt.Sprintf("was last read by %q", reads.Events[0].ClientID)
+		if len(reads.Events) == 0 {
+			continue
+		}
+		switch last := reads.Events[0]; {
+		case last.ClientID != "" && !receiveID.MatchString(last.ClientID):
+			return fmt.Sprintf("was last read by %q", last.ClientID)
+		case last.Kind == waitwire.Popped && !last.ByCommand:
+			return "was last read by an application that pops"
 		}
 	}
 	return ""

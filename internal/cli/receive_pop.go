@@ -171,7 +171,7 @@ func (p *popper) take(ctx context.Context, addr, broker string) (printed []popwi
 	}
 	req := p.req
 	req.MaxMsgNums = int32(min(most, popwire.MaxMessages))
-	res, err := p.c.Pop(ctx, addr, broker, &req, remoting.Field{Name: ownfield.MaxOfBacklog, Value: strconv.Itoa(most)})
+	res, err := p.c.Pop(ctx, addr, broker, &req, remoting.Field{Name: ownfield.MaxOfBacklog, Value: strconv.Itoa(most)}, remoting.Field{Name: ownfield.ByCommand, Value: "true"})
 	items := make([]message.Ext, 0, len(res.Messages))
 	printed = make([]popwire.Handle, 0, len(res.Messages))
 	for _, m := range res.Messages {

@@ -84,6 +84,7 @@ func (a *API) popMessage(_ context.Context, c *remoting.Conn, cmd *remoting.Comm
 		Invisible: fromMillis(h.InvisibleTime), FromEnd: h.InitMode == initFromEnd,
 		ExpressionType: h.ExpType, Expression: h.Exp, Ordered: h.Order, AttemptID: h.AttemptID, Borrower: c.Borrower(),
 		Holder: a.beginPop(c, cmd, h.ConsumerGroup), GroupByKey: traits.ByKey, GroupByTopic: traits.ByTopic, Consumer: a.consumerOf(c, cmd, &h),
+		ByCommand: cmd.Ext.Value(ownfield.ByCommand) == "true",
 	}
 	if most, ok := jsonscan.FieldInt(cmd.Ext.Value(ownfield.MaxOfBacklog), 32); ok {
 		req.MaxOfBacklog = int(most)

@@ -42,8 +42,8 @@ func (b *Broker) noteRead(q metadata.GroupQueue, s reads.Entry, filter store.Fil
 }
 
 // notePopped implements pop.Env.Popped.
-func (b *Broker) notePopped(group, topic string, queueID int32, from, to message.QueueOffset, filter store.Filter) {
-	b.noteRead(metadata.GroupQueueOf(group, topic, queueID), reads.Entry{Range: base.Range[message.QueueOffset]{From: from, To: to}, Read: waitwire.Read{Kind: waitwire.Popped}}, filter)
+func (b *Broker) notePopped(group, topic string, queueID int32, from, to message.QueueOffset, filter store.Filter, byCommand bool) {
+	b.noteRead(metadata.GroupQueueOf(group, topic, queueID), reads.Entry{Range: base.Range[message.QueueOffset]{From: from, To: to}, Read: waitwire.Read{Kind: waitwire.Popped, ByCommand: byCommand}}, filter)
 }
 
 // noteRemoved implements pop.Env.Removed.

@@ -133,7 +133,7 @@ func (r *popCall) notePopped(q *queue, from, to message.QueueOffset) {
 		filter = nil
 	}
 	if popped := r.tracker.env.Popped; popped != nil && !r.hasJumped {
-		popped(r.group, q.topic, q.id, from, to, filter)
+		popped(r.group, q.topic, q.id, from, to, filter, r.req.ByCommand)
 	}
 }
 

@@ -57,6 +57,8 @@ type Request struct {
 	Borrower *base.Borrower
 	// Holder is the consumer, as far as its edge knows it.
 	Holder Holder
+	// ByCommand says that the consumer is "gantry receive". It is only passed on to Env.Popped.
+	ByCommand bool
 	// Consumer is nil unless the consumer may drop a message that has failed too often.
 	Consumer Consumer
 

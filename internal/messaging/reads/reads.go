@@ -40,7 +40,11 @@ func (e *Entry) texts() int { return len(e.Expression) + len(e.OwnTags) + len(e.
 
 // continues reports whether e can be merged into last.
 func (e *Entry) continues(last *Entry) bool {
-	return last.From <= e.From && e.From <= last.To && e.Kind == last.Kind && e.Consumer == last.Consumer && e.hasFilterOf(last)
+	return last.From <= e.From && e.From <= last.To && e.Kind == last.Kind && e.hasReaderOf(last) && e.hasFilterOf(last)
+}
+
+func (e *Entry) hasReaderOf(other *Entry) bool {
+	return e.Consumer == other.Consumer && e.ByCommand == other.ByCommand
 }
 
 func (e *Entry) hasFilterOf(other *Entry) bool {

@@ -30,6 +30,14 @@ const Direct = "gantryDirect"
 // name, and the broker does not take the pull for one of that group's consumers.
 const OnlyLook = "gantryOnlyLook"
 
+// ByCommand is Gantry's addition to POP_MESSAGE. With the value "true" the consumer is "gantry receive",
+// and no application.
+const ByCommand = "gantryByCommand"
+
+// Deliberate is Gantry's addition to the requests that update topics and groups. With the value "true"
+// every value is meant, and none is only the default of a tool that has not read the present ones.
+const Deliberate = "gantryDeliberate"
+
 // Follows is Gantry's addition to a send that a proxy makes. With the value "true" the message
 // comes after another of the same gRPC request, and does not wait for the limit of its topic.
 const Follows = "gantryFollows"

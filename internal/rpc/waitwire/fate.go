@@ -29,6 +29,8 @@ type Read struct {
 	// OwnTags, unless that is empty.
 	ClientID string `json:"clientId,omitempty"`
 	OwnTags  string `json:"ownTags,omitempty"`
+	// ByCommand says that "gantry receive" has popped, and no application.
+	ByCommand bool `json:"byCommand,omitempty"`
 }
 
 // Kinds of a Read.
