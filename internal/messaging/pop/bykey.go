@@ -1,8 +1,6 @@
 package pop
 
 import (
-	"hash/crc32"
-
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/internal/rpc/sharding"
 	"github.com/gantrymq/gantry/message"
@@ -103,7 +101,7 @@ func (g *groupTopic) lineUp(q *queue) {
 	for off := range q.inFlight {
 		if !q.gate.has(off) {
 			group, _ := g.tracker.MessageGroupAt(q.topic, q.id, off) // one that cannot be read has no key
-			g.enterGate(q, off, crc32.ChecksumIEEE([]byte(group)))
+			g.enterGate(q, off, hashKey([]byte(group)))
 		}
 	}
 }
@@ -175,7 +173,7 @@ func messageGroupOf(record []byte) []byte {
 }
 
 // keyOf returns the key of a record. All messages without a message group have the same key.
-func keyOf(record []byte) keyHash { return crc32.ChecksumIEEE(messageGroupOf(record)) }
+func keyOf(record []byte) keyHash { return hashKey(messageGroupOf(record)) }
 
 // readyBatch returns the ready messages of a gate that the result may take, oldest first.
 //

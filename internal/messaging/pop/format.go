@@ -72,7 +72,10 @@ type reviveRecord struct {
 	Next    message.QueueOffset `json:"next"`    // the consumer offset as of this record; 0 if it has none
 	Exact   bool                `json:"exact"`   // in a reset: Next applies even if it is 0 or below the saved offset
 	Order   *orderedPop         `json:"order"`
-	Keys    []keyHash           `json:"keys"` // one for each message of a checkpoint, if its group is ordered by key
+	// These have the halves of a keyHash for each message of a checkpoint, if its group is ordered by key.
+	// A record may have only the lower ones.
+	Keys      []uint32 `json:"keys"`
+	UpperKeys []uint32 `json:"upperKeys"`
 }
 
 func appendList(b []byte, before string, list []message.QueueOffset) []byte {
@@ -80,6 +83,17 @@ func appendList(b []byte, before string, list []message.QueueOffset) []byte {
 		b, before = base.AppendInt(b, before, n), ","
 	}
 	return b
+}
+
+// appendKeys appends nothing if there are no keys.
+func appendKeys(b []byte, before string, keys []uint32) []byte {
+	if len(keys) == 0 {
+		return b
+	}
+	for _, key := range keys {
+		b, before = base.AppendInt(b, before, int64(key)), ","
+	}
+	return append(b, ']')
 }
 
 // appendTo appends the record as JSON, with only the fields that belong to its tag.
@@ -122,13 +136,7 @@ func (rec *reviveRecord) appendTo(b []byte) []byte {
 	if rec.Next != 0 {
 		b = base.AppendInt(b, `,"next":`, rec.Next)
 	}
-	if len(rec.Keys) > 0 {
-		before := `,"keys":[`
-		for _, key := range rec.Keys {
-			b, before = base.AppendInt(b, before, int64(key)), ","
-		}
-		b = append(b, ']')
-	}
+	b = appendKeys(appendKeys(b, `,"keys":[`, rec.Keys), `,"upperKeys":[`, rec.UpperKeys)
 	if rec.Exact {
 		b = append(b, `,"exact":true`...)
 	}

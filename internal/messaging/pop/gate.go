@@ -1,15 +1,24 @@
 package pop
 
 import (
+	"hash/crc32"
 	"slices"
 
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
 
-// A keyHash is the CRC-32 of a message group. Two message groups with the same hash wait for each
-// other, which costs time and keeps the order of both.
-type keyHash = uint32
+// A keyHash stands for a message group. One CRC-32 is too short for that: two of 10 000 message groups
+// share it in one queue of a hundred, and would wait for each other. So the upper half is a second CRC.
+type keyHash = uint64
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+func hashKey(group []byte) keyHash {
+	return joinKey(crc32.ChecksumIEEE(group), crc32.Checksum(group, castagnoli))
+}
+
+func joinKey(lower, upper uint32) keyHash { return keyHash(upper)<<32 | keyHash(lower) }
 
 // A gate lines up the messages in flight of a queue by their keys, for a group that is ordered by key.
 // A message stays in its line from its admission until its ack, under whichever checkpoint it is.
@@ -68,17 +77,18 @@ func (t *gate) numReady() int {
 	return len(t.ready)
 }
 
-// keysOf returns the keys for the record of k, or nil if none of its messages is in a line. A message
-// that has left k gets 0, which recovery does not use. t may be nil.
-func (t *gate) keysOf(k *checkPoint) []keyHash {
+// keysOf returns the halves of the keys for the record of k, or nil if none of its messages is in a line.
+// A message that has left k gets 0, which recovery does not use. t may be nil.
+func (t *gate) keysOf(k *checkPoint) (lower, upper []uint32) {
 	if t == nil || !slices.ContainsFunc(k.distances, func(d message.QueueOffset) bool { return t.has(k.Start + d) }) {
-		return nil
+		return nil, nil
 	}
-	keys := make([]keyHash, len(k.distances))
+	lower, upper = make([]uint32, len(k.distances)), make([]uint32, len(k.distances))
 	for i, d := range k.distances {
-		keys[i] = t.keys[k.Start+d]
+		key := t.keys[k.Start+d]
+		lower[i], upper[i] = uint32(key), uint32(key>>32)
 	}
-	return keys
+	return lower, upper
 }
 
 // enterGate puts a message into the line of its key, unless it is in a line already.

@@ -154,6 +154,17 @@ func (r restorer) hasLeftLog(q *queue, off message.QueueOffset) bool {
 	return off < first && errors.Is(err, store.ErrNotFound) || errors.Is(err, archived.ErrArchived)
 }
 
+// keyOf returns the key of message i of a checkpoint. If the record has only the lower half, the message is read.
+func (r restorer) keyOf(s *storedCheckPoint, i int) keyHash {
+	if i < len(s.UpperKeys) {
+		return joinKey(s.Keys[i], s.UpperKeys[i])
+	}
+	if group, ok := r.tracker.MessageGroupAt(s.Topic, s.QueueID, s.Start+s.Distances[i]); ok {
+		return hashKey([]byte(group))
+	}
+	return joinKey(s.Keys[i], 0)
+}
+
 // restoreCheckPoint puts the unacknowledged messages of a recovered checkpoint in flight, except
 // those past the end of their queue, which no longer exist.
 func (r restorer) restoreCheckPoint(s *storedCheckPoint) {
@@ -171,7 +182,7 @@ func (r restorer) restoreCheckPoint(s *storedCheckPoint) {
 			continue
 		}
 		if i < len(s.Keys) {
-			g.enterGate(q, off, s.Keys[i])
+			g.enterGate(q, off, r.keyOf(s, i))
 		}
 		k.account.add(1, k.Losses)
 		g.track(k, off)
