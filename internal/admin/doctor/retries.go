@@ -6,6 +6,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/admin/reading"
+	"github.com/gantrymq/gantry/internal/messaging/retries"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -21,19 +22,19 @@ const (
 
 func retriesGrow(e *exam, g *group) error {
 	queues := only(e.queuesOf(g.retryTopics()...), func(q admin.Queue) bool { return q.MaxOffset > q.MinOffset })
-	retries, err := e.countRecent(queues...)
-	if retries < minRetries {
+	failed, err := e.countRecent(queues...)
+	if failed < minRetries {
 		return err
 	}
 	fresh, err := e.countRecent(e.queuesOf(g.topics()...)...)
 	handled := max(fresh, int64(g.tps*recent.Seconds())) // it may be consuming a backlog
-	if err != nil || retries*retryShare < handled {
+	if err != nil || failed*retryShare < handled {
 		return err
 	}
 	for _, q := range queues {
-		retries -= e.countRecentResends(q)
+		failed -= e.countRecentCopies(q)
 	}
-	if retries < minRetries || retries*retryShare < handled {
+	if failed < minRetries || failed*retryShare < handled {
 		return nil
 	}
 	last := slices.MaxFunc(queues, byLastMessage)
@@ -41,7 +42,7 @@ func retriesGrow(e *exam, g *group) error {
 		Severity: Warning, Group: g.name, others: g.topics(),
 		Summary: textf("The retries of group %s grow.", g.name),
 		Evidence: []Text{
-			textf("In the last %s it got %d retries, and its topics got %d new messages.", span(recent), retries, fresh),
+			textf("In the last %s it got %d retries, and its topics got %d new messages.", span(recent), failed, fresh),
 			e.identify(last.QueueRef, last.MaxOffset-1),
 		},
 		Harm:     textf("Failed messages come late and out of order, and become dead letters when their retries are used up."),
@@ -51,20 +52,21 @@ func retriesGrow(e *exam, g *group) error {
 	return nil
 }
 
-// countRecentResends reads at most resendSamples parts of a queue, each of sampleSize messages.
-const resendSamples, sampleSize = 32, 8
+// countRecentCopies reads at most copySamples parts of a queue, each of sampleSize messages.
+const copySamples, sampleSize = 32, 8
 
-// countRecentResends returns how many recent messages of a retry queue have no failed attempt, as is so for a
-// resent dead letter. Among many messages it estimates that from samples. What it cannot read counts as a retry.
-func (e *exam) countRecentResends(q admin.Queue) (resends int64) {
+// countRecentCopies returns how many recent messages of a retry queue stand for no new failure: resent dead letters,
+// and retries that a broker has moved here from the group's other retry topic. Among many messages it estimates
+// that from samples. What it cannot read counts as a retry.
+func (e *exam) countRecentCopies(q admin.Queue) (copies int64) {
 	n, _ := e.countRecent(q) // 0 after an error
-	step := max(sampleSize, (n+resendSamples-1)/resendSamples)
+	step := max(sampleSize, (n+copySamples-1)/copySamples)
 	for from := q.MaxOffset - n; from < q.MaxOffset; from += step {
 		size := min(step, q.MaxOffset-from)
 		sample := admin.Queue{QueueRef: q.QueueRef, MinOffset: from, MaxOffset: from + min(size, sampleSize)}
 		var found int64
 		err := reading.Scan(e.ctx, e.admin, sample, reading.Filter{}, func(m message.Ext) bool {
-			if m.ReconsumeTimes == 0 {
+			if _, isMoved := retries.MovedFrom(&m.Message); isMoved || m.ReconsumeTimes == 0 {
 				found++
 			}
 			return true
@@ -72,9 +74,9 @@ func (e *exam) countRecentResends(q admin.Queue) (resends int64) {
 		if err != nil {
 			break
 		}
-		resends += found * size / min(size, sampleSize)
+		copies += found * size / min(size, sampleSize)
 	}
-	return resends
+	return copies
 }
 
 func byLastMessage(a, b admin.Queue) int { return cmp.Compare(a.LastTimestamp, b.LastTimestamp) }
