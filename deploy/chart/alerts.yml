@@ -62,7 +62,7 @@ groups:
       - alert: GantryLogHeld
         # The value is the time until the disk is full. Idle groups and dead letters make room before that, and a master names what its slaves keep.
         expr: >-
-          0 * (gantry_store_hold_overdue_seconds{hold!~"idle|dead-letters|spare-dead-letters|master|standby"} > 3600)
+          0 * (gantry_store_hold_overdue_seconds{hold!~"idle|restored|dead-letters|spare-dead-letters|master|standby"} > 3600)
           + ignoring (hold, who) group_left ()
           clamp_min(gantry_store_disk_room_bytes, 0) / clamp_min(-deriv(gantry_store_disk_room_bytes[1h]), 1)
           < 7 * 86400

@@ -41,6 +41,8 @@ var holdTexts = map[lifetime.Kind]struct{ name, wayOut phrase.Phrase }{
 		phrase.Of("The files are released when this broker reaches the controllers, and has followed the master after any promotion. Start the controllers, or repair the link.")},
 	lifetime.Replicas: {phrase.Of("timers whose copies another replica is missing"),
 		phrase.Of("The files are released when every replica that may become the master has copied these timers. Start the replica that is missing, or retire it.")},
+	lifetime.Restored: {phrase.Of("a recent restore"),
+		phrase.Of("No action is needed. The files are released when the retention has passed since the restore, or when the disk runs short of space.")},
 	lifetime.SpareDeadLetters: {phrase.Of("dead letters that are not copied forward"),
 		phrase.Of("The files are deleted when the disk runs short of space. Resend the dead letters that you need before then.")},
 	lifetime.Standby: {phrase.Of("the standby site"),

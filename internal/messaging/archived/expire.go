@@ -54,7 +54,11 @@ func (q *queue) endExpired(ctx context.Context, state archive.State) error {
 	if q.hours >= lifetime.ForEver || len(h) == 0 {
 		return nil
 	}
-	before, slack := q.s.trustedNow()-q.hours*time.Hour.Milliseconds(), expirySlack
+	now := q.s.trustedNow()
+	if restoredAt, err := q.s.RestoredAt(); err != nil || lifetime.PausesExpiry(restoredAt, now, q.hours, q.s.Tuning().Reserved) {
+		return err
+	}
+	before, slack := now-q.hours*time.Hour.Milliseconds(), expirySlack
 	if q.isShorter {
 		slack = exactExpirySlack
 	}

@@ -72,7 +72,7 @@ func (t *topic) prepare(ctx context.Context) (err error) {
 	defer cancel()
 	defer func() { t.writable.Store(err == nil) }()
 	s := t.s
-	restoredAt, err := s.restoredAt()
+	restoredAt, err := s.RestoredAt()
 	if err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func (t *topic) createGeneration(ctx context.Context) (archive.Generation, error
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	s, g := t.s, t.s.generationOf(t.name, archive.NewID())
-	restoredAt, err := s.restoredAt()
+	restoredAt, err := s.RestoredAt()
 	if err == nil {
 		d := archive.Description{Created: max(s.env.Now(), restoredAt), Group: s.group()}
 		if older := t.lineage(); len(older) > 0 {

@@ -210,7 +210,7 @@ func (t *topic) recreateDescription(ctx context.Context, confirm bool, list *ran
 		}
 		return false, nil
 	}
-	restoredAt, err := t.s.restoredAt()
+	restoredAt, err := t.s.RestoredAt()
 	if err := cmp.Or(err, t.s.awaitOwner(ctx)); err != nil {
 		return false, err
 	}

@@ -228,7 +228,7 @@ func (s *Store) registerOf(name string) archive.Register {
 // groupRegister returns the register of the group's claims, and gives the group a name if it has none. isNew says that
 // no other directory can have that name.
 func (s *Store) groupRegister(ctx context.Context) (_ archive.Register, isNew bool, err error) {
-	restoredAt, err := s.restoredAt()
+	restoredAt, err := s.RestoredAt()
 	if err != nil {
 		return archive.Register{}, false, err
 	}

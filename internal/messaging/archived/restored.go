@@ -36,8 +36,8 @@ func (s *Store) restore() (r archive.Restore, err error) {
 	return r, err
 }
 
-// restoredAt returns when the directory was restored, in ms, or 0.
-func (s *Store) restoredAt() (ms int64, err error) {
+// RestoredAt returns when the directory was restored, in ms, or 0.
+func (s *Store) RestoredAt() (ms int64, err error) {
 	r, err := s.restore()
 	return r.RestoredAt, err
 }

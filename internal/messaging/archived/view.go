@@ -250,7 +250,7 @@ func (q *queue) readNewestState(ctx context.Context, v *view, firstInLog message
 // wasRestored reports whether a restore has written a generation. A restore leaves out the queues without archived
 // messages.
 func (t *topic) wasRestored(d *archive.Description) bool {
-	restoredAt, _ := t.s.restoredAt() // prepare reports the error
+	restoredAt, _ := t.s.RestoredAt() // prepare reports the error
 	return restoredAt > 0 && d.Created == restoredAt
 }
 

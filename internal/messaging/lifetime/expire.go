@@ -68,11 +68,15 @@ func (k *Keeper) expire(ctx context.Context) error {
 	if len(topics) == 0 {
 		return nil
 	}
+	restoredAt, err := k.env.RestoredAt()
+	if err != nil {
+		return err
+	}
 	now, unread := k.trustedNow(), k.findKeptBySetting()
 	var due []store.Purge
 	var errs []error
 	for topic, hours := range topics {
-		if k.keepsArchived(topic) {
+		if PausesExpiry(restoredAt, now, hours, k.env.Store.Tuning().Reserved) || k.keepsArchived(topic) {
 			continue
 		}
 		p := store.Purge{Topic: topic, Before: now - hours*time.Hour.Milliseconds(), KeepFrom: new(unread.from(topic)), ByAge: true}

@@ -34,6 +34,7 @@ const (
 	Program          Kind = "program"            // store.Options.KeepFrom of a program that embeds the broker
 	Promotion        Kind = "promotion"          // messages that a promoted standby site may lack
 	Replicas         Kind = "replicas"           // timers whose copies the other members lack
+	Restored         Kind = "restored"           // the messages of a store that was restored from a backup within the retention
 	SpareDeadLetters Kind = "spare-dead-letters" // those of an idle group, or beyond their share of the disk
 	Standby          Kind = "standby"            // what a standby site may need of the archive; it keeps none of the log
 	Timers           Kind = "timers"             // pending timers
@@ -69,6 +70,7 @@ var yields = map[Kind]Yield{
 	Program:          Never,
 	Promotion:        Never,
 	Replicas:         Never,
+	Restored:         WhenShort,
 	SpareDeadLetters: WhenShort,
 	Standby:          Never,
 	Timers:           WhenCopied,

@@ -115,7 +115,7 @@ func (k *Keeper) describeHolds() (shown []Hold) {
 // componentHolds returns all holds but those of the store.
 func (k *Keeper) componentHolds() []Hold {
 	retries := slices.DeleteFunc(k.RetryHolds(), func(h Hold) bool { return k.isCopied(h.Topic) })
-	holds := slices.Concat(retries, k.env.InFlight())
+	holds := slices.Concat(retries, k.env.InFlight(), k.restoreHolds())
 	for _, source := range k.env.Sources {
 		holds = append(holds, source()...)
 	}

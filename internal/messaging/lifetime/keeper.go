@@ -32,6 +32,9 @@ type Env struct {
 	// Due, unless nil, is told at a master of log files that only holds which yield WhenCopied keep. It must not block.
 	Due func(from, to message.PhysicalOffset)
 
+	// RestoredAt returns when the store was restored from a backup, in ms, or 0.
+	RestoredAt func() (int64, error)
+
 	IsMaster func() bool
 	// IsCaughtUp reports whether the broker has compared its log with that of its replica group.
 	IsCaughtUp func() bool

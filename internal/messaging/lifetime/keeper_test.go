@@ -39,6 +39,7 @@ type rig struct {
 	broadcasting, static                        string          // a group, and a topic
 	subscribed                                  map[reader]bool // by present members
 	due                                         []message.PhysicalOffset
+	restoredAt                                  int64
 
 	fs  *memfs.FS
 	log bytes.Buffer
@@ -75,6 +76,7 @@ func withRig(t *testing.T, test func(*rig)) {
 			Sources:           []Source{func() []Hold { return r.others }},
 			OnArchive:         func() []Hold { return nil },
 			InFlight:          func() []Hold { return r.popped },
+			RestoredAt:        func() (int64, error) { return r.restoredAt, nil },
 			IsMaster:          func() bool { return !r.slave },
 			IsCaughtUp:        func() bool { return !r.catchingUp },
 			KnowsInFlight:     func() bool { return !r.recovering },

@@ -30,6 +30,7 @@ func newKeeper(b *Broker) *lifetime.Keeper {
 		Due:       func(_, to message.PhysicalOffset) { b.letters.Due(to) },
 		OnArchive: func() []lifetime.Hold { return b.queues.StandbyHolds() },
 		IsMaster:  b.IsMaster, Administer: b.publisher.Administer, CountedAs: traffic.CountedAs, InFlight: b.popHolds,
+		RestoredAt: func() (int64, error) { return b.queues.RestoredAt() },
 		IsCaughtUp: func() bool { return b.checkCaughtUp() == nil },
 		Replicated: func(ctx context.Context) message.PhysicalOffset {
 			if env.Replicated == nil {
