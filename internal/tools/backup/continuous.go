@@ -305,7 +305,7 @@ func (b Break) Cause() string {
 	case Fork:
 		return "the broker had lost the last messages that were copied before"
 	}
-	return "a restored broker took over from one that had no messages"
+	return "a restored broker took over"
 }
 
 func (l *loop) attempt(ctx context.Context) (Added, error) {

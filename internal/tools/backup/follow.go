@@ -12,7 +12,7 @@ import (
 // This file decides whether a store may add to a backup. Two logs that have the same record are
 // the same up to its end, because a record contains its position, store time and host.
 
-var errRestored = errors.New("this store was restored, and never writes to a backup from before that; name a new place")
+var errRestored = errors.New("this store was restored, and the backup may still be its original's; name a new place")
 
 // follow makes a draft the successor of head. It returns the position up to which the two share their log.
 func (w *writer) follow(ctx context.Context, m *draft) (shared int64, err error) {
@@ -26,11 +26,18 @@ func (w *writer) follow(ctx context.Context, m *draft) (shared int64, err error)
 	// The empty members of a restored group may start first, and write to its new location. A backup
 	// that has never had a message is not the one from which a store with messages was restored.
 	takesOver := m.Restored != h.Restored && h.LogEnd == 0 && m.mark.LogEnd > 0
+	// A restored broker continues the backup from which it comes, if nobody has written there since the restore
+	// began. An original that still runs adds a restore point every few seconds, so a test does not take its backup.
+	// The silence of a backup that a command writes says nothing about the original.
+	isAmongBrokers := h.Writer != "" && w.admit != nil
+	succeeds := isAmongBrokers && m.Restored != h.Restored && m.mark.Newest == h.ID
 	switch {
-	case m.Restored != "" && m.Restored != h.Restored && !takesOver:
+	case m.Restored != "" && m.Restored != h.Restored && !takesOver && !succeeds:
 		return 0, fmt.Errorf("%s: %w", w, errRestored)
 	case m.Broker != "" && h.Broker != "" && m.Broker != h.Broker:
 		return 0, fmt.Errorf("%s is the backup of broker %s, and this is %s; each broker name needs a place of its own", w, h.Broker, m.Broker)
+	case succeeds:
+		return m.LogStart, w.succeedOriginal(ctx, m)
 	case m.Epoch != 0 && m.Epoch < h.Epoch:
 		return 0, fmt.Errorf("a master of epoch %d has written to %s, and this one has epoch %d; if the controllers have lost their data, name a new place", h.Epoch, w, m.Epoch)
 	}
@@ -53,6 +60,19 @@ func (w *writer) follow(ctx context.Context, m *draft) (shared int64, err error)
 		m.Last = h.Last
 	}
 	return max(shared, m.LogStart), nil
+}
+
+// succeedOriginal makes the draft of a restored broker begin a new series, which shares no log with the original's.
+// The draft keeps its epoch, because new controllers count from 1 again.
+func (w *writer) succeedOriginal(ctx context.Context, m *draft) error {
+	if err := w.admit(ctx, m.log, nil); err != nil {
+		return err
+	}
+	h := w.head
+	m.Number, m.Since, m.Previous, m.BlockSize = w.newest+1, w.newest+1, h.ID, h.BlockSize
+	m.Ran += h.Ran
+	m.setTimes(h)
+	return nil
 }
 
 // compare returns how far the draft's log is head's, and the break between the two, if any.

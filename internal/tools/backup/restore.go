@@ -95,7 +95,12 @@ func (b *Backup) Restore(ctx context.Context, o RestoreOptions) (Restored, error
 	if err := r.checkFormat(ctx); err != nil {
 		return Restored{}, err
 	}
-	r.Holes = p.holes
+	// This is read before the work, so that an original which runs meanwhile adds a later restore point.
+	newest, _, err := b.newestReadable(ctx)
+	if err != nil {
+		return Restored{}, err
+	}
+	r.Holes, r.newestID = p.holes, newest.ID
 	err = restoreJob.Stage(r.fs, out, func(dir string) error { return r.run(ctx, dir) })
 	r.CanContinue = err != nil && r.journal != nil
 	return r.Restored, err
@@ -163,6 +168,7 @@ type restore struct {
 	brokerName   string
 	shareArchive bool
 	restoredAt   int64
+	newestID     string   // see restoredMark.Newest
 	claims       []string // of the catalog
 	newTopics    []string // their entries are from a later restore point, and all their messages are in the log
 }
@@ -205,7 +211,7 @@ func (r *restore) writeTable(name string, content []byte, private bool) error {
 const maxKnownClaims = 2048
 
 func (r *restore) mark(context.Context) error {
-	mark := restoredMark{archive.Restore{RestoredAt: r.restoredAt}, r.LogEnd, fmt.Sprintf("%s-%d", r.Tables.ID, r.LogEnd)}
+	mark := restoredMark{archive.Restore{RestoredAt: r.restoredAt}, r.LogEnd, fmt.Sprintf("%s-%d", r.Tables.ID, r.LogEnd), r.newestID}
 	if len(r.Shared) > 0 {
 		// The original may have been restored itself, and read the generations of a third broker.
 		earlier, err := readRestoredMark(r.fs, r.dir)

@@ -33,6 +33,8 @@ type restoredMark struct {
 	LogEnd int64 `json:"logEnd"`
 	// ID is the same in all stores that were restored to one moment of one backup.
 	ID string `json:"id"`
+	// Newest is the id of the restore point that was the newest of the backup during the restore.
+	Newest string `json:"newest,omitempty"`
 }
 
 // readRestoredMark returns the mark of the store in dir, or the zero value if it was not restored.
