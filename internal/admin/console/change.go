@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/harms"
 	"github.com/gantrymq/gantry/internal/admin/phrase"
 )
 
@@ -29,6 +30,8 @@ type change struct {
 	// subject, unless it is nil, describes what the change is made to. The confirmation fails if that differs from the preview.
 	subject   func(*visit) (string, error)
 	previewed string
+	// check, unless it is nil, is called before run. It fails if the change would do more than the preview has shown.
+	check func(*visit) error
 	// run makes the change for the confirming visit. It says what it has done, also
 	// beside an error.
 	run func(*visit) (done phrase.Phrase, err error)
@@ -41,10 +44,34 @@ func (c change) carryOut(v *visit) (done phrase.Phrase, err error) {
 			return done, err
 		}
 		if now != c.previewed {
-			return done, refusef(http.StatusConflict, "What the preview showed has been changed or deleted since. Nothing was changed now. Preview the change again.")
+			return done, outdatedPreview()
+		}
+	}
+	if c.check != nil {
+		if err := c.check(v); err != nil {
+			return done, err
 		}
 	}
 	return c.run(v)
+}
+
+// outdatedPreview returns the error of a confirmation that would not do what its preview has shown.
+func outdatedPreview() error {
+	return refusef(http.StatusConflict, "What the preview showed has been changed or deleted since. Nothing was changed now. Preview the change again.")
+}
+
+// checkWarned fails if a change would now do a harm of which its preview has not warned.
+func checkWarned(previewed, now harms.Stakes) error {
+	for _, stake := range now {
+		if previewed.Index(stake.Harm) < 0 {
+			return unwarned(stake)
+		}
+	}
+	return nil
+}
+
+func unwarned(stake harms.Stake) error {
+	return refusef(http.StatusConflict, "Nothing was changed, because the preview did not show this warning: %s", stake.Phrase())
 }
 
 // Token proves that a form comes from a page that this process gave to this user.

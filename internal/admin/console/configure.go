@@ -370,10 +370,8 @@ func (k *kind[T]) apply(v *visit, name string, edits map[string]catalog.Edit[T],
 	if err != nil {
 		return done, err
 	}
-	for _, stake := range plan.Stakes {
-		if previewed.Stakes.Index(stake.Harm) < 0 {
-			return done, refusef(http.StatusConflict, "Nothing was changed, because the preview did not show this warning: %s", stake.Phrase())
-		}
+	if err := checkWarned(previewed.Stakes, plan.Stakes); err != nil {
+		return done, err
 	}
 	steps, err := k.CarryOut(v.ctx(), v.admin, plan.Steps)
 	saved := admin.Map(steps, func(s catalog.Revision[T]) string { return s.Broker.Name })

@@ -65,6 +65,37 @@ func (k *kind[T]) asSubject(brokers []admin.Broker, name string) func(*visit) (s
 	}
 }
 
+// queueEnds has the next offset of each queue of a topic, by queueName.
+type queueEnds map[string]int64
+
+func endsIn(queues []admin.Queue) queueEnds {
+	ends := make(queueEnds)
+	for _, q := range queues {
+		ends[queueName(q.QueueRef)] = q.MaxOffset
+	}
+	return ends
+}
+
+// endsOf returns no ends for a topic that does not exist.
+func (v *visit) endsOf(topic string) (queueEnds, error) {
+	queues, err := v.admin.Queues(v.ctx(), topic)
+	return endsIn(queues), admin.IgnoreNotFound(err)
+}
+
+// checkNoArrivals fails if a topic has got messages since its queues had some ends.
+func (v *visit) checkNoArrivals(topic string, previewed queueEnds) error {
+	now, err := v.endsOf(topic)
+	if err != nil {
+		return err
+	}
+	for queue, end := range now {
+		if end > previewed[queue] {
+			return refusef(http.StatusConflict, "Messages have arrived in %s since the preview, so nothing was deleted. Stop the clients that add them, and preview the change again.", topic)
+		}
+	}
+	return nil
+}
+
 // askDeleteTopic fails if any broker does not respond, since the preview would show too little.
 func (v *visit) askDeleteTopic() {
 	name := v.required("name")
@@ -81,6 +112,8 @@ func (v *visit) askDeleteTopic() {
 	if isSystem, err := v.admin.SystemTopics(v.ctx(), brokers[0].Addr); err == nil && isSystem(name) { // else the broker rejects
 		v.fail(invalidf("%s is a system topic and cannot be deleted.", name))
 	}
+	ends, err := v.endsOf(name) // before the counts, so that these include all that the confirmation accepts
+	v.fail(err)
 	sizes, err := lags.TopicSummaries(v.ctx(), v.admin, []admin.Topic{{Name: name, Brokers: brokers}})
 	v.fail(err)
 	groups, err := lags.OfTopic(v.ctx(), v.admin, name)
@@ -91,9 +124,21 @@ func (v *visit) askDeleteTopic() {
 	c := deletionAt(name, name, brokers, func(v *visit, cluster []admin.Broker) error { return v.admin.DeleteTopic(v.ctx(), cluster, name) })
 	c.Question, c.Back, c.cancel = phrase.Of("Delete the topic %s?", name), "topics", "topic?name="+url.QueryEscape(name)
 	c.subject = topicKind.asSubject(brokers, name)
+	stakes := deletion.WeighTopicDeletion(v.ctx(), v.admin, brokers, name)
+	c.check = func(v *visit) error {
+		if err := v.checkNoArrivals(name, ends); err != nil {
+			return err
+		}
+		for _, stake := range deletion.WeighTopicDeletion(v.ctx(), v.admin, brokers, name) {
+			if i := stakes.Index(stake.Harm); i < 0 || stake.Messages > stakes[i].Messages {
+				return unwarned(stake)
+			}
+		}
+		return nil
+	}
 	v.ask("ask delete topic", "topics", c, data{
 		"Brokers": namesOf(brokers), "Messages": sizes[name].Messages, "Bytes": sizes[name].Bytes, "Groups": v.groupTable("", name, admin.Map(groups, lags.Progress.Summary)),
-		"Warnings": warningsOf(deletion.WeighTopicDeletion(v.ctx(), v.admin, brokers, name)),
+		"Warnings": warningsOf(stakes),
 	})
 }
 
@@ -121,9 +166,17 @@ func (v *visit) askDeleteGroup() {
 	})
 	c.Question, c.Back, c.cancel = phrase.Of("Delete the group %s?", name), "groups", groupLink(name)
 	c.subject = groupKind.asSubject(brokers, name)
+	stakes := deletion.WeighGroupDeletion(v.ctx(), v.admin, brokers, name)
+	// The backlog may grow, because its messages stay in their topics. The dead letters exist nowhere else.
+	c.check = func(v *visit) error {
+		if err := v.checkNoArrivals(metadata.DLQTopic(name), endsIn(dead)); err != nil {
+			return err
+		}
+		return checkWarned(stakes, deletion.WeighGroupDeletion(v.ctx(), v.admin, brokers, name))
+	}
 	v.ask("ask delete group", "groups", c, data{
 		"Brokers": namesOf(brokers), "Lag": progress.Lag, "LagIncomplete": v.noteGaps(progress.Gaps), "Retries": total(retries, func(q lags.QueueProgress) int64 { return q.Lag }),
-		"DeadLetters": contentsOf(dead).Messages, "Clients": len(online.Connections), "Warnings": warningsOf(deletion.WeighGroupDeletion(v.ctx(), v.admin, brokers, name)),
+		"DeadLetters": contentsOf(dead).Messages, "Clients": len(online.Connections), "Warnings": warningsOf(stakes),
 	})
 }
 

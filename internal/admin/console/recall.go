@@ -40,8 +40,9 @@ func dueOf(m *message.Ext) int64 {
 }
 
 // askRecall previews the cancelling of the delayed messages of a topic that have an id or a key.
+// The confirmation cancels those that are listed, and none that has arrived since.
 func (v *visit) askRecall() {
-	wanted := waitwire.Wanted{Topic: v.required("topic"), ID: v.Field("id"), Key: v.Field("key")}
+	wanted := waitwire.Wanted{Topic: v.required("topic"), ID: v.Field("id"), Key: v.Field("key"), Max: waitwire.MaxMax}
 	if err := wanted.Validate(); err != nil && v.OK() {
 		v.fail(invalidf("%v", err))
 	}
@@ -56,15 +57,19 @@ func (v *visit) askRecall() {
 		v.fail(admin.NotFoundf("No such message waits for a timer. It has been delivered or cancelled, or it has a delay level, which cannot be cancelled."))
 		return
 	}
+	var warnings []phrase.Phrase
+	if unlisted := found.Total - int64(len(found.Messages)); unlisted > 0 {
+		warnings = append(warnings, phrase.Of("Not listed, and not cancelled: %d. Repeat the change for them.", unlisted))
+	}
 	v.ask("ask recall", "delayed", change{
 		Question: phrase.Of("Cancel the delayed messages of %s with %s?", wanted.Topic, wanted.Word()), Button: phrase.Of("Cancel the messages"),
 		Destroys: true, Back: "delayed?topic=" + url.QueryEscape(wanted.Topic),
 		run: func(v *visit) (phrase.Phrase, error) {
-			done, err := pending.RecallDelayed(v.ctx(), v.admin, wanted)
+			done, err := pending.RecallListed(v.ctx(), v.admin, wanted.Topic, found)
 			if done.Left > 0 {
 				return phrase.Of("Cancelled: %d. Too late to cancel, or with a delay level: %d.", done.Count, done.Left), err
 			}
 			return phrase.Of("Cancelled: %d.", done.Count), err
 		},
-	}, data{"Messages": tableOf(v, "", found.Messages)})
+	}, data{"Messages": tableOf(v, "", found.Messages), "Warnings": warnings})
 }

@@ -77,11 +77,14 @@ func (v *visit) askSwitch(b admin.Broker, _ []admin.Broker) {
 	v.ask("ask switch", "brokers", change{
 		Question: phrase.Of("Make %s the master of %s?", b.Addr, b.Name), Button: phrase.Of("Switch"), Back: brokerLink(b),
 		run: func(v *visit) (done phrase.Phrase, err error) {
-			set, id, err := v.successor(b.Addr)
+			now, id, err := v.successor(b.Addr)
 			if err != nil {
 				return done, err
 			}
-			m, err := v.admin.Elect(v.ctx(), set.Controllers, set.ReplicaGroup, id)
+			if now.MasterAddress != set.MasterAddress {
+				return done, outdatedPreview()
+			}
+			m, err := v.admin.Elect(v.ctx(), now.Controllers, now.ReplicaGroup, id)
 			if err == nil {
 				done = phrase.Of("%s is the master of %s. Give clients 35 seconds to follow before you stop the old master.", m.MasterAddress, b.Name)
 			}

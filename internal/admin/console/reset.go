@@ -2,7 +2,9 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
@@ -43,11 +45,13 @@ func (v *visit) askReset() {
 	}
 	reach := admin.Reach{Topic: r.Topic}
 	var moves []moveRow
+	var previewed []seeking.Move
 	var stakes harms.Stakes
 	if v.OK() {
 		planned, err := seeking.PreviewReset(v.ctx(), v.admin, r)
 		v.fail(cmp.Or(err, v.admin.RequireAll(v.ctx(), reach)))
 		moves, _ = moveRows(planned, nil)
+		previewed = slices.Clone(planned) // WeighMoves changes them
 		seeking.WeighMoves(v.ctx(), v.admin, &stakes, planned)
 	}
 	if !v.OK() {
@@ -64,7 +68,11 @@ func (v *visit) askReset() {
 			if err := v.admin.RequireAll(v.ctx(), reach); err != nil { // a broker may have left since the preview
 				return phrase.Phrase{}, err
 			}
-			return resetDone(moveRows(seeking.ResetOffsets(v.ctx(), v.admin, r)))
+			made, err := seeking.ConfirmReset(v.ctx(), v.admin, r, previewed)
+			if errors.Is(err, seeking.ErrOutdated) {
+				err = outdatedPreview()
+			}
+			return resetDone(moveRows(made, err))
 		},
 	}, data{"Moves": moves, "Effect": effectOf(moves), "ToEnd": r.To.IsZero() && !r.BackOnly, "form": "reset?" + form.Encode(), "Warnings": warningsOf(stakes)})
 }

@@ -32,6 +32,13 @@ func (v *visit) askSend() {
 	}
 	if isNew {
 		c.cancel = "topics"
+	} else {
+		c.check = func(v *visit) error { // the send would create a topic that has been deleted since
+			if _, err := v.admin.Route(v.ctx(), m.Topic); errors.Is(err, admin.ErrNotFound) {
+				return outdatedPreview()
+			}
+			return nil
+		}
 	}
 	v.ask("ask send", "messages", c, data{"Properties": propertiesOf(m), "Body": string(m.Body), "NewTopic": isNew, "Trimmed": v.hasTrimmedLabels()})
 }

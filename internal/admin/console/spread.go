@@ -26,7 +26,7 @@ var spreadWords = map[string]phrase.Phrase{
 func (v *visit) MaySpread() bool { return v.user.allows(remoting.ReqUpdateBrokerConfig, nil) }
 
 // askSpread previews a spread. The confirmation plans again, since the broker may have got something
-// meanwhile, but adds no topic that the preview has not shown.
+// meanwhile, but adds nothing that the preview has not shown.
 func (v *visit) askSpread() {
 	names := func(field string) []string { return strings.Fields(strings.ReplaceAll(v.Field(field), ",", " ")) }
 	s := spread.Request{Broker: v.required("broker"), Topics: names("topics"), Exclude: names("exclude")}
@@ -51,9 +51,12 @@ func (v *visit) askSpread() {
 	notes := append(admin.Map(p.Lacks, compare.Lack.Text), p.Notes...)
 	c := change{Question: phrase.Of("Spread the cluster to %s?", p.Target.Name), Button: phrase.Of("Spread"), Back: brokerLink(p.Target)}
 	c.run = func(v *visit) (done phrase.Phrase, err error) {
-		p, err := spread.Prepare(v.ctx(), spread.EnvOf(v.admin), again)
+		now, err := spread.Prepare(v.ctx(), spread.EnvOf(v.admin), again)
+		if err == nil && !p.Covers(now) {
+			err = outdatedPreview()
+		}
 		if err == nil {
-			err = spread.CarryOut(v.ctx(), spread.EnvOf(v.admin), p)
+			err = spread.CarryOut(v.ctx(), spread.EnvOf(v.admin), now)
 		}
 		if err == nil {
 			done = phrase.Of("The spread to %s is complete.", p.Target.Name)

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
 	"github.com/gantrymq/gantry/internal/rpc/ownreq"
+	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/internal/rpc/waitwire"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -47,6 +49,36 @@ func FindDelayed(ctx context.Context, a *admin.Admin, w waitwire.Wanted) (waitwi
 		all.Merge(part, w.Query().Limit())
 	}
 	return all, err
+}
+
+// RecallListed cancels the timers of a topic that FindDelayed has listed, and no others. The result has only counts.
+func RecallListed(ctx context.Context, a *admin.Admin, topic string, listed waitwire.Delays) (waitwire.Recalled, error) {
+	all := waitwire.Recalled{Gaps: listed.Gaps}
+	brokers, err := a.TopicBrokers(ctx, topic)
+	if err != nil {
+		return all, err
+	}
+	err = admin.OnMasters(brokers, func(b admin.Broker) error {
+		for _, m := range listed.Messages {
+			if m.BrokerName != b.Name {
+				continue
+			}
+			if m.RecallHandle == "" {
+				all.Left++
+				continue
+			}
+			switch err := recallAt(ctx, a, b, topic, m.RecallHandle); {
+			case err == nil:
+				all.Count++
+			case admin.HasCode(err, remoting.CodeIllegalOperation) && strings.Contains(err.Error(), remark.RecallTooLate):
+				all.Left++
+			default:
+				return err
+			}
+		}
+		return nil
+	})
+	return all, errors.Join(err, all.Incomplete(), a.CheckVanished(ctx, admin.Reach{Brokers: brokers, Topic: topic}))
 }
 
 // RecallDelayed cancels the timers of a topic that have a key or an id, at all its brokers. It returns an

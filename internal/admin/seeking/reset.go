@@ -29,6 +29,9 @@ type Reset struct {
 	BackOnly bool
 	// Cluster restricts the reset to the brokers of a cluster, unless it is "".
 	Cluster string
+
+	// limits, unless it is nil, has for each queue the offset beyond which the group must not move.
+	limits map[remoting.MessageQueue]int64
 }
 
 // A Move is what a reset does in one queue.
@@ -46,6 +49,8 @@ type Move struct {
 	ended int64
 	// goesBack says that To is before the group's offset.
 	goesBack bool
+	// isLimited says that To is from Reset.limits, so a broker would find another offset by the time.
+	isLimited bool
 }
 
 // Skipped returns how many messages the group loses without having acknowledged them.
@@ -159,7 +164,13 @@ func planReset(ctx context.Context, a *admin.Admin, b admin.Broker, queues int32
 		if err != nil {
 			return nil, err
 		}
-		moves = append(moves, positions[q.QueueID].moveTo(q, to, r.BackOnly))
+		limit, isLimited := r.limits[q.MessageQueue()]
+		if isLimited = isLimited && limit < to; isLimited {
+			to = limit
+		}
+		m := positions[q.QueueID].moveTo(q, to, r.BackOnly)
+		m.isLimited = isLimited
+		moves = append(moves, m)
 	}
 	return moves, nil
 }
@@ -211,10 +222,14 @@ func ResetOffsets(ctx context.Context, a *admin.Admin, r Reset) ([]Move, error) 
 	if err != nil {
 		return nil, err
 	}
+	return seek(ctx, a, r, moves)
+}
+
+func seek(ctx context.Context, a *admin.Admin, r Reset, planned []Move) ([]Move, error) {
 	if r.To.IsZero() {
-		return seekToEnd(ctx, a, r, moves)
+		return seekToEnd(ctx, a, r, planned)
 	}
-	return seekToTime(ctx, a, r, moves)
+	return seekToTime(ctx, a, r, planned)
 }
 
 // seekToEnd ends the retries last, because the messages in flight become retries until the group has moved.
@@ -244,6 +259,9 @@ func seekToTime(ctx context.Context, a *admin.Admin, r Reset, planned []Move) ([
 }
 
 func applyMoves(ctx context.Context, a *admin.Admin, r Reset, moves []Move) ([]Move, error) {
+	if slices.ContainsFunc(moves, func(m Move) bool { return m.isLimited }) {
+		return admin.Gather(moves, func(m Move) ([]Move, error) { return applyByOffset(ctx, a, r, m) })
+	}
 	// Brokers of 5.x ignore isForce, so BackOnly takes one request for each queue.
 	requests := admin.RunsOf(moves, func(a, b Move) int {
 		if !r.BackOnly {

@@ -59,6 +59,29 @@ func (p Plan) Again() Request {
 	return s
 }
 
+// Covers reports whether p has shown every change that a later plan makes, and every difference that it accepts.
+func (p Plan) Covers(later Plan) bool {
+	changed := make(map[string]bool)
+	for _, item := range p.Items {
+		changed[item.Kind+" "+item.Name] = item.Changes()
+	}
+	for _, item := range later.Items {
+		if item.Changes() && !changed[item.Kind+" "+item.Name] {
+			return false
+		}
+	}
+	accepted := make(map[string]bool)
+	for _, lack := range p.Lacks {
+		accepted[lack.Text().String()] = true
+	}
+	for _, lack := range later.Lacks {
+		if !accepted[lack.Text().String()] {
+			return false
+		}
+	}
+	return true
+}
+
 // checkCreated returns an error if a group or topic that p has created is not as planned.
 func (p Plan) checkCreated(now Plan) error {
 	items := make(map[string]Item)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/messaging/traffic"
+	"github.com/gantrymq/gantry/internal/rpc/remark"
 	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/message"
@@ -32,7 +33,7 @@ func (h RecallHandle) String() string {
 }
 
 var (
-	errRecallTime  = errorf(ErrBadRecall, "recall failed, timestamp invalid")
+	errRecallTime  = errorf(ErrBadRecall, remark.RecallTooLate)
 	errRecallTopic = errorf(ErrBadRecall, "recall failed, topic not match")
 )
 

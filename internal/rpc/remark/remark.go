@@ -21,6 +21,9 @@ const StaleHandle = "the receipt handle is expired or unknown"
 // times, but whose message is redelivered. Only a Gantry broker sends it.
 const ShortenedHandle = "a change has shortened the invisible time of this receipt handle, and the message is redelivered"
 
+// RecallTooLate is the remark of ILLEGAL_OPERATION for the recall of a timer whose time has come.
+const RecallTooLate = "recall failed, timestamp invalid"
+
 // TooFewInSync is the remark of SYSTEM_ERROR for a message that was not stored because the
 // in-sync set is smaller than minInSyncReplicas.
 const TooFewInSync = "in-sync replicas not enough"
