@@ -11,7 +11,10 @@ import (
 // UpdateGroup creates or replaces a group on the broker at addr. The attributes of g are
 // changes, as for UpdateTopic.
 func (a *Admin) UpdateGroup(ctx context.Context, addr string, g remoting.GroupConfig) error {
-	return a.Do(ctx, addr, remoting.ReqUpdateAndCreateSubscriptionGroup, nil, remoting.EncodeBody(&g))
+	req := NewUpdate(remoting.ReqUpdateAndCreateSubscriptionGroup, nil)
+	req.Body = remoting.EncodeBody(&g)
+	_, err := a.Invoke(ctx, addr, req)
+	return err
 }
 
 // UpdateGroups is UpdateGroup in one request. The broker stops at the first group that it rejects.

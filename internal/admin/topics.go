@@ -151,10 +151,18 @@ func (a *Admin) WriteTopic(ctx context.Context, addr string, t remoting.TopicCon
 		changes = append(changes, name)
 	}
 	t = endSpreading(t)
-	return a.Do(ctx, addr, remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{
+	_, err := a.Invoke(ctx, addr, NewUpdate(remoting.ReqUpdateAndCreateTopic, &remoting.CreateTopicRequest{
 		Topic: t.TopicName, DefaultTopic: "TBW102", ReadQueueNums: t.ReadQueueNums, WriteQueueNums: t.WriteQueueNums, Perm: t.Perm,
 		TopicFilterType: t.TopicFilterType, TopicSysFlag: t.TopicSysFlag, Order: t.Order, Attributes: strings.Join(changes, ","), Force: force,
-	}, nil)
+	}))
+	return err
+}
+
+// NewUpdate returns a request that updates topics or groups, and tells the broker that all its values are meant.
+func NewUpdate(code int32, h remoting.Header) *remoting.Command {
+	req := remoting.NewRequest(code, h)
+	req.Ext.Set(ownfield.Deliberate, "true")
+	return req
 }
 
 // endSpreading keeps a spread from opening a topic again after an operator has closed it.
@@ -171,7 +179,7 @@ func (a *Admin) UpdateTopics(ctx context.Context, addr string, topics []remoting
 }
 
 func (a *Admin) updateList(ctx context.Context, addr string, code int32, list remoting.Body) error {
-	req := remoting.NewRequest(code, nil)
+	req := NewUpdate(code, nil)
 	req.Body = remoting.EncodeBody(list)
 	_, err := a.InvokePatiently(ctx, addr, req)
 	return err

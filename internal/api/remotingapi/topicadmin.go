@@ -47,6 +47,11 @@ func (a *API) createTopics(ctx context.Context, c *remoting.Conn, cmd *remoting.
 // updateTopics needs the permission to delete a topic whose retention it shortens, as a purge does.
 func (a *API) updateTopics(ctx context.Context, c *remoting.Conn, cmd *remoting.Command, force bool, topics ...remoting.TopicConfig) error {
 	for _, t := range topics {
+		if !force && !isDeliberate(cmd) {
+			if err := a.Ops.Changes().CheckTopicOrder(t); err != nil {
+				return err
+			}
+		}
 		current, exists := a.Topics.Get(t.TopicName)
 		if !exists || !lifetime.Shortens(current, t.Attributes, a.Store.Tuning().Reserved) {
 			continue
@@ -133,16 +138,36 @@ func (a *API) systemTopics(context.Context, *remoting.Conn, *remoting.Command) (
 }
 
 // updateGroup answers 200 UPDATE_AND_CREATE_SUBSCRIPTIONGROUP.
-func (a *API) updateGroup(_ context.Context, body *remoting.GroupConfig) (*remoting.Command, error) {
-	return handler.Success(), a.timedGroupUpdate(*body)
+func (a *API) updateGroup(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var g remoting.GroupConfig
+	if err := remoting.DecodeBody(cmd.Body, &g); err != nil {
+		return nil, err
+	}
+	if present, exists := a.Groups.Get(g.GroupName); exists && !isDeliberate(cmd) {
+		if err := keepUnnamed(cmd.Body, *present, &g); err != nil {
+			return nil, err
+		}
+	}
+	return handler.Success(), a.timedGroupUpdate(cmd, g)
 }
 
 // updateGroups answers 225 UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST.
-func (a *API) updateGroups(_ context.Context, body *remoting.GroupConfigList) (*remoting.Command, error) {
-	return handler.Success(), a.timedGroupUpdate(body.Groups...)
+func (a *API) updateGroups(_ context.Context, _ *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	var body remoting.GroupConfigList
+	if err := remoting.DecodeBody(cmd.Body, &body); err != nil {
+		return nil, err
+	}
+	return handler.Success(), a.timedGroupUpdate(cmd, body.Groups...)
 }
 
-func (a *API) timedGroupUpdate(groups ...remoting.GroupConfig) error {
+func (a *API) timedGroupUpdate(cmd *remoting.Command, groups ...remoting.GroupConfig) error {
+	if !isDeliberate(cmd) {
+		for _, g := range groups {
+			if err := a.Ops.Changes().CheckGroupOrder(g); err != nil {
+				return err
+			}
+		}
+	}
 	began := time.Now()
 	err := a.Ops.Changes().UpdateGroups(groups...)
 	a.Counters.GroupsUpdated(time.Since(began), err)

@@ -142,7 +142,10 @@ func (s *session) submitList(ctx context.Context, where target, what string, cod
 		if err != nil {
 			return err
 		}
-		return s.Report(s.Do(ctx, b.Addr, code, nil, wire(list)), b, "submit batch of %s config to %s success, please check the result later.\n", what, b.Addr)
+		req := admin.NewUpdate(code, nil)
+		req.Body = wire(list)
+		_, err = s.Invoke(ctx, b.Addr, req)
+		return s.Report(err, b, "submit batch of %s config to %s success, please check the result later.\n", what, b.Addr)
 	})
 }
 

@@ -190,7 +190,10 @@ func (c *client) purgeTopic(addr, name string, before int64) error {
 
 func (c *client) updateGroup(addr string, g remoting.GroupConfig) error {
 	g.ConsumeEnable, g.RetryQueueNums = true, 1
-	return c.ask(addr, remoting.ReqUpdateAndCreateSubscriptionGroup, nil, encode(&g), nil)
+	req := remoting.NewRequest(remoting.ReqUpdateAndCreateSubscriptionGroup, nil)
+	req.Ext.Set(ownfield.Deliberate, "true")
+	req.Body = []byte(encode(&g))
+	return c.exchange(addr, req, nil)
 }
 
 func (c *client) resetOffset(addr string, r reader, offset int64) error {
