@@ -125,3 +125,17 @@ func (p permissions) denies(n Need, _ netip.Addr) bool {
 	has, listed := p[resource{n.name, literal, n.kind}]
 	return listed && has&n.actions == 0
 }
+
+func (p permissions) deniesSomeTopic(netip.Addr) bool {
+	for r, has := range p {
+		if r.Kind == topicKind && r.Pattern == literal && has&Sub == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func (p permissions) names(n Need, _ netip.Addr) bool {
+	_, listed := p[resource{n.name, literal, n.kind}]
+	return listed
+}

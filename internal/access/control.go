@@ -72,6 +72,10 @@ type principal struct {
 type rights interface {
 	// denies reports whether an entry denies the need. An account's defaults are no entries.
 	denies(n Need, from netip.Addr) bool
+	// deniesSomeTopic reports whether an entry denies Sub on any topic.
+	deniesSomeTopic(from netip.Addr) bool
+	// names reports whether the entry that decides about the need has the whole name of its resource.
+	names(n Need, from netip.Addr) bool
 	// refusal returns the sentence that rejects n, or "".
 	refusal(who *principal, n Need, from netip.Addr) string
 }

@@ -5,7 +5,7 @@
 // A [Control] turns a signature or a password into a [Caller], which is checked
 // against the [Need] values of a request. requests.go lists those for every
 // remoting code. A nil *Control means that access control is off; it allows
-// everything.
+// everything. A [Screen] withholds the copies of a denied topic's messages, such as dead letters.
 //
 // The rules in force are an immutable snapshot, so checks take no lock. A change
 // is validated and written to disk before it replaces the snapshot. No error and

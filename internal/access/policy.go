@@ -132,6 +132,18 @@ func (p *policies) denies(n Need, from netip.Addr) bool {
 	return e != nil && e.Decision != allow
 }
 
+func (p *policies) deniesSomeTopic(from netip.Addr) bool {
+	return slices.ContainsFunc(p.entries(), func(e entry) bool {
+		isAboutTopics := e.Resource.Kind == topicKind || e.Resource.Kind == anyKind
+		return e.Decision != allow && isAboutTopics && e.actions&(allActions|Sub) != 0 && e.appliesFrom(from)
+	})
+}
+
+func (p *policies) names(n Need, from netip.Addr) bool {
+	e := p.deciding(n, from)
+	return e != nil && e.Resource.Pattern == literal
+}
+
 // deciding returns the best match of the first policy that has one, or nil.
 func (p *policies) deciding(n Need, from netip.Addr) (best *entry) {
 	for _, entries := range p {

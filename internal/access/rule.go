@@ -185,7 +185,16 @@ func (r request) checkMessage(at message.PhysicalOffset, actions Action) error {
 	if consuming := Topic(TopicOf(&m.Message), Sub); actions == Get && r.isDenied(consuming) {
 		n.actions, n.explicit = consuming.actions, consuming.explicit
 	}
-	return r.Check(n)
+	if err := r.Check(n); err != nil || actions == Pub { // a producer ends its transaction, and reads nothing
+		return err
+	}
+	for _, topic := range originsOf(&m.Message) {
+		if origin := Topic(topic, Sub); r.isDenied(origin) {
+			origin.alias = n.alias
+			return r.Check(origin)
+		}
+	}
+	return r.checkTraces(m.Topic)
 }
 
 // body checks what a request's body names. It decodes the type that the handler

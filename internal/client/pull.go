@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/rpc/ownfield"
@@ -64,6 +65,7 @@ type PullResult struct {
 	Messages []message.Ext
 	Next     int64 // where to pull next
 	Min, Max int64 // the ends of the queue
+	Withheld int   // the messages before Next that were left out, because their original topic is denied to the user
 }
 
 // Pull asks the master of a queue for messages once. Bodies compressed by zlib
@@ -121,6 +123,7 @@ func (c *Client) pull(ctx context.Context, addr, broker string, h *remoting.Pull
 		return res, 0, fmt.Errorf("pull from %s: %w", addr, err)
 	}
 	res.Next, res.Min, res.Max = ends.NextBeginOffset, ends.MinOffset, ends.MaxOffset
+	res.Withheld, _ = strconv.Atoi(resp.Ext.Value(ownfield.Withheld)) // most responses have no such field
 	if back := res.Next < h.QueueOffset || res.Next == h.QueueOffset && res.Status == PullFound; res.Next < 0 || back && res.Status != PullMoved {
 		// Going back would hand out the same messages for ever.
 		return res, 0, fmt.Errorf("pull from %s at offset %d: next offset %d", addr, h.QueueOffset, res.Next)

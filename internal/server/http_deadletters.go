@@ -80,6 +80,9 @@ func (m *manager) DeadLetters(ctx context.Context, c httpapi.LetterChoice, curso
 		return page, fmt.Errorf("a broker has not told which of %d dead letters were resent", count.Unchecked)
 	}
 	page.Count, page.Resent = count.Count, count.Resent
+	if o.Withheld > 0 {
+		page.Warnings = []string{o.WithheldNote().String()}
+	}
 	return page, nil
 }
 

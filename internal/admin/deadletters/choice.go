@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/admin/phrase"
 	"github.com/gantrymq/gantry/internal/admin/reading"
 	"github.com/gantrymq/gantry/internal/rpc/sharding"
 	"github.com/gantrymq/gantry/message"
@@ -65,6 +66,13 @@ type Outcome struct {
 	LeftOut int64
 	// Doubt is why some have ResentUnknown. After it no broker is asked again, so a silent one costs one timeout.
 	Doubt error
+	// Withheld counts those whose topic is denied to the user. Whether they meet the conditions is unknown.
+	Withheld int64
+}
+
+// WithheldNote tells the user of the withheld dead letters.
+func (o Outcome) WithheldNote() phrase.Phrase {
+	return phrase.Of("Dead letters that were left out because their topic is denied to this user: %d.", o.Withheld)
 }
 
 // errNone wraps the error of a choice that finds nothing in a group that exists.
@@ -141,6 +149,7 @@ func (w *walk) eachListed(ctx context.Context, a *admin.Admin) error {
 	}
 	var errs []error
 	hasFound := false
+	w.Filter.Withheld = &w.Withheld
 	for d, err := range listPart(ctx, a, w.Group, w.Filter, part) {
 		if err != nil {
 			errs = append(errs, err)
@@ -151,7 +160,7 @@ func (w *walk) eachListed(ctx context.Context, a *admin.Admin) error {
 			}
 		}
 	}
-	if len(errs) > 0 || hasFound || w.LeftOut > 0 {
+	if len(errs) > 0 || hasFound || w.LeftOut > 0 || w.Withheld > 0 {
 		return errors.Join(errs...)
 	}
 	return cmp.Or[error](CheckGroup(ctx, a, w.Group), errNone{admin.NotFoundf("group %q has no such dead letters", w.Group)})

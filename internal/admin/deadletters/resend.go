@@ -93,6 +93,9 @@ func PlanResend(ctx context.Context, a *admin.Admin, c DeadLetterChoice, toTopic
 		r.Letters = append(r.Letters, p)
 		return nil
 	})
+	if r.Withheld > 0 {
+		r.Caveats = append(r.Caveats, r.WithheldNote())
+	}
 	if c.WithResent {
 		r.dropRepeatedJobs()
 	}

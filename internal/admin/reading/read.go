@@ -27,6 +27,8 @@ type Filter struct {
 	// AsNewConsumer makes Peek enter a queue in which the group has no offset where the broker would start
 	// its consumer. From then counts only where the broker leaves the choice to the consumer.
 	AsNewConsumer bool
+	// Withheld, unless it is nil, counts the copies that brokers have left out because their original topic is denied to the user.
+	Withheld *int64
 }
 
 func (f Filter) covers(m *message.Ext) bool {
@@ -79,6 +81,9 @@ func Scan(ctx context.Context, a *admin.Admin, q admin.Queue, f Filter, visit fu
 		}
 		if err != nil {
 			return fmt.Errorf("queue %d of %s on %s: %w", q.QueueID, q.Topic, q.BrokerName, err)
+		}
+		if f.Withheld != nil {
+			*f.Withheld += int64(got.Withheld)
 		}
 		for _, m := range got.Messages {
 			// A message in a light queue carries the offset of its own topic.

@@ -126,7 +126,11 @@ func (r *retryResender) resendFrom(ctx context.Context, q admin.Queue) (next int
 		n, err := r.sender.SendAll(ctx, admin.Map(all, func(m retry) sending.Outgoing { return sending.Outgoing{Message: *admin.FreshCopy(m.Ext, m.to)} }))
 		return errors.Join(err, done(all[:n]...))
 	}
-	for stored, err := range reading.Read(ctx, r.a, q, reading.Filter{}) {
+	var withheld int64
+	for stored, err := range reading.Read(ctx, r.a, q, reading.Filter{Withheld: &withheld}) {
+		if withheld > 0 {
+			break
+		}
 		m := retry{Ext: &stored}
 		if err == nil {
 			m.to, m.send, err = r.plan(ctx, q.QueueRef, m.Ext)
@@ -155,6 +159,9 @@ func (r *retryResender) resendFrom(ctx context.Context, q admin.Queue) (next int
 	}
 	if err := flush(); err != nil {
 		return next, err
+	}
+	if withheld > 0 { // the group must not move past a retry that has no copy
+		return next, fmt.Errorf("%s at %s has retries of a topic that is denied to this user; repeat the command as a user who may read that topic", r.RetryTopic, q.BrokerName)
 	}
 	return q.MaxOffset, nil
 }

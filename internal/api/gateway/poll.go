@@ -209,6 +209,8 @@ func (r *Receive) sortOut(broker Broker, popped popwire.Result) (_ *Found, faile
 		case err != nil:
 		case !r.wants(&d.View):
 			err = broker.Ack(r.ctx, given)
+		case ops.IsWithheld(d.Record, r.req.Withholds):
+			err = r.withhold(broker, given)
 		case d.tries() >= r.maxAttempts && !IsDeadLetters(r.Topic):
 			given.Tries = d.tries() // this pop delivers nothing
 			if d.Repeats > 0 {
@@ -228,6 +230,15 @@ func (r *Receive) sortOut(broker Broker, popped popwire.Result) (_ *Found, faile
 	}
 	b.Release().Return()
 	return nil, failed
+}
+
+// withhold ends the delivery of a message whose original topic is denied to the consumer.
+func (r *Receive) withhold(broker Broker, given Receipt) error {
+	if !ops.KeepsWithheld(r.Group, r.Topic) {
+		return broker.Ack(r.ctx, given)
+	}
+	given.Reason = ops.WithheldReason
+	return broker.DeadLetter(r.ctx, given)
 }
 
 // IsDeadLetters reports whether a topic has the dead letters of a group.

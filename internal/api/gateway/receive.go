@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gantrymq/gantry/internal/access"
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/membership"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
@@ -43,6 +44,8 @@ type ReceiveRequest struct {
 	// AttemptID is the same in the repetitions of a receive.
 	AttemptID string
 	Borrower  *base.Borrower // the share of the connection in the memory; nil if it needs none
+	// Withholds is the consumer's screen for the topic, or nil. The gateway applies it, because brokers see only the server's own user.
+	Withholds access.Screen
 
 	TakesLite    bool // the consumer can subscribe to lite topics
 	TopicsInTurn bool // it asks its topics one after the other; see othertopics.go

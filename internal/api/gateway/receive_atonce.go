@@ -114,7 +114,7 @@ func (r *Receive) sortOutAtOnce(local *Local, popped popwire.Result) (*Found, er
 	if len(popped.Messages) == 0 {
 		return nil, nil
 	}
-	if r.isPlain(popped.Messages) {
+	if r.req.Withholds == nil && r.isPlain(popped.Messages) {
 		return r.sortOut(local, popped)
 	}
 	r.deferred = func() (*Found, error) { return r.sortOut(local, popped) }

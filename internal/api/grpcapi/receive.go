@@ -78,6 +78,7 @@ func (s *Server) newReceive(c call, req *pb.ReceiveMessageRequest) *receive {
 		Max: req.BatchSize, Push: push, Invisible: req.InvisibleDuration.AsDuration(), AttemptID: req.GetAttemptId(),
 		Borrower: c.stream.Conn().Borrower(), TakesLite: true, MayBlock: c.stream.MayBlock(),
 		TopicsInTurn: !push, // a push consumer has a receive for each topic at all times
+		Withholds:    c.Rights.Screen(queue.GetTopic().GetName()),
 	})
 	return r
 }

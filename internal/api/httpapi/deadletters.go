@@ -32,6 +32,7 @@ type LetterPage struct {
 	Count, Resent int64
 	Letters       []Letter
 	Cursor        string // continues the list; "" at its end
+	Warnings      []string
 }
 
 // A Letter is a dead letter, and when it was last resent, in ms, or 0.
@@ -126,6 +127,7 @@ func (r *request) listDeadLetters(m Manager) error {
 	out.shut(']')
 	out.literal("more", strconv.FormatBool(page.Cursor != ""))
 	out.optional("cursor", page.Cursor)
+	out.warnings(page.Warnings)
 	out.end()
 	return nil
 }

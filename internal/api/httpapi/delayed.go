@@ -45,6 +45,11 @@ func (r *request) listDelayed() error {
 	if err != nil {
 		return err
 	}
+	if r.caller.Rights.KeyScreen(r.topic()) != nil { // the gateway has no message to tell them apart by
+		for _, l := range all.Labels() {
+			l.Keys = ""
+		}
+	}
 	for _, g := range all.Gaps {
 		r.warn("broker %s: %s", g.BrokerName, g.Reason)
 	}

@@ -529,6 +529,7 @@ components:
         messages: {type: array, items: {$ref: '#/components/schemas/DeadLetter'}}
         more: {type: boolean}
         cursor: {type: string, description: Present if there are more. Give it with the same parameters to get them.}
+        warnings: {$ref: '#/components/schemas/Warnings'}
     DeadLetter:
       type: object
       required: [id, offsetId, sentAt, failedAt, attempts]

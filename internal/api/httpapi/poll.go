@@ -43,6 +43,7 @@ func (r *request) poll(ctx context.Context, job *gateway.Receive, want *wanted) 
 	}
 	waits := isNew || metadata.ConflictPolicyOf(group).Waits()
 	firstPop := r.meetWorkers(ctx, w, filter, isNew || wasMissing)
+	want.Withholds = r.caller.Rights.Screen(want.Topic)
 	job.Init(ctx, w.client, &want.ReceiveRequest)
 	if err := job.Prepare(); err != nil {
 		return nil, r.unlessDeleted(ctx, end, err)

@@ -52,7 +52,7 @@ func (a *API) handleOwn(handle func(remoting.Handler, ...int32)) {
 	handle(ownreq.Serve(ownreq.GiveUpTransactions, a.giveUpTransactions))
 	handle(ownreq.Serve(ownreq.EndTransaction, a.endTransactionByHand))
 	handle(ownreq.Serve(ownreq.ForgetSubscription, a.forgetSubscription))
-	handle(ownreq.Serve(ownreq.ResendDeadLetters, a.resendDeadLetters))
+	handle(a.resendDeadLetters, ownreq.ResendDeadLetters.Code)
 	handle(listing(a, ownreq.TallyDeadLetters, a.tallyDeadLetters))
 	handle(ownreq.Serve(ownreq.GetSiteReport, a.siteReport))
 	handle(ownreq.Serve(ownreq.GetReads, a.reads))
@@ -166,6 +166,9 @@ func listing[Q, T any](a *API, r *ownreq.Request[Q, T], list func(context.Contex
 		if err != nil {
 			return nil, err
 		}
+		if err := a.withholdKeys(c, cmd, &found); err != nil {
+			return nil, err
+		}
 		return a.building(listingMemory, func(context.Context, *remoting.Conn, *remoting.Command) (*remoting.Command, error) {
 			return ownreq.Respond(r, found, nil)
 		})(ctx, c, cmd)
@@ -188,8 +191,16 @@ func (a *API) tallyDeadLetters(ctx context.Context, h remoting.TopicRequest) ([]
 	return a.Ops.DeadLetters().Tally(ctx, h.Topic)
 }
 
-func (a *API) resendDeadLetters(ctx context.Context, _ *remoting.Conn, r letterwire.Resend) (letterwire.Resent, error) {
-	return a.Ops.ResendDeadLetters(ctx, r)
+func (a *API) resendDeadLetters(ctx context.Context, c *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
+	r, err := ownreq.Decode(ownreq.ResendDeadLetters, cmd)
+	if err != nil {
+		return nil, err
+	}
+	if r.Withholds, err = a.Access.Screen(c, cmd, message.DLQPrefix+r.Group); err != nil {
+		return nil, err
+	}
+	done, err := a.Ops.ResendDeadLetters(ctx, r)
+	return ownreq.Respond(ownreq.ResendDeadLetters, done, err)
 }
 
 func (a *API) giveUpTransactions(ctx context.Context, _ *remoting.Conn, q waitwire.Query) (waitwire.Ended, error) {

@@ -78,6 +78,10 @@ func (a *API) popMessage(_ context.Context, c *remoting.Conn, cmd *remoting.Comm
 		resp.Remark = fmt.Sprintf("the broker[%s] pop message is timeout too much", settings.Advertise.Of(a.Settings()))
 		return resp, nil
 	}
+	withholds, err := a.Access.Screen(c, cmd, h.Topic)
+	if err != nil {
+		return nil, err
+	}
 	traits := groupTraits(cmd)
 	ctx, req := c.Context(), pop.Request{
 		Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, MaxMessages: int(h.MaxMsgNums),
@@ -85,6 +89,7 @@ func (a *API) popMessage(_ context.Context, c *remoting.Conn, cmd *remoting.Comm
 		ExpressionType: h.ExpType, Expression: h.Exp, Ordered: h.Order, AttemptID: h.AttemptID, Borrower: c.Borrower(),
 		Holder: a.beginPop(c, cmd, h.ConsumerGroup), GroupByKey: traits.ByKey, GroupByTopic: traits.ByTopic, Consumer: a.consumerOf(c, cmd, &h),
 		ByCommand: cmd.Ext.Value(ownfield.ByCommand) == "true",
+		Withholds: withholds,
 	}
 	if most, ok := jsonscan.FieldInt(cmd.Ext.Value(ownfield.MaxOfBacklog), 32); ok {
 		req.MaxOfBacklog = int(most)
@@ -247,8 +252,12 @@ func litePopResponse(req *remoting.PopLiteRequest, res *popwire.Result, err erro
 }
 
 // peekMessage answers 200052 PEEK_MESSAGE.
-func (a *API) peekMessage(ctx context.Context, h *remoting.PeekMessageRequest) (*remoting.Command, error) {
-	res, err := a.Ops.Peek(ctx, pop.Request{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, MaxMessages: int(h.MaxMsgNums), Wait: fetchWait})
+func (a *API) peekMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.Command, h *remoting.PeekMessageRequest) (*remoting.Command, error) {
+	withholds, err := a.Access.Screen(c, cmd, h.Topic)
+	if err != nil {
+		return nil, err
+	}
+	res, err := a.Ops.Peek(ctx, pop.Request{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID, MaxMessages: int(h.MaxMsgNums), Wait: fetchWait, Withholds: withholds})
 	resp := remoting.NewResponse(remoting.CodeSuccess, store.Found.String())
 	if len(res.Messages) == 0 {
 		resp.Code, resp.Remark = remoting.CodePullNotFound, store.NoMessageInQueue.String()

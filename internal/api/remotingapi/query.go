@@ -14,7 +14,7 @@ import (
 
 // queryMessage answers 12 QUERY_MESSAGE. A client gets older messages by asking
 // again with lastKey set to the position of the first one that it got.
-func (a *API) queryMessage(ctx context.Context, _ *remoting.Conn, cmd *remoting.Command, h *remoting.QueryMessageRequest) (*remoting.Command, error) {
+func (a *API) queryMessage(ctx context.Context, c *remoting.Conn, cmd *remoting.Command, h *remoting.QueryMessageRequest) (*remoting.Command, error) {
 	opts := store.QueryOptions{
 		From: max(h.BeginTimestamp, 0), To: h.EndTimestamp,
 		Max:       int(h.MaxNum),
@@ -24,7 +24,11 @@ func (a *API) queryMessage(ctx context.Context, _ *remoting.Conn, cmd *remoting.
 	if at, err := strconv.ParseInt(h.LastKey, 10, 64); err == nil && at > 0 {
 		opts.Before = message.PhysicalOffset(at)
 	}
-	body, rest, err := a.query(ctx, h, opts, cmd.Ext.Value(ownfield.Search))
+	withholds, err := a.Access.Screen(c, cmd, h.Topic)
+	if err != nil {
+		return nil, err
+	}
+	body, rest, err := a.queryScreened(ctx, h, opts, cmd.Ext.Value(ownfield.Search), withholds)
 	if err != nil {
 		return nil, err
 	}

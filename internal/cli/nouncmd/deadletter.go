@@ -141,7 +141,7 @@ func deadLetterExport(f flags) action {
 		return s.ExportLetters(*out, *format, "wrote %s\n", func(w io.Writer, isCSV bool) error {
 			choice.WithResent = *all
 			o, err := deadletters.Export(ctx, s.Admin, w, choice, isCSV)
-			s.NoteResent(o.LeftOut)
+			s.NoteLeftOut(o)
 			return s.CheckLetters(ctx, s.reach(nil, ""), choice, errors.Join(err, o.Doubt))
 		})
 	}

@@ -64,7 +64,7 @@ func (s *Session) ListLetters(ctx context.Context, c deadletters.DeadLetterChoic
 		row(l)
 		return s.Err
 	})
-	s.NoteResent(o.LeftOut)
+	s.NoteLeftOut(o)
 	if expiries.IsIdle {
 		s.Note("warning: group %s is idle, so its dead letters are deleted when the disk runs short of space; start its consumers, or export them", c.Group)
 	}
@@ -98,12 +98,19 @@ func (s *Session) CountLetters(ctx context.Context, all bool) ([]deadletters.Dea
 			leftOut += c.Resent
 		}
 	}
-	s.NoteResent(leftOut)
+	s.noteResent(leftOut)
 	return slices.DeleteFunc(counts, func(c deadletters.DeadLetterCount) bool { return c.Count == 0 && !all }), err
 }
 
-// NoteResent tells of the dead letters that a list or an export has left out.
-func (s *Session) NoteResent(leftOut int64) {
+// NoteLeftOut tells of the dead letters that a list or an export has left out.
+func (s *Session) NoteLeftOut(o deadletters.Outcome) {
+	s.noteResent(o.LeftOut)
+	if o.Withheld > 0 {
+		s.Note("%s", o.WithheldNote())
+	}
+}
+
+func (s *Session) noteResent(leftOut int64) {
 	if leftOut > 0 {
 		s.Note("left out %s that had been resent; --all lists those too", base.Plural(leftOut, "dead letter"))
 	}

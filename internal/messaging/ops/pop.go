@@ -119,7 +119,7 @@ func (c *popCall) try() (done, more bool) {
 		c.res, c.err = c.takeInTurn()
 		again, c.err = c.b.borrowFor(c.ctx.Done(), &c.req.Memory, c.end, &c.res, c.err)
 		// Retries that are held back come again, so there may be no end to them.
-		if c.b.withholdExhausted(c.ctx, &c.req, &c.res) {
+		if c.b.withholdPopped(c.ctx, &c.req, &c.res) || c.b.withholdExhausted(c.ctx, &c.req, &c.res) {
 			again = c.b.uptime() < c.end
 		}
 	}
@@ -135,7 +135,7 @@ func (c *popCall) try() (done, more bool) {
 // letters. A pop that needs one of them, or that fails, is left to a try that may wait.
 func (c *popCall) tryWithoutWaiting() (done, more bool) {
 	req := &c.req
-	if req.Lite || !c.b.PopKeepsUp(req.Group, req.Topic, req.QueueID) {
+	if req.Lite || req.Withholds != nil || !c.b.PopKeepsUp(req.Group, req.Topic, req.QueueID) {
 		return false, true
 	}
 	var err error

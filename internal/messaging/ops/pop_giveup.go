@@ -69,6 +69,11 @@ func (b *Broker) withholdExhausted(ctx context.Context, req *pop.Request, res *p
 		}
 		return true
 	})
+	return releaseIfEmpty(res)
+}
+
+// releaseIfEmpty gives back the memory of a result from which all messages were taken, and reports whether that is so.
+func releaseIfEmpty(res *popwire.Result) bool {
 	if len(res.Messages) > 0 {
 		return false
 	}

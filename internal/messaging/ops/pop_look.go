@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/gantrymq/gantry/internal/messaging/pop"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
@@ -93,6 +94,7 @@ func (b *Broker) Peek(ctx context.Context, req pop.Request) (popwire.Result, err
 	if err = cmp.Or(err, waitErr); err == nil && len(res.Messages) == 0 && res.Fetching {
 		err = errorf(ErrUnreadable, "the next messages of topic %s are in the archive, which has not responded yet; try again", req.Topic)
 	}
+	res.Messages = slices.DeleteFunc(res.Messages, func(m popwire.Message) bool { return IsWithheld(m.Record, req.Withholds) })
 	return res, err
 }
 

@@ -67,6 +67,8 @@ func (b *Broker) resendLetter(ctx context.Context, r *deadletter.Resender, req *
 		return false, errorf(ErrNoMessage, "group %s has no dead letter at %d; it may have been purged meanwhile", req.Group, move.At)
 	case err != nil:
 		return false, err
+	case req.Withholds != nil && req.Withholds(&stored.Message):
+		return false, errorf(ErrForbidden, "the topic of the dead letter at %d is denied to this user", move.At)
 	case r.WasResent(&stored) && !req.Again:
 		return true, nil
 	case move.To == "":

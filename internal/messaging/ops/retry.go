@@ -184,10 +184,12 @@ func nearestLevel(levels message.DelayLevels, ms int64) (nearest int, isExact bo
 }
 
 // withOrigin returns the properties for a copy of m. They name the original topic and message id,
-// which a copy of a copy keeps.
+// which a copy of a copy keeps. A producer that forwards a retry sends the name of another topic along. That name
+// is replaced, because it decides who may read the copy.
 func withOrigin(m *message.Ext) message.Properties {
 	p := m.Properties
-	if _, ok := p.Get(propRetryTopic); !ok {
+	isCopy := isOfConsumer(m.Topic) || metadata.IsSystemTopic(m.Topic)
+	if _, ok := p.Get(propRetryTopic); !ok || !isCopy {
 		p = p.Set(propRetryTopic, m.Topic)
 	}
 	if _, ok := p.Get(propOriginID); !ok {

@@ -8,6 +8,7 @@ import (
 	"github.com/gantrymq/gantry/internal/base"
 	"github.com/gantrymq/gantry/internal/messaging/conflict"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
 
@@ -61,6 +62,8 @@ type Request struct {
 	ByCommand bool
 	// Consumer is nil unless the consumer may drop a message that has failed too often.
 	Consumer Consumer
+	// Withholds, unless it is nil, chooses the messages that the consumer must not get. It is not sent to another broker.
+	Withholds func(*message.Message) bool
 
 	Plan
 }

@@ -94,6 +94,8 @@ type Resend struct {
 	Group   string       `json:"-"`
 	Letters []LetterMove `json:"letters"`
 	Again   bool         `json:"again,omitempty"` // also those that were resent before
+	// Withholds, unless it is nil, chooses the dead letters that the sender may not resend. The broker's edge sets it.
+	Withholds func(*message.Message) bool `json:"-"`
 }
 
 // A LetterMove is one dead letter of a Resend.

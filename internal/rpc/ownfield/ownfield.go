@@ -38,6 +38,10 @@ const ByCommand = "gantryByCommand"
 // every value is meant, and none is only the default of a tool that has not read the present ones.
 const Deliberate = "gantryDeliberate"
 
+// Withheld is Gantry's addition to the response to PULL_MESSAGE. It counts the messages that were
+// skipped because their original topic is denied to the user.
+const Withheld = "gantryWithheld"
+
 // Follows is Gantry's addition to a send that a proxy makes. With the value "true" the message
 // comes after another of the same gRPC request, and does not wait for the limit of its topic.
 const Follows = "gantryFollows"
