@@ -11,6 +11,7 @@ func TestFirstInstallHasUsers(t *testing.T) {
 	const secret, closed = `kind: Secret\nmetadata:\s+name: gantry-passwords\n`, `authenticationEnabled=true\n`
 	wantCounts(t, "{}", map[string]int{
 		secret: 1, closed: 1, `\n  (root|servers|metrics): \S{44}`: 3, `secretName: "gantry-passwords"`: 1, "resource-policy: keep": 1, "immutable: true": 1,
+		`argocd.argoproj.io/sync-options: Prune=false\n`: 1, `kustomize.toolkit.fluxcd.io/prune: disabled\n`: 1,
 	})
 	wantCounts(t, "{mode: replicated, auth: {users: [{name: worker}]}, external: {grpc: {enabled: true}}, metrics: {serviceMonitor: {enabled: true}}}", map[string]int{
 		secret: 1, closed: 8, `\n  worker: \S{44}`: 1, "passwordFile: /etc/gantry/passwords/worker": 1, `password: {name: "gantry-passwords", key: metrics}`: 1,

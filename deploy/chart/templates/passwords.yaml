@@ -25,6 +25,9 @@ metadata:
   annotations:
     # The volumes outlive the release, and have users with these passwords.
     helm.sh/resource-policy: keep
+    # Once auth.secretName names this secret, the chart no longer renders it.
+    argocd.argoproj.io/sync-options: Prune=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
 {{- if not (lookup "v1" "Secret" .Release.Namespace "") }}
 # This was rendered without a look at the cluster, so the next rendering has other passwords, which would
 # lock the servers out. Kubernetes rejects those. Name this secret in auth.secretName to keep it.
