@@ -13,6 +13,7 @@ import (
 func EndBySignal() {
 	if os.Getenv("GOTRACEBACK") != "crash" { // otherwise the operator has asked for a core dump
 		forbidCoreDumps()
+		markUndumpable()
 	}
 	debug.SetTraceback("crash")
 }

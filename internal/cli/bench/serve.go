@@ -23,6 +23,7 @@ func WithServer(ctx context.Context, program, parent string, f func(Server) erro
 			"--listen", "127.0.0.1:0", "--namesrv-listen", "127.0.0.1:0", "--grpc-listen", "off")
 		cmd.Args = append(cmd.Args, flags...)
 		cmd.Env = append(cmd.Environ(), "NAMESRV_ADDR=") // it must not join the user's cluster
+		cmd.Env = append(cmd.Env, "GOTRACEBACK=crash")   // or only root could read its counters in /proc
 		var log bytes.Buffer
 		cmd.Stderr = &log
 		out, err := cmd.StdoutPipe()
