@@ -125,6 +125,9 @@ type Options struct {
 	// too. gRPC calls from TrustedProxies may name their client in X-Forwarded-For or X-Real-IP.
 	Proxy          remoting.ProxyMode
 	TrustedProxies []netip.Prefix
+	// NoAuth lets in the gRPC calls that a proxy has forwarded, although the broker has no users and
+	// listens only on loopback. Whoever reaches the proxy may then do everything.
+	NoAuth bool
 	// Limits bounds what connections may take. IdleTimeout is the
 	// configuration's.
 	Limits remoting.Limits

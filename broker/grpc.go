@@ -74,7 +74,7 @@ func (b *Broker) newGRPC() func(net.Conn) {
 		Memory: b.opts.Memory, Logger: b.log, Observe: b.counters.Calls.Observe, Malformed: &b.malformed, Refused: &b.counters.Refused,
 	})
 	b.grpc = grpcPart{addr: b.addr, cluster: cluster, gateway: gw, server: grpcapi.New(gw, grpcapi.Options{
-		NameServers: b.givenRouteNameServers, Access: b.access, Proxy: b.opts.Proxy, TrustedProxies: b.opts.TrustedProxies,
+		NameServers: b.givenRouteNameServers, Access: b.access, Proxy: b.opts.Proxy, TrustedProxies: b.opts.TrustedProxies, IsPrivate: b.isPrivate,
 	})}
 	return b.grpc.server.ServeConn
 }

@@ -80,8 +80,7 @@ func lookUp(ctx context.Context, n vnet.Network, host string) (netip.Addr, error
 // openPorts returns the listeners for clients that other machines can reach, and that ask for
 // neither a signature nor a certificate.
 func (b *Broker) openPorts() (open []string) {
-	cfg, secure := b.config(), b.opts.TLS
-	if cfg.Access.ACL || cfg.Access.Authentication || b.opts.TLSRequired && secure != nil && secure.ClientAuth >= tls.RequireAnyClientCert {
+	if b.checksClients() {
 		return nil
 	}
 	if !b.listens.IsLoopback() {
@@ -93,6 +92,18 @@ func (b *Broker) openPorts() (open []string) {
 		}
 	}
 	return open
+}
+
+// checksClients reports whether clients need a signature or a certificate.
+func (b *Broker) checksClients() bool {
+	cfg, secure := b.config(), b.opts.TLS
+	needsCertificate := b.opts.TLSRequired && secure != nil && secure.ClientAuth >= tls.RequireAnyClientCert
+	return cfg.Access.ACL || cfg.Access.Authentication || needsCertificate
+}
+
+// isPrivate reports whether only its loopback addresses keep other machines from the broker, and nobody has waived that.
+func (b *Broker) isPrivate() bool {
+	return !b.opts.NoAuth && b.access == nil && !b.checksClients() && len(b.openPorts()) == 0
 }
 
 // companions returns where the other servers of this process listen.

@@ -13,7 +13,7 @@ const usersSettings = `  authenticationEnabled=true
   initAuthenticationUser={"username":"root","password":"${file:root.password}"}
   innerClientAuthenticationCredentials={"accessKey":"servers","secretKey":"${file:servers.password}"}`
 
-const noAuthUsage = "listen on an address other than loopback without users: whoever reaches a port may do everything"
+const noAuthUsage = "listen on an address other than loopback, or behind a proxy, without users: whoever reaches a port may do everything"
 
 // checkUsers rejects a server that would let other machines in without users, unless --no-auth asks for that.
 func (a *app) checkUsers(o *serverOptions, f *serverFlags) error {

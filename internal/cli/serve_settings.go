@@ -88,7 +88,7 @@ func (a *app) serverOptionsFrom(src *settings.Source, f *serverFlags, names, wit
 		names, withBroker = false, false
 	}
 	logger := a.serverLogger()
-	o := &serverOptions{Options: server.Options{Network: a.network, Connections: conns, Version: release.Own(), Logger: logger}}
+	o := &serverOptions{Options: server.Options{Network: a.network, Connections: conns, NoAuth: f.noAuth, Version: release.Own(), Logger: logger}}
 	if f.pprof {
 		o.HTTP.Profiles = map[string]http.HandlerFunc{"": pprof.Index, "profile": pprof.Profile, "trace": pprof.Trace}
 	}

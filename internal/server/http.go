@@ -92,14 +92,18 @@ func (h *httpServer) routes(p *Process) http.Handler {
 	users := h.users(o)
 	require := func(code int32, next http.Handler) http.Handler {
 		if users.Login == nil {
-			return h.underOwnName(o, next)
+			return h.unlessForwarded(o, h.underOwnName(o, next))
 		}
 		return users.Require(code, next)
 	}
 	withoutConsole := http.NewServeMux()
 	withoutConsole.Handle("GET /{$}", require(remoting.ReqGetBrokerRuntimeInfo, h.index(o)))
 	pages := http.NewServeMux()
-	pages.Handle("/", h.pages(withoutConsole))
+	if users.Any() {
+		pages.Handle("/", h.pages(withoutConsole))
+	} else {
+		pages.Handle("/", h.unlessForwarded(o, h.pages(withoutConsole)))
+	}
 	pages.Handle("GET /metrics", require(remoting.ReqGetBrokerRuntimeInfo, p.metrics))
 	for name, profile := range o.HTTP.Profiles {
 		pages.Handle("GET /debug/pprof/"+name, require(remoting.ReqUpdateBrokerConfig, profile))

@@ -12,6 +12,7 @@ import (
 	"github.com/gantrymq/gantry/internal/api/gateway"
 	"github.com/gantrymq/gantry/internal/api/httpapi"
 	"github.com/gantrymq/gantry/internal/base"
+	"github.com/gantrymq/gantry/internal/base/proxied"
 	"github.com/gantrymq/gantry/internal/base/rawio"
 )
 
@@ -70,6 +71,8 @@ func (h *httpServer) identify(o *Options, r *http.Request, from netip.Addr) (acc
 		const why = "the name or the password is not that of consoleUser and consolePassword"
 		h.noteRefusal(r, why)
 		return access.Caller{}, fmt.Errorf("%w: %s", access.ErrUnauthenticated, why)
+	case h.lackOfUsers(o, r) != "":
+		return access.Caller{}, fmt.Errorf("%w: %s", access.ErrDenied, proxied.NeedsUsers)
 	case given:
 		return o.Access.Login(name, password, from)
 	}

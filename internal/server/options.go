@@ -43,6 +43,7 @@ type Options struct {
 	Network     vnet.Network // nil: the operating system's
 	Connections Connections
 	Access      *access.Control    // nil: the process has no shared access control
+	NoAuth      bool               // a loopback port without users serves the requests that a proxy has forwarded
 	Credentials access.Credentials // sign the requests of controller, proxy and console
 	Memory      *base.Budget       // nil: a quarter of what the process may use
 
@@ -108,6 +109,7 @@ func (o Options) complete() Options {
 		p.GRPC.Proxy, p.GRPC.TrustedProxies = c.Proxy, c.TrustedProxies
 		p.Cluster.Client.Options = remoting.Options{Network: o.Network, Logger: o.Logger, TLS: c.ClientTLS, Sign: o.Credentials.Sign}
 		p.Gateway.Memory, p.Cluster.Client.Memory = o.Memory, o.Memory
+		p.NoAuth = o.NoAuth || c.Mutual()
 		o.Proxy = &p
 	}
 	if o.Broker != nil {
@@ -115,7 +117,7 @@ func (o Options) complete() Options {
 		b.TLS, b.TLSRequired, b.Proxy, b.TrustedProxies = c.TLS, c.TLSRequired, c.Proxy, c.TrustedProxies
 		b.ClientTLS, b.Control, b.Certs = c.ClientTLS, o.Access, c.Certs
 		b.Memory, b.PushesMetrics = o.Memory, o.OTLP != nil
-		b.Network = o.Network
+		b.Network, b.NoAuth = o.Network, b.NoAuth || o.NoAuth
 		o.Broker = &b
 		c = c.besideBroker() // for the name server and the controller below
 	}

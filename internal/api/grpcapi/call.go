@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/api/gateway"
 	"github.com/gantrymq/gantry/internal/api/grpctransport"
 	"github.com/gantrymq/gantry/internal/base/malformed"
+	"github.com/gantrymq/gantry/internal/base/proxied"
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 )
 
@@ -109,11 +110,14 @@ func (r *runCallers) identify(s *Server, stream *grpctransport.Call) (call, erro
 	return c, err
 }
 
-// addressOf returns the address of the client that made a call.
+// addressOf returns the address of the client that made a call, unless the call must not come from there.
 func (s *Server) addressOf(c *grpctransport.Call) (netip.AddrPort, error) {
 	from, err := s.opts.TrustedProxies.Client(c.Conn().RemoteAddr(), c.Headers)
 	if err != nil {
 		return from, malformed.In("x-forwarded-for", gateway.Reject(gateway.BadRequest, "%v", err))
+	}
+	if c.IsForwarded() && s.opts.IsPrivate != nil && s.opts.IsPrivate() {
+		return from, gateway.Reject(gateway.Forbidden, "%s", proxied.NeedsUsers)
 	}
 	return from, nil
 }

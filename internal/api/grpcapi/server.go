@@ -26,6 +26,9 @@ type Options struct {
 	Proxy remoting.ProxyMode
 	// TrustedProxies are those that may name a client's address, in a preamble or a header.
 	TrustedProxies proxied.Networks
+	// IsPrivate, if set, reports whether the server has no users and is meant only for its own machine.
+	// It then rejects the calls that a proxy has forwarded.
+	IsPrivate func() bool
 }
 
 // A Server answers gRPC clients. Its methods may be called concurrently.

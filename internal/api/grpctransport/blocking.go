@@ -46,6 +46,9 @@ type withheldEnd struct {
 // isBehindProxyLocked reports whether the peer of the connection is a proxy, and not the call's client.
 func (c *Call) isBehindProxyLocked() bool { return c.forwarded || c.conn.oneShot }
 
+// IsForwarded reports whether the call has a header that proxies add.
+func (c *Call) IsForwarded() bool { return c.forwarded }
+
 // notePeerLocked learns from a new call whether the peer may block.
 func (c *Conn) notePeerLocked(call *Call) {
 	if call.mayBlock && !call.isBehindProxyLocked() {

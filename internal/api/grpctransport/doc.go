@@ -30,7 +30,7 @@
 // deadline. It is doubtful if the peer has reset the call, closed the connection, or sent no ack for 40 s.
 //
 // A proxy would acknowledge the ping in place of the client, so it gets none. A call is behind a proxy if
-// it has x-forwarded-for, x-real-ip, forwarded or via, or if its peer keeps no table for HPACK, as nginx
+// it has x-forwarded-*, x-real-ip, forwarded or via, or if its peer keeps no table for HPACK, as nginx
 // does. There a response has arrived when it was written, and 5 s have passed or the proxy has closed the
 // connection. It is doubtful if the proxy has reset the call, or has not read for 40 s.
 //

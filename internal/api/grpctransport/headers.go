@@ -13,6 +13,8 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc/codes"
+
+	"github.com/gantrymq/gantry/internal/base/proxied"
 )
 
 // A headerBlock is the headers or the trailers of a stream while they arrive.
@@ -144,10 +146,8 @@ func (b *headerBlock) addRegular(f hpack.HeaderField) bool {
 		b.call.mayBlock = sharesItsThread(f.Value)
 		b.call.failsExcess = failsExcessCalls(f.Value)
 		b.call.fields = append(b.call.fields, field{f.Name, f.Value})
-	case "x-forwarded-for", "x-real-ip", "forwarded", "via":
-		b.call.forwarded = true
-		fallthrough
 	default:
+		b.call.forwarded = b.call.forwarded || proxied.IsHeader(f.Name)
 		b.call.fields = append(b.call.fields, field{f.Name, f.Value})
 		return isLowerToken(f.Name)
 	}

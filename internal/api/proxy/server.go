@@ -35,9 +35,11 @@ type ServerOptions struct {
 	TLSRequired bool
 	// AnyMessageType lets a topic take messages of any type, whatever its attribute says.
 	AnyMessageType bool
-	Cluster        Options
-	Gateway        gateway.Options // without its Cluster, CreateTopic and CheckFirstUse
-	GRPC           grpcapi.Options
+	// NoAuth lets in the calls that a proxy has forwarded, although the server has no users and listens on loopback.
+	NoAuth  bool
+	Cluster Options
+	Gateway gateway.Options // without its Cluster, CreateTopic and CheckFirstUse
+	GRPC    grpcapi.Options
 }
 
 // Start listens and serves until Shutdown.
@@ -50,6 +52,7 @@ func Start(o ServerOptions) (*Server, error) {
 	s := &Server{Addr: l.Addr().(*net.TCPAddr), Failed: failed, cluster: New(o.Cluster)}
 	o.Gateway.Cluster, o.GRPC.NameServers = s.cluster.ForGateway(o.AnyMessageType), func() []string { return o.Cluster.NameServers }
 	o.Gateway.CreateTopic, o.Gateway.CheckFirstUse = s.cluster.CreateTopic, o.Cluster.CheckFirstUse
+	o.GRPC.IsPrivate = func() bool { return !o.NoAuth && o.GRPC.Access == nil && s.Addr.IP.IsLoopback() }
 	calls := new(stats.Calls)
 	o.Gateway.Observe, o.Gateway.Malformed, o.Gateway.Refused = calls.Observe, new(malformed.Record), new(refused.Record)
 	s.gateway = gateway.New(o.Gateway)

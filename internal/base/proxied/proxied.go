@@ -11,6 +11,15 @@ import (
 	"strings"
 )
 
+// NeedsUsers is the reason for which a server that only its own machine reaches rejects a forwarded request.
+const NeedsUsers = "a proxy has forwarded this request, and the server has no users; switch on access control, or start the server with --no-auth to let everybody in"
+
+// IsHeader reports whether a header with this name shows that a proxy has forwarded a request.
+func IsHeader(name string) bool {
+	name = strings.ToLower(name)
+	return name == "forwarded" || name == "via" || name == "x-real-ip" || strings.HasPrefix(name, "x-forwarded-")
+}
+
 // Networks are those of the trusted proxies.
 type Networks []netip.Prefix
 
