@@ -42,8 +42,8 @@ type Config struct {
 	AdvertisedPort int
 	// BindAddress and ListenPort are where the broker listens; the port minus
 	// two is the VIP channel. Port 0 takes any pair that is free. The default,
-	// 127.0.0.1:10911, serves this machine only, whereas a name server with
-	// zero namesrv.Options listens on all interfaces.
+	// 127.0.0.1:10911, serves this machine only. An empty BindAddress means
+	// that host too, and 0.0.0.0 all interfaces.
 	BindAddress string
 	ListenPort  int
 	IdleTimeout time.Duration // serverChannelMaxIdleTimeSeconds
@@ -186,6 +186,7 @@ func NewConfig() Config { return configFields.Defaults() }
 
 // withDefaults fills in the zero fields that mean a default; see Config.
 func (c Config) withDefaults() Config {
+	c.BindAddress = cmp.Or(c.BindAddress, settings.BindAddress.Default())
 	// A broker cannot work with zero in these three, so zero marks a literal.
 	if c.RegisterTimeout != 0 && c.FlushOffsetInterval != 0 && c.TransactionCheckInterval != 0 {
 		return c
@@ -198,8 +199,8 @@ func (c Config) withDefaults() Config {
 			c.TransactionCheckInterval = cmp.Or(c.TransactionCheckInterval, d.TransactionCheckInterval)
 			return c
 		}
-		// A literal that names its broker keeps its address, also if that is zero.
-		d.BindAddress, d.ListenPort = c.BindAddress, c.ListenPort
+		// A literal that names its broker keeps its port, also if that is zero.
+		d.ListenPort = c.ListenPort
 	}
 	given, filled := reflect.ValueOf(c), reflect.ValueOf(&d).Elem()
 	for i := range given.NumField() {

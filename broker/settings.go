@@ -52,6 +52,7 @@ func (o *Options) load(src *settings.Source) (err error) {
 	if err := src.Apply(o.target(), o.Dir); err != nil {
 		return err
 	}
+	*c = c.withDefaults() // the file may have an empty bindAddress
 	// Without brokerIP1, clients are told the address that the broker listens on.
 	if _, given := src.Take("brokerIP1"); c.Advertise == "" || !given && c.Advertise == NewConfig().Advertise {
 		if c.Advertise, err = localaddr.Advertised(vnet.OrOS(o.Network), c.BindAddress); err != nil {

@@ -33,7 +33,7 @@ func TestSetProperty(t *testing.T) {
 		{"waitSecondsForService", "10", Options{WaitSecondsForService: 10}, true, ""},
 		{"scanNotActiveBrokerInterval", "2500", Options{ScanNotActiveBrokerInterval: 2500 * time.Millisecond}, true, ""},
 		{"serverChannelMaxIdleTimeSeconds", "60", Options{Limits: remoting.Limits{IdleTimeout: time.Minute}}, true, ""},
-		{"listenPort", "9877", Options{Listen: ":9877"}, true, ""},
+		{"listenPort", "9877", Options{Listen: "127.0.0.1:9877"}, true, ""},
 		{"bindAddress", "127.0.0.1", Options{Listen: "127.0.0.1:9876"}, true, ""},
 		{"bindAddress", "::1", Options{Listen: "[::1]:9876"}, true, ""},
 		{"productEnvName", "test", Options{ProductEnvName: "test"}, true, ""},

@@ -32,8 +32,10 @@ func (o *Options) fields() []settings.Field {
 	)
 }
 
-// listen returns Listen or its default, which has all interfaces.
-func (o *Options) listen() string { return cmp.Or(o.Listen, ":"+settings.NamesrvPort.Default()) }
+// listen returns Listen or its default, which is on loopback.
+func (o *Options) listen() string {
+	return cmp.Or(o.Listen, net.JoinHostPort(settings.NamesrvHost.Default(), settings.NamesrvPort.Default()))
+}
 
 func (o *Options) host() string {
 	host, _, _ := net.SplitHostPort(o.listen()) // Validate reports the error

@@ -19,13 +19,12 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// Options are the options of a Server. Zero values are the defaults, which are
-// upstream's. In particular Options{} listens on all interfaces and asks for no
-// password, whereas a broker's defaults listen on 127.0.0.1 only.
+// Options are the options of a Server. Zero values are the defaults. Options{}
+// asks for no password, so it listens on 127.0.0.1 only, as a broker does.
 type Options struct {
 	// Listen is the address to listen on, host:port; port 0 takes a free
-	// one. "" means ":9876", all interfaces; "127.0.0.1:9876" serves this
-	// machine only.
+	// one. "" means "127.0.0.1:9876", which serves this machine only. ":9876"
+	// has all interfaces; set Access with it.
 	Listen string
 	// Dir holds kvConfig.json and roster.json; it is made when missing. "" keeps
 	// KV config and the roster of brokers in memory only.

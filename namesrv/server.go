@@ -58,8 +58,8 @@ type Server struct {
 }
 
 // Start starts a name server, which serves when it returns. Cancelling ctx later
-// has no effect; the caller has to call Shutdown. Unless opts.Listen names a
-// host, the server listens on all interfaces.
+// has no effect; the caller has to call Shutdown. Without opts.Listen,
+// only this machine reaches the server.
 func Start(ctx context.Context, opts Options) (*Server, error) {
 	s, err := newServer(opts)
 	if err != nil {

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"net"
 	"strconv"
 )
@@ -53,7 +52,7 @@ func (o *serverOptions) ports() (ports []serverPort) {
 		}
 	}
 	if b := o.Broker; b != nil {
-		add("the broker", net.JoinHostPort(cmp.Or(b.Config.BindAddress, everywhere), strconv.Itoa(b.Config.ListenPort)))
+		add("the broker", net.JoinHostPort(b.Config.BindAddress, strconv.Itoa(b.Config.ListenPort)))
 		add("the gRPC port", b.GRPCListen)
 		add("the replication port", b.Config.HABindAddress)
 	}

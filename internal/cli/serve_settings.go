@@ -243,6 +243,7 @@ func (f *serverFlags) brokerAddresses(o *serverOptions, src *settings.Source) er
 	if _, ok := src.Take("bindAddress"); !ok || flags.Changed("listen") {
 		c.BindAddress = host
 	}
+	c.BindAddress = cmp.Or(c.BindAddress, everywhere) // as in --listen :10911
 	switch ip, ok := src.Take("brokerIP1"); {
 	case f.advertise != "":
 		if err := advertise(o.Broker, f.advertise); err != nil {

@@ -35,8 +35,7 @@ var pageSections = []struct {
 		"The `gantry store` commands take these settings too. A command that writes to the store rejects `enableControllerMode=true`, and any `brokerRole` other than `ASYNC_MASTER`."},
 	{Broker, "A broker also has the settings of its store and of access control."},
 	{Access, "See [access control](../deploy/security.md). Values with a password are shown as `******`."},
-	{NameServer, "In `gantry serve`, `bindAddress` and `listenPort` are the broker's. " +
-		"The commands listen on 127.0.0.1 by default, but `namesrv.Options{}` in Go listens on all interfaces."},
+	{NameServer, "In `gantry serve`, `bindAddress` and `listenPort` are the broker's."},
 	{Controller, "See [controllers](../deploy/custom-clusters.md#three-brokers-with-automatic-failover). `mqadmin updateControllerConfig` changes the controllers that it is sent to."},
 	{TLS, "The server commands read these, and their [flags](../deploy/security.md#enable-tls-encryption) override them. In Go, set the fields of the options."},
 	{Proxy, "`gantry proxy` also has the settings of access control, TLS and metrics, and `namesrvAddr`, `bindAddress`, `grpcServerPort`, `maxMessageSize` and `brokerClusterName`. " +
