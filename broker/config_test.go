@@ -166,6 +166,7 @@ func TestZeroConfigMeansDefaults(t *testing.T) {
 	switchedOff := defaults(func(c *Config) { c.AutoCreateTopic, c.ListenPort, c.BrokerPermission = false, 0, 0 })
 	complete := Config{ClusterName: "c", BrokerName: "b", Advertise: "h", BrokerPermission: 6}
 	completed := complete
+	completed.BindAddress = "127.0.0.1"
 	completed.RegisterTimeout, completed.FlushOffsetInterval, completed.TransactionCheckInterval = 24*time.Second, 5*time.Second, 30*time.Second
 	var bySet Config
 	if err := bySet.Set("traceOn", "false"); err != nil {
@@ -179,7 +180,7 @@ func TestZeroConfigMeansDefaults(t *testing.T) {
 		"complete literal": {complete, completed},
 		"names only": {
 			Config{ClusterName: "DefaultCluster", BrokerName: "broker-a", Advertise: "127.0.0.1"},
-			defaults(func(c *Config) { c.BindAddress, c.ListenPort = "", 0 }),
+			defaults(func(c *Config) { c.ListenPort = 0 }),
 		},
 	} {
 		b, err := newBroker(Options{Dir: "/store", Config: c.given, FS: memfs.New()})
