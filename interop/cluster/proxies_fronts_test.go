@@ -60,6 +60,9 @@ type front struct {
 func startFront(t *testing.T, k frontKind, set map[string]string) *front {
 	f := &front{frontKind: k, plain: fmt.Sprint("127.0.0.1:", freePort(t)), tls: fmt.Sprint("127.0.0.1:", freePort(t))}
 	flags := append(setFlags(set), "--proxy-from", "127.0.0.1/32")
+	if set["aclEnable"] == "" {
+		flags = append(flags, "--no-auth")
+	}
 	if k.name == haproxyTCP.name {
 		flags, f.tls = append(flags, "--proxy-protocol", "optional"), f.plain
 	}
