@@ -92,6 +92,9 @@ func originsOf(m *message.Message) (origins []string) {
 	if !isOfGroup(topic) {
 		return origins
 	}
+	if later, ok := m.Properties.Get(letterwire.PropForwardedTo); ok {
+		origins = append(origins, later)
+	}
 	named, hasName := m.Properties.Get(letterwire.PropRetryTopic)
 	popper, _ := m.Properties.Get(letterwire.PropOriginGroup)
 	if origin, retry := popwire.Origin(popper, topic); popper != "" && retry != popwire.NotRetried {

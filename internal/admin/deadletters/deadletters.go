@@ -118,7 +118,8 @@ func ByID(ctx context.Context, a *admin.Admin, group, id string) (DeadLetter, er
 	// The id may name a broker that has moved or was replaced by its slave.
 	var errs []error
 	var newest DeadLetter
-	for d, err := range List(ctx, a, group, reading.Filter{}) {
+	var withheld int64
+	for d, err := range List(ctx, a, group, reading.Filter{Withheld: &withheld}) {
 		switch {
 		case err != nil:
 			errs = append(errs, err)
@@ -131,7 +132,11 @@ func ByID(ctx context.Context, a *admin.Admin, group, id string) (DeadLetter, er
 	if newest.Topic != "" {
 		return newest, nil
 	}
-	return DeadLetter{}, cmp.Or(errors.Join(errs...), admin.NotFoundf("group %q has no dead letter with id %q", group, id))
+	missing := admin.NotFoundf("group %q has no dead letter with id %q", group, id)
+	if withheld > 0 {
+		missing = admin.NotFoundf("group %q has no dead letter with id %q that this user may read; some are of a topic that is denied to the user", group, id)
+	}
+	return DeadLetter{}, cmp.Or(errors.Join(errs...), missing)
 }
 
 // CheckGroup is for a group without dead letters. It fails if all brokers say that they do not

@@ -184,13 +184,16 @@ func nearestLevel(levels message.DelayLevels, ms int64) (nearest int, isExact bo
 }
 
 // withOrigin returns the properties for a copy of m. They name the original topic and message id,
-// which a copy of a copy keeps. A producer that forwards a retry sends the name of another topic along. That name
-// is replaced, because it decides who may read the copy.
+// which a copy of a copy keeps.
 func withOrigin(m *message.Ext) message.Properties {
 	p := m.Properties
+	named, ok := p.Get(propRetryTopic)
 	isCopy := isOfConsumer(m.Topic) || metadata.IsSystemTopic(m.Topic)
-	if _, ok := p.Get(propRetryTopic); !ok || !isCopy {
+	switch {
+	case !ok:
 		p = p.Set(propRetryTopic, m.Topic)
+	case !isCopy && named != m.Topic:
+		p = p.Set(letterwire.PropForwardedTo, m.Topic)
 	}
 	if _, ok := p.Get(propOriginID); !ok {
 		p = p.Set(propOriginID, m.MsgID())

@@ -24,6 +24,9 @@ const (
 	PropResentFrom = "RESENT_FROM"
 	// PropRetryTopic names the topic from which a message went to a retry topic or to the dead letters.
 	PropRetryTopic = "RETRY_TOPIC"
+	// PropForwardedTo names that topic if PropRetryTopic names an earlier one, because a consumer has sent a retry
+	// on with its properties. A denial of either topic covers the copy.
+	PropForwardedTo = "GANTRY_FORWARDED_TO"
 	// PropOriginGroup names the group that a message in a POP retry topic is for.
 	PropOriginGroup = "ORIGIN_GROUP"
 )
