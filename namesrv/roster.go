@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -41,7 +42,15 @@ type rosterFile struct {
 		sync.Mutex // held while the file is written
 		saver      javajson.Saver
 		saved      []byte
+		isClosed   bool
 	}
+}
+
+// close rejects all later saves. The topics are taken from the routes, which go when the server closes its connections.
+func (f *rosterFile) close() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.isClosed = true
 }
 
 type rosterContent struct {
@@ -101,6 +110,9 @@ func (s *Server) saveRoster() error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.mu.isClosed {
+		return errors.New("the roster is not saved, because the name server stops")
+	}
 	data, _ := json.Marshal(rosterContent{s.routes.rosterEntries(true), f.began}) // strings and integers cannot fail
 	if bytes.Equal(data, f.mu.saved) {
 		return nil

@@ -218,6 +218,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		if len(s.routes.rosterEntries(false)) > 0 {
 			_ = s.saveRoster() // it logs a failure; the routes are still there to tell the topics
 		}
+		s.roster.close()
 		close(s.stop)
 		err := s.server.Shutdown(ctx)
 		s.shutdown.err = errors.Join(err, s.server.Close())
