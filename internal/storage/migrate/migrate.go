@@ -44,7 +44,7 @@ type step struct {
 	run func(Env) error
 	// removes has the files in config/ that the new format no longer has.
 	removes []string
-	// mayWait lets the store open without the step while the disk is full. The next opening repeats it.
+	// mayWait lets the store open without this step and the later ones while the disk is full. The next opening takes them.
 	mayWait bool
 }
 
@@ -89,12 +89,13 @@ func CheckContent(name string, data []byte) error {
 
 // Run takes the steps that the directory lacks, and then saves its new number. After an error the store must not
 // be used for writing.
-func Run(env Env) error {
+func Run(env Env) error { return takeSteps(env, steps) }
+
+func takeSteps(env Env, steps []step) error {
 	from, err := formatOf(env.FS, env.Dir)
 	if err != nil || from == Current() {
 		return err
 	}
-	isComplete := true
 	for _, s := range steps {
 		if s.to <= from {
 			continue
@@ -104,15 +105,12 @@ func Run(env Env) error {
 		switch {
 		case isFull && s.mayWait:
 			env.Logger.Warn("the disk is full, so the next start finishes the migration of the directory", "format", s.to, "err", err)
-			isComplete = false
+			return nil // the later steps rely on this one
 		case isFull:
 			return fmt.Errorf("migrate to format %d: %w; free some space, and start again", s.to, err)
 		case err != nil:
 			return fmt.Errorf("migrate to format %d: %w", s.to, err)
 		}
-	}
-	if !isComplete {
-		return nil
 	}
 	if err := statefile.Format.In(env.FS, env.Dir).Save(fmt.Appendf(nil, "{\"format\":%d}\n", Current())); err != nil {
 		env.Logger.Warn("cannot save the number of the directory's format; the next start tries again", "err", err)
