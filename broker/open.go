@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -133,6 +134,7 @@ func (b *Broker) openStore(ctx context.Context) (err error) {
 	so.StoreHost, so.FS, so.Logger = b.storeHost, b.opts.FS, b.log
 	so.Timers = true // Config.NoTimers only rejects new ones
 	so.AwaitDescriptors = true
+	so.Reserved = cmp.Or(so.Reserved, settings.DefaultRetention)
 	so.AwaitRebuild = !b.opts.hasRebuiltQueues
 	if so.Now == nil {
 		so.Now = b.opts.Now

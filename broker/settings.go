@@ -142,6 +142,7 @@ func (b *Broker) ReloadSettings(ctx context.Context) error {
 	b.configuring.Lock()
 	store, cfg, t := b.inForce()
 	defaults := Options{Config: NewConfig()}
+	defaults.Store.Reserved = settings.DefaultRetention
 	defaults.Config.Advertise, _ = localaddr.Advertised(b.opts.Network, cfg.BindAddress) // Validate rejects the lack of one
 	changed, err := b.keeper.Reload(t, defaults.target(), func() error {
 		cfg.Advertise = cmp.Or(cfg.Advertise, defaults.Config.Advertise)

@@ -26,6 +26,9 @@
 // Put returns when its message is on stable storage. Puts from several goroutines
 // share one sync, and so do the messages of PutBatch; see [FlushMode].
 //
+// The store deletes no message unless [Options.Reserved] or [Options.CleanForcibly] is set.
+// It rejects puts when the disk is nearly full.
+//
 // A message becomes readable by queue and key a moment after Put returned: a
 // single goroutine, the dispatcher, carries records from the log to queues and
 // index in order. WaitReadable waits for it.

@@ -44,6 +44,7 @@ func smallOptions(fs vfs.FS, clock *testClock) *Options {
 		IndexEntries:         2_000,
 		IndexLocation:        time.UTC,
 		Flush:                FlushSync,
+		Reserved:             72 * time.Hour,
 		CleanInterval:        -1,
 		FS:                   fs,
 		Now:                  clock.now,

@@ -210,7 +210,8 @@ type Options struct {
 
 	// --- Retention ---
 
-	// Reserved is how long records are kept; 0 means 72 h, negative for ever.
+	// Reserved is how long records are kept, whether or not anybody has read them.
+	// 0 and a negative value mean for ever. In the options of a broker, 0 means 72 h.
 	// RocketMQ: fileReservedTime.
 	Reserved time.Duration
 	// DeleteWhen lists the hours of the day (local time) in which files go for
@@ -327,7 +328,7 @@ func (o *Options) withDefaults(dir string) Options {
 	setDefault(&d.TimerMaxDelay, 72*time.Hour)
 	setDefault(&d.TimerSlotLimit, math.MaxInt32)
 	d.TimerPrecision, d.TimerRollSlots = timer.Precision(d.TimerPrecision), timer.RollSlots(d.TimerRollSlots)
-	setDefault(&d.Reserved, 72*time.Hour)
+	setDefault(&d.Reserved, -1)
 	setDefault(&d.DeleteWhen, "04")
 	setDefault(&d.CleanInterval, 10*time.Second)
 	setDefault(&d.DeleteBatch, 10)

@@ -195,7 +195,7 @@ func WaitsForSlave(config map[string]string) bool {
 // settings it has only those with a rule.
 func OfNewBroker() map[string]string {
 	all := make(map[string]string)
-	o := store.Options{Reserved: 72 * time.Hour, TimerMaxDelay: 72 * time.Hour, MaxMessageSize: message.DefaultMaxMessageSize, DelayLevels: message.DefaultDelayLevels}
+	o := store.Options{Reserved: DefaultRetention, TimerMaxDelay: 72 * time.Hour, MaxMessageSize: message.DefaultMaxMessageSize, DelayLevels: message.DefaultDelayLevels}
 	for _, f := range storeFields(&o) {
 		if slices.ContainsFunc(rules, func(r rule) bool { return r.name == f.name }) {
 			all[f.name] = f.show(f.get())

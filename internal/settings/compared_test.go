@@ -48,7 +48,7 @@ func TestEverySettingSaysWhetherItIsCompared(t *testing.T) {
 }
 
 func TestNewBrokerHasTheDefaultsOfAStore(t *testing.T) {
-	st, err := store.Open(t.Context(), "/store", &store.Options{FS: memfs.New()})
+	st, err := store.Open(t.Context(), "/store", &store.Options{FS: memfs.New(), Reserved: DefaultRetention})
 	must(t, err)
 	defer st.Close()
 	shown := Target{Store: new(st.Options())}.Show()

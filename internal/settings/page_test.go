@@ -45,7 +45,7 @@ var pageSections = []struct {
 
 // referencePage returns docs/reference/settings.md for the rows.
 func referencePage(t *testing.T) string {
-	st, err := store.Open(t.Context(), "/store", &store.Options{FS: memfs.New()})
+	st, err := store.Open(t.Context(), "/store", &store.Options{FS: memfs.New(), Reserved: DefaultRetention})
 	must(t, err)
 	defer st.Close()
 	options := st.Options()

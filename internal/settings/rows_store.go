@@ -18,6 +18,9 @@ func init() {
 	}
 }
 
+// DefaultRetention is fileReservedTime of a broker. A store without a broker knows no consumers, and keeps everything.
+const DefaultRetention = 72 * time.Hour
+
 // option returns a setting of the store. Its row has no default: the store fills in
 // the zero fields of its options.
 func option[T any](name string, k kind[T], m mode, meaning string) *Setting[T] {

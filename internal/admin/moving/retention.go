@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gantrymq/gantry/internal/admin"
+	"github.com/gantrymq/gantry/internal/settings"
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/store"
 )
@@ -31,7 +32,7 @@ func (s *survey) seeForcedCleaning(values map[string]string) {
 
 // seeLogAge gets the age of the oldest message of a log that has lost files, and the broker's settings.
 func (s *survey) seeLogAge(whose string, age time.Duration, o store.Options, values map[string]string) {
-	retention := cmp.Or(o.Reserved, 72*time.Hour)
+	retention := cmp.Or(o.Reserved, settings.DefaultRetention)
 	keepsUnexpired := values[forcedCleaning] != "" && !isTrue(values[forcedCleaning])
 	keepsDeleting := isTrue(values[forcedCleaning]) && !s.remote
 	if keepsUnexpired || keepsDeleting || (retention >= 0 && age+ageTolerance >= retention) {

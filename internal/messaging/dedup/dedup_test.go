@@ -53,7 +53,8 @@ func withIndex(t *testing.T, test func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{T: t}
 		r.opts = store.Options{
-			FS: memfs.New(), Timers: true, TimerRollSlots: 120, CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 20000, IndexSlots: 100, IndexEntries: 4000,
+			Reserved: 72 * time.Hour,
+			FS:       memfs.New(), Timers: true, TimerRollSlots: 120, CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 20000, IndexSlots: 100, IndexEntries: 4000,
 			Now: func() int64 { return time.Now().UnixMilli() + r.skew.Load() },
 		}
 		r.open()

@@ -84,7 +84,8 @@ func neverFlushed(o *options) {
 func startRig(t *testing.T, change ...func(*options)) *rig {
 	t.Helper()
 	r := &rig{t: t, opts: options{master: true, saveInterval: 5 * time.Second, Options: store.Options{
-		FS: memfs.New(), Timers: true, StoreHost: netip.MustParseAddrPort("127.0.0.1:10911"), Logger: slog.New(slog.DiscardHandler),
+		Reserved: 72 * time.Hour,
+		FS:       memfs.New(), Timers: true, StoreHost: netip.MustParseAddrPort("127.0.0.1:10911"), Logger: slog.New(slog.DiscardHandler),
 		CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 2000, IndexSlots: 100, IndexEntries: 400,
 		DelayLevels: "1s 2s" + strings.Repeat(" 1s", 16),
 	}}}

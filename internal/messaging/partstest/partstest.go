@@ -67,7 +67,7 @@ func open(t *testing.T, disk *memfs.FS, change []func(*store.Options)) *Base {
 	b.settings.Store(new(settings.Values))
 	opts := store.Options{
 		FS: b.FS, StoreHost: netip.MustParseAddrPort("127.0.0.1:10911"), Logger: b.Log, Now: b.Now,
-		CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 2000, IndexSlots: 100, IndexEntries: 400,
+		CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 2000, IndexSlots: 100, IndexEntries: 400, Reserved: settings.DefaultRetention,
 	}
 	for _, f := range change {
 		f(&opts)

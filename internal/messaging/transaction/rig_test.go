@@ -62,7 +62,8 @@ func forDays(o *options) {
 func startRig(t *testing.T, change ...func(*options)) *rig {
 	t.Helper()
 	r := &rig{t: t, opts: options{master: true, saveInterval: 5 * time.Second, Options: store.Options{
-		FS: memfs.New(), StoreHost: netip.MustParseAddrPort("127.0.0.1:10911"), Logger: slog.New(slog.DiscardHandler),
+		Reserved: 72 * time.Hour,
+		FS:       memfs.New(), StoreHost: netip.MustParseAddrPort("127.0.0.1:10911"), Logger: slog.New(slog.DiscardHandler),
 		CommitLogFileSize: 1 << 20, ConsumeQueueFileSize: 2000, IndexSlots: 100, IndexEntries: 400,
 		Now: func() int64 { return time.Now().UnixMilli() },
 	}}}

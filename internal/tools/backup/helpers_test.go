@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/storage/mappedfile"
 	"github.com/gantrymq/gantry/internal/storage/objects"
@@ -158,7 +159,8 @@ type source struct {
 
 func (s *source) options() store.Options {
 	return store.Options{
-		FS: s.disk, Now: s.clock.Load, CommitLogFileSize: testFileSize, ConsumeQueueFileSize: 400, BatchConsumeQueueFileSize: 460,
+		Reserved: 72 * time.Hour,
+		FS:       s.disk, Now: s.clock.Load, CommitLogFileSize: testFileSize, ConsumeQueueFileSize: 400, BatchConsumeQueueFileSize: 460,
 		IndexSlots: 16, IndexEntries: 256, CleanInterval: -1, DeleteBatch: 100, LightQueues: true, NoDelivery: true,
 	}
 }

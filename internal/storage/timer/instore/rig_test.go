@@ -40,7 +40,8 @@ func newRig(t *testing.T) *rig {
 	r := &rig{t: t, fs: memfs.NewCrashable(1)}
 	r.setClock(start)
 	r.opts = store.Options{
-		Timers: true, TimerLogFileSize: 4096, CommitLogFileSize: 1 << 14, ConsumeQueueFileSize: 2000, NoIndex: true,
+		Reserved: 72 * time.Hour,
+		Timers:   true, TimerLogFileSize: 4096, CommitLogFileSize: 1 << 14, ConsumeQueueFileSize: 2000, NoIndex: true,
 		CleanInterval: -1, Now: r.now, Logger: slog.New(slog.NewTextHandler(r, nil)),
 		Events: store.Events{Damage: func(error) { r.losses.Add(1) }},
 	}
