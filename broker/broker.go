@@ -62,7 +62,7 @@ type Options struct {
 	// ConfigFile is the broker.conf that the options were read from; Load sets
 	// it. Settings that change at run time are written back into it. Without a
 	// writable file they are kept in config/changedSettings.json below Dir, and
-	// hold until a start gives the setting another value than the last did.
+	// hold until a start gives the setting another value than the last did, other than its default.
 	ConfigFile string
 	// Overrides names the settings that the program sets over those of
 	// ConfigFile. Changes to them are kept below Dir.

@@ -56,11 +56,11 @@ func TestAsyncFlushIsExplained(t *testing.T) {
 	})
 }
 
-// ASYNC_FLUSH was the default up to release 0.4.0. A user who tried SYNC_FLUSH there and went back has
-// only returned to the default, while one who overruled a configured SYNC_FLUSH has made a choice.
+// ASYNC_FLUSH was the default up to release 0.4.0. A user who has set it at run time has made a choice,
+// which the new default does not overrule.
 func TestFlushModeThatAnEarlierReleaseHasKept(t *testing.T) {
 	for _, c := range []struct{ configured, kept, want string }{
-		{"", `"value": "ASYNC_FLUSH", "replaces": {"value": "ASYNC_FLUSH", "from": "options"}`, "SYNC_FLUSH"},
+		{"", `"value": "ASYNC_FLUSH", "replaces": {"value": "ASYNC_FLUSH", "from": "options"}`, "ASYNC_FLUSH"},
 		{"", `"value": "SYNC_FLUSH", "replaces": {"value": "ASYNC_FLUSH", "from": "options"}`, "SYNC_FLUSH"},
 		{"SYNC_FLUSH", `"value": "ASYNC_FLUSH", "replaces": {"value": "SYNC_FLUSH", "from": "override"}`, "ASYNC_FLUSH"},
 	} {

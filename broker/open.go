@@ -86,6 +86,7 @@ func (b *Broker) open(ctx context.Context) (err error) {
 		Registrar: &b.registrar, Role: b.replica.Role, InGroup: b.inGroup, MayFollow: b.config().mayFollow(), Log: b.log,
 		Controlled: b.config().EnableControllerMode,
 		Access:     b.access, Clients: b.clients, Paused: b.replica.Paused, IsInSync: b.replica.IsInSync, Forward: b.forwarder.Once,
+		IsNew: b.replica.IsNew, ChangedSettings: b.changedSettings, InheritSettings: b.inheritSettings,
 	}
 	b.access.SetGroup(b.roles)
 	if err = b.takeRole(ctx); err != nil {

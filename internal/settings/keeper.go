@@ -24,8 +24,8 @@ import (
 // impossible, or the next start would override the file, it writes them to
 // changedSettings.json in Dir. Either way a request is one atomic write.
 //
-// The later decision wins: an entry of changedSettings.json holds only while the
-// server is started with the value that the entry replaced, or without that line of its file.
+// The later decision wins: an entry of changedSettings.json holds until the user gives the setting another value
+// than the one that the entry replaced. A default is no decision, so it never overrules an entry.
 //
 // Call Restore first. The caller serialises all calls.
 type Keeper struct {
@@ -60,12 +60,17 @@ const (
 	fromOptions  = "options" // a default, or a field that the program has set
 )
 
-// overrules reports whether a start with the origin o is a later decision than a change that has replaced
-// old. A line that has left the file decides nothing: a new image may bring a file without it, and the
-// default could then shorten a retention that the operator had raised.
-func (o origin) overrules(old origin) bool {
-	isLineRemoved := old.From == fromFile && o.From == fromOptions
-	return o != old && !isLineRemoved
+// isChosen reports whether a line, a flag or the program has given the setting f this value.
+func (o origin) isChosen(f Field) bool {
+	return o.From != fromOptions || !f.stored() || o.Value != f.show(f.fallback)
+}
+
+// overrules reports whether a start with the origin o is a later decision about f than a change that has replaced
+// old. A line or a flag that has gone decides nothing, and neither does a new default: an upgrade may bring
+// both, and could then shorten a retention that the operator had raised.
+func (o origin) overrules(old origin, f Field) bool {
+	isRemoved := old.From != fromOptions && o.From == fromOptions
+	return o != old && !isRemoved && o.isChosen(f)
 }
 
 func (k *Keeper) file() *statefile.File { return statefile.Settings.InDir(k.FS, k.Dir) }
@@ -137,8 +142,8 @@ func (k *Keeper) restore(t Target, data []byte) error {
 		if from := c.Replaces.From; from != fromOverride && from != fromFile && from != fromOptions {
 			return fmt.Errorf("%s: replaces.from is %q, want %s, %s or %s", name, from, fromOverride, fromFile, fromOptions)
 		}
-		if origins[name].overrules(c.Replaces) {
-			k.Log.Warn("a setting changed at run time is dropped, because it was configured anew since, or has a new default", "name", name, "dropped", c.Value)
+		if origins[name].overrules(c.Replaces, s) {
+			k.Log.Warn("a setting changed at run time is dropped, because it was configured anew since", "name", name, "dropped", c.Value)
 			delete(k.changes, name)
 			k.outdated = true
 			continue

@@ -11,8 +11,8 @@ import (
 )
 
 // Reload puts into t, a copy of a running server's options, the run-time settings whose
-// lines in ConfigFile have changed. A removed line gives the value in defaults. Overrides
-// still beat the file. If the lines are valid, Reload calls apply, which validates t as a
+// lines in ConfigFile have changed. A removed line gives the value in defaults, unless the setting was
+// changed at run time. Overrides still beat the file. If the lines are valid, Reload calls apply, which validates t as a
 // whole and puts it in force. After an error the caller discards t.
 func (k *Keeper) Reload(t, defaults Target, apply func() error) (changed remoting.Fields, err error) {
 	if k.inFile == nil {
@@ -53,6 +53,9 @@ func (k *Keeper) takeEdits(src *Source, t, defaults Target) (changed remoting.Fi
 		value, present := src.Take(s.name)
 		old, was := k.inFile[s.name]
 		if present == was && value == strings.TrimSpace(old) || s.mode == shownOnly || slices.Contains(k.Overrides, s.name) {
+			continue
+		}
+		if _, isChanged := k.changes[s.name]; isChanged && !present { // as at a start, a default overrules no change
 			continue
 		}
 		if !t.isLive(s) {

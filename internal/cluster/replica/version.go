@@ -146,6 +146,9 @@ func (f *versionFile) isShared() bool {
 	return f.shared
 }
 
+// IsNew reports whether the broker has never saved a version of its replica group's tables, as on an empty disk.
+func (n *Node) IsNew() bool { return !n.version.isShared() }
+
 func (f *versionFile) hasSavedForks() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

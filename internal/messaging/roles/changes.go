@@ -67,6 +67,8 @@ type ChangesRequest struct {
 	LeftOut *LogRange `json:"leftOut,omitempty"`
 	// Waiting asks for Changes.WaitingFrom.
 	Waiting bool `json:"waiting,omitempty"`
+	// Settings asks for Changes.Settings.
+	Settings bool `json:"settings,omitempty"`
 }
 
 // A LogRange is a part of the commit log.
@@ -119,6 +121,8 @@ type Changes struct {
 	// UndoDigest and Undo are the same for the records of undo.Keeper.
 	UndoDigest string          `json:"undoDigest,omitempty"`
 	Undo       json.RawMessage `json:"undo,omitempty"`
+	// Settings are those that were changed at run time; see settings.Keeper.StoredChanges.
+	Settings json.RawMessage `json:"settings,omitempty"`
 	// Handover comes with Removals from a master that has paused.
 	Handover *membership.Handover `json:"handover,omitempty"`
 

@@ -283,6 +283,21 @@ var kinds = []kind{{
 		return x.regainRestoredMark(x.c.Restored)
 	},
 }, {
+	// Only a new replica takes the changes of settings. Afterwards it has its own.
+	withVersion: true,
+	ask:         func(x *taking) { x.req.Settings = x.IsNew != nil && x.IsNew() },
+	give: func(_ context.Context, x *giving) {
+		if x.req.Settings && x.ChangedSettings != nil {
+			x.c.Settings = x.ChangedSettings()
+		}
+	},
+	take: func(ctx context.Context, x *taking) error {
+		if !x.req.Settings || x.c.Settings == nil {
+			return nil
+		}
+		return x.InheritSettings(ctx, x.c.Settings)
+	},
+}, {
 	files: []*statefile.Row{statefile.Topics, statefile.StaticTopics},
 	ask:   func(x *taking) { x.req.Topics = x.theirs.Topics },
 	give: func(_ context.Context, x *giving) {

@@ -8,6 +8,7 @@ package roles
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -79,6 +80,12 @@ type Env struct {
 	IsInSync  func(id int64, end message.PhysicalOffset) bool
 	// Forward sends a client's request to the master, which judges it as the client's.
 	Forward func(ctx context.Context, master string, client netip.Addr, req *remoting.Command) (*remoting.Command, error)
+
+	// IsNew reports whether the broker has yet to save its first copy of the tables. Until then it gives the
+	// ChangedSettings of the member that it copies to InheritSettings. All three may be nil.
+	IsNew           func() bool
+	ChangedSettings func() json.RawMessage
+	InheritSettings func(context.Context, json.RawMessage) error
 
 	InGroup    bool // the store was opened as a follower, because there may be other replicas
 	MayFollow  bool // the settings let the broker be a slave
