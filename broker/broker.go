@@ -449,7 +449,9 @@ func (b *Broker) closeStore(ctx context.Context) error {
 		b.loops.Wait()
 		err := b.saveState()
 		b.stopBackup(ctx)
-		b.closingStore.err = errors.Join(err, b.closeReplica(ctx), b.store.Close())
+		err = errors.Join(err, b.closeReplica(ctx))
+		b.secureState()
+		b.closingStore.err = errors.Join(err, b.store.Close())
 	})
 	return b.closingStore.err
 }

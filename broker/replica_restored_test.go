@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
 
 func TestGroupStaysRestoredWhenItsMasterLosesItsDisk(t *testing.T) {
@@ -25,7 +26,7 @@ func TestGroupStaysRestoredWhenItsMasterLosesItsDisk(t *testing.T) {
 			master.awaitSlaves(1)
 			master.CreateTopic("U", 1) // the slave has copied the tables when this returns
 			for _, m := range []*groupMember{master, slave} {
-				if got, err := vfs.ReadFile(m.b.opts.FS, name, 100); string(got) != mark {
+				if got, err := statefile.Restored.In(m.b.opts.FS, m.b.opts.Dir).Bytes(); string(got) != mark {
 					t.Errorf("%s has the mark %q: %v", m.b.addr, got, err)
 				}
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 )
@@ -35,7 +36,7 @@ func TestUsersAreStoredAsInJavaAndPrivately(t *testing.T) {
 	caller, err := c.Login("w", "hush", local)
 	must(t, err)
 	must(t, caller.Check(Topic("Orders", Pub)))
-	if text, _ := os.ReadFile(filepath.Join(c.env.Dir, statefile.Policies.Name)); strings.Join(strings.Fields(string(text)), "") != javaACLs {
+	if text, _ := os.ReadFile(filepath.Join(c.env.Dir, statefile.Policies.Name)); strings.Join(strings.Fields(string(text)), "") != string(javajson.AddChecksum([]byte(javaACLs))) {
 		t.Errorf("written: %s", text)
 	}
 	if info, err := os.Stat(filepath.Join(c.env.Dir, statefile.Users.Name)); err != nil || info.Mode() != 0o600 && runtime.GOOS != "windows" {

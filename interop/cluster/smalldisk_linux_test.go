@@ -195,7 +195,7 @@ func TestJavaLoadsOffsetsWithAbsences(t *testing.T) {
 		saved, err := os.ReadFile(filepath.Join(config.dir, "config", "consumerOffset.json"))
 		return strings.Contains(string(saved), "gantryAbsences"), err
 	})
-	commit("busy") // the .bak, which Java would read after an error, lacks this offset
+	commit("busy")
 	ours.stop(t)
 
 	java := newPair(t, java540, config)

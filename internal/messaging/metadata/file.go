@@ -25,6 +25,8 @@ type file struct {
 	logger *slog.Logger
 	// missing says that opening found neither the file nor its .bak.
 	missing bool
+	// mayBeBehind says that opening found the file corrupt and has used the .bak, which after a crash lacks the last save.
+	mayBeBehind bool
 	// beforeWrite, if set, runs between encoding the content and writing it.
 	beforeWrite func() error
 	// afterFirstWrite, if set, is part of each save until it has succeeded.
@@ -64,6 +66,7 @@ func load[T any](f *file, use func(T)) error {
 		if !f.Damaged {
 			f.warn("configuration file is missing, its backup is used", "used", f.Used)
 		}
+		f.mayBeBehind = f.Damaged
 		f.changes.Add(1) // so that there is a main file again
 	}
 	return nil
@@ -87,7 +90,7 @@ func (f *file) saveUpTo(want uint64, encode func() []byte) error {
 	}
 	n := f.changes.Load()
 	data := encode()
-	if len(data) > javajson.MaxSize {
+	if len(data)+javajson.ChecksumSize > javajson.MaxSize {
 		return fmt.Errorf("save %s: %d bytes are more than the %d that could be read again", f.Path, len(data), javajson.MaxSize)
 	}
 	if f.beforeWrite != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/gantrymq/gantry/internal/messaging/sqlfilter"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -303,7 +304,7 @@ func TestSaveFilters(t *testing.T) {
 		`"deadTime":1704067300001,"expression":"a = 'ü\"'","expressionType":"SQL92","topic":"Orders"}`, positions[0], positions[1], positions[2])
 	want := strings.Replace(text, `{"a":[1]}}}`, `{"a":[1]}},`+h+`}`, 1)
 	want = want[:len(want)-1] + `,"more":1}`
-	if got := readFile(t, fsys, "consumerFilter.json"); got != want {
+	if got := readFile(t, fsys, "consumerFilter.json"); got != string(javajson.AddChecksum([]byte(want))) {
 		t.Errorf("saved\n got %s\nwant %s", got, want)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -154,7 +153,7 @@ func (g *Groups) fillRoomLocked() bool {
 	}
 	var text []byte
 	for _, c := range added {
-		member := remoting.AppendBody(append(jsonscan.AppendQuoted([]byte{','}, c.GroupName), ':'), c)
+		member := roomMember(c.GroupName, remoting.EncodeBody(c))
 		if text, ok = g.onDisk.room.place(text, member); !ok {
 			return false
 		}

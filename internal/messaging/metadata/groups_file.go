@@ -105,11 +105,10 @@ func (g *Groups) encode() ([]byte, groupsOnDisk) {
 			dst = append(dst, g.kept.unserved[name].json...)
 		}
 	}
-	r := room{from: len(dst), to: len(dst) + roomForGroups(len(entries), len(dst))}
-	dst = append(dst, blanks(r.to-r.from)...)
+	roomAt, roomSize := len(dst), roomForGroups(len(entries), len(dst))
+	dst = append(dst, blanks(roomSize)...)
 	dst = g.kept.unknown.appendTo(append(dst, '}', '}'))
-	r.fileSize = len(dst)
-	return dst, groupsOnDisk{changes: changes, room: r}
+	return dst, groupsOnDisk{changes: changes, room: newRoom(roomAt, roomSize, len(dst))}
 }
 
 func appendForbidden(dst []byte, forbidden map[string]map[string]int32) []byte {

@@ -248,6 +248,8 @@ func (o *Offsets) Reconcile(topics *Topics, store Store, crashed bool) (changed 
 		for _, group := range o.lost {
 			o.file.warn("file is missing, the group begins with the oldest messages", "group", group)
 		}
+	} else if o.file.mayBeBehind { // the last save may have had a group's first offset
+		o.lost = topics.consumers()
 	}
 	return changed
 }

@@ -2,8 +2,11 @@ package metadata
 
 import (
 	"bytes"
+	"slices"
 
+	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
 )
 
 // sectorSize is what a disk writes whole or not at all.
@@ -15,6 +18,18 @@ const sectorSize = 512
 type room struct {
 	from, to int // the blanks that are left
 	fileSize int
+}
+
+// newRoom returns the room of size bytes that follows the first at bytes of a content. In the file, the
+// checksum comes before both.
+func newRoom(at, size, contentSize int) room {
+	at += javajson.ChecksumSize
+	return room{from: at, to: at + size, fileSize: contentSize + javajson.ChecksumSize}
+}
+
+// roomMember returns the member for a new topic or group. It has a checksum of its own, because that of the file stays.
+func roomMember(name string, entry []byte) []byte {
+	return slices.Concat(jsonscan.AppendQuoted([]byte{','}, name), []byte{':'}, javajson.AddEntryChecksum(name, entry))
 }
 
 func blanks(n int) []byte { return bytes.Repeat([]byte{' '}, n) }

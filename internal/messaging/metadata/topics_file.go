@@ -109,11 +109,10 @@ func (t *Topics) encode() ([]byte, topicsOnDisk) {
 			dst = append(dst, t.kept.unserved[name].json...)
 		}
 	}
-	r := room{from: len(dst), to: len(dst) + roomFor(len(entries), len(dst))}
-	dst = append(dst, blanks(r.to-r.from)...)
+	roomAt, roomSize := len(dst), roomFor(len(entries), len(dst))
+	dst = append(dst, blanks(roomSize)...)
 	dst = t.kept.unknown.appendTo(append(dst, '}', '}'))
-	r.fileSize = len(dst)
-	return dst, topicsOnDisk{changes, r}
+	return dst, topicsOnDisk{changes, newRoom(roomAt, roomSize, len(dst))}
 }
 
 // namesOf returns the names of both, sorted. A new entry replaces an unserved

@@ -1,7 +1,6 @@
 package metadata
 
 import (
-	"github.com/gantrymq/gantry/internal/base/jsonscan"
 	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/remoting"
 )
@@ -49,7 +48,7 @@ func (t *Topics) fillRoomLocked() bool {
 	}
 	var text []byte
 	for _, c := range added {
-		member := remoting.AppendBody(append(jsonscan.AppendQuoted([]byte{','}, c.TopicName), ':'), c)
+		member := roomMember(c.TopicName, remoting.EncodeBody(c))
 		if text, ok = t.onDisk.room.place(text, member); !ok {
 			return false
 		}

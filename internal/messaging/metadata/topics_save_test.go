@@ -8,6 +8,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 )
 
@@ -50,7 +51,7 @@ func TestCommitCrash(t *testing.T) {
 		version, fsys := topics.Version(), faultfs.CrashAt(mem, k)
 		topics.file.FS = fsys
 		var acked []string
-		for _, n := range []int{1, 40, 7} {
+		for _, n := range []int{1, 30, 7} {
 			if names := addTopics(t, topics, strings.Repeat("N", n), n); topics.Commit() == nil && !fsys.Crashed() {
 				acked = append(acked, names...)
 			}
@@ -94,7 +95,7 @@ func TestCommitReplacesTheFile(t *testing.T) {
 			before(t, topics, fsys)
 			addTopics(t, topics, "New", 1)
 			mustCommit(t, topics)
-			if want, _ := topics.encode(); readFile(t, mem.CrashClone(memfs.LoseUnsynced), "topics.json") != string(want) {
+			if want, _ := topics.encode(); readFile(t, mem.CrashClone(memfs.LoseUnsynced), "topics.json") != string(javajson.AddChecksum(want)) {
 				t.Error("the file was not replaced")
 			}
 		})

@@ -59,6 +59,9 @@ func (c *checker) wellFormed(s *sink, rel string) ([]byte, error) {
 	if data = javajson.Text(data); len(bytes.TrimSpace(data)) == 0 {
 		return nil, errors.New("empty")
 	}
+	if _, _, err := javajson.Verify(data); err != nil {
+		return nil, err
+	}
 	return data, jsonscan.Walk(data, func(path []string, v jsonscan.Node) error {
 		if slices.Contains(path, "$ref") {
 			return jsonscan.Errorf(v.Offset, "a reference ($ref), which is not supported")
@@ -77,6 +80,10 @@ func (c *checker) loadJSON(s *sink, rel string, visit func([]string, jsonscan.No
 			off = int64(e.Offset)
 		}
 		switch data, err = c.wellFormed(s, rel+".bak"); {
+		case err == nil && errors.Is(why, javajson.ErrChecksum):
+			f := Finding{Severity: Error, File: rel, Count: 1, Repair: "start the broker, which takes the .bak, or make a new store with gantry store repair",
+				Meaning: "the file is corrupt; after a crash its .bak may be missing the last change"}
+			s.put(ruleConfigJSON, f, "%v; its .bak can be read and is used", why)
 		case err == nil:
 			s.addAs(ruleConfigJSON, Warning, rel, off, "%v; its .bak can be read and is used", why)
 		case err != errNoFile:

@@ -53,7 +53,12 @@ var steps = []step{
 	{to: 2, run: mergeFirstOffsets, removes: []string{firstOffsetsFile}},
 	{to: 3, run: pendingGroupsBecomeForks, removes: []string{absentGroupsFile, lostGroupsFile}},
 	{to: 4, run: absentBytesBecomeAFork, mayWait: true},
+	{to: 5, run: allowChecksums},
 }
+
+// allowChecksums converts nothing, because a state file gets its checksum when it is saved. The number keeps release 0.5.0
+// away, which would save other content with the checksum that it has read.
+func allowChecksums(Env) error { return nil }
 
 // unnumbered is the format of a directory that has no number.
 const unnumbered = 1

@@ -16,6 +16,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/migrate"
 	"github.com/gantrymq/gantry/internal/tools/outdir"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/store"
 )
@@ -196,7 +197,7 @@ func (r *restore) writeTables(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return statefile.ReplaceMismatches(r.fs, r.dir)
 }
 
 func (r *restore) writeTable(name string, content []byte, private bool) error {
@@ -225,7 +226,7 @@ func (r *restore) mark(context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.writeTable(statefile.Restored.Name, append(content, '\n'), false)
+	return r.writeTable(statefile.Restored.Name, javajson.AddChecksum(append(content, '\n')), false)
 }
 
 func (r *restore) storeOptions() store.Options {

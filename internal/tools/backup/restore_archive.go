@@ -178,7 +178,7 @@ func (r *restore) setArchiveIDs(ids map[string]string) error {
 		return err
 	}
 	old := r.Tables.table(statefile.Topics.Name)
-	return r.writeTable(statefile.Topics.Name, content, old == nil || old.Private)
+	return r.writeTable(statefile.Topics.Name, javajson.AddChecksum(content), old == nil || old.Private)
 }
 
 type jsonObject map[string]json.RawMessage

@@ -15,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/testkit/tier"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/faultfs"
+	"github.com/gantrymq/gantry/internal/vfs/javajson"
 	"github.com/gantrymq/gantry/internal/vfs/memfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
@@ -136,7 +137,7 @@ func TestTopicThatIsCreatedAgainBetweenCopies(t *testing.T) {
 	if got := tableOn(t, disk, "lmqConsumerOffset.json"); strings.Contains(got, "T@G") || strings.Contains(got, "Twice@G") || !strings.Contains(got, "Other@G") {
 		t.Errorf("offsets after the removal: %s", got)
 	}
-	if got, want := tableOn(t, disk, "topics.json"), `{"dataVersion":{"counter":7},"topicConfigTable":{"New":{"topicName":"New"},"T":{"topicName":"T"}}}`; got != want {
+	if got, want := tableOn(t, disk, "topics.json"), `{"dataVersion":{"counter":7},"topicConfigTable":{"New":{"topicName":"New"},"T":{"topicName":"T"}}}`; got != string(javajson.AddChecksum([]byte(want))) {
 		t.Errorf("topics after the removal: %s, want %s", got, want)
 	}
 }

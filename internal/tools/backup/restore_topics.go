@@ -167,7 +167,7 @@ func (r *restore) takeTopicEntries(ctx context.Context, later *Point, topics lat
 		return err
 	}
 	old := r.Tables.table(statefile.Topics.Name)
-	return r.writeTable(statefile.Topics.Name, content, old != nil && old.Private)
+	return r.writeTable(statefile.Topics.Name, javajson.AddChecksum(content), old != nil && old.Private)
 }
 
 // parseTable decodes a table of a restore point into v, unless the restore point lacks it. A restore point has a .bak only in place of its file.
@@ -183,7 +183,10 @@ func (r *restore) parseTable(ctx context.Context, c *Point, name string, v any) 
 	if !found {
 		return err
 	}
-	if err := javajson.Unmarshal(javajson.Text(content), v); err != nil {
+	if content, _, err = javajson.Verify(content); err == nil {
+		err = javajson.Unmarshal(content, v)
+	}
+	if err != nil {
 		return fmt.Errorf("%s of restore point %d: %w; name a restore point instead of a time", t.Name, c.Number, err)
 	}
 	return nil

@@ -113,7 +113,7 @@ func readTables(fsys vfs.FS, dir string, known *Point) (tables []Table, err erro
 			return nil, err
 		}
 		if changed {
-			usable[e.Name] = ext != ".json" || isJSON(t.content)
+			usable[e.Name] = ext != ".json" || isIntactJSON(t.content)
 		} else {
 			usable[e.Name] = known.table(e.Name+bakSuffix) == nil
 		}
@@ -138,8 +138,13 @@ func isFile(fsys vfs.FS, dir string, e vfs.Entry) bool {
 	return err != nil && !errors.Is(err, fs.ErrNotExist)
 }
 
-func isJSON(content []byte) bool {
-	std, err := jsonscan.Normalize(javajson.Text(content))
+// isIntactJSON reports whether a table is well-formed, and matches its checksum if it has one.
+func isIntactJSON(content []byte) bool {
+	content, _, err := javajson.Verify(content)
+	if err != nil {
+		return false
+	}
+	std, err := jsonscan.Normalize(content)
 	return err == nil && len(std) > 0
 }
 

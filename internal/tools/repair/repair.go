@@ -142,6 +142,9 @@ func (r *repairer) repair(ctx context.Context) (err error) {
 	if err := r.copyRest(ctx, quarantineDir+"/earlier", skip); err != nil {
 		return err
 	}
+	if err := statefile.ReplaceMismatches(r.fs, r.out.path); err != nil {
+		return err
+	}
 	if err := r.resealRemovals(); err != nil {
 		return err
 	}

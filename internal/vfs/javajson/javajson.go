@@ -1,5 +1,6 @@
 // Package javajson loads and saves RocketMQ's configuration files. They are JSON
 // in the dialect of package jsonscan, and each has its previous content in a .bak.
+// Gantry adds a checksum that RocketMQ ignores; see checksum.go.
 package javajson
 
 import (
@@ -51,7 +52,8 @@ func Text(data []byte) []byte {
 }
 
 // Load decodes name, or name+".bak" when name is missing, empty or corrupt, and
-// calls use with the first that decodes whole. A byte order mark is allowed.
+// calls use with the first that decodes whole. A byte order mark is allowed. A file that
+// does not match its checksum is corrupt, and use does not get the checksum.
 //
 // used is the file that was decoded; it is "" with a nil error when neither
 // exists. When it is the .bak, cause says what is wrong with the main file, or is
@@ -59,7 +61,7 @@ func Text(data []byte) []byte {
 func Load[T any](fsys vfs.FS, name string, use func(T)) (used string, cause, err error) {
 	for _, n := range []string{name, name + ".bak"} {
 		data, rerr := vfs.ReadFile(fsys, n, MaxSize)
-		data = Text(data)
+		data, _, checksumErr := Verify(data)
 		switch {
 		case errors.Is(rerr, fs.ErrNotExist):
 			continue
@@ -67,6 +69,9 @@ func Load[T any](fsys vfs.FS, name string, use func(T)) (used string, cause, err
 			return "", nil, rerr
 		case rerr != nil:
 			cause = errors.Join(cause, rerr)
+			continue
+		case checksumErr != nil:
+			cause = errors.Join(cause, &base.CorruptError{File: n, Reason: "not what was saved", Err: checksumErr})
 			continue
 		case len(bytes.TrimSpace(data)) == 0:
 			cause = errors.Join(cause, fmt.Errorf("%s: empty", n))

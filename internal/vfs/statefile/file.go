@@ -59,7 +59,10 @@ func (f *File) Read(log *slog.Logger, decode func(data []byte) error) error {
 		return err // the content may be good, so the row's advice to replace it would do harm
 	}
 	if data != nil {
-		f.Used, err = f.Path, decode(data)
+		f.Used = f.Path
+		if data, err = f.verify(data); err == nil {
+			err = decode(data)
+		}
 	}
 	return f.judge(log, nil, err)
 }
@@ -94,13 +97,32 @@ func (f *File) judge(log *slog.Logger, cause, err error) error {
 // Refusal returns the error with which corruption Stops a broker.
 func (f *File) Refusal(damage error) error {
 	if f.row.Text == "" {
-		return fmt.Errorf("neither %s nor its .bak can be used: put a good copy in place of the first, or move both away to start without: %w", f.Path, damage)
+		return fmt.Errorf("neither %s nor its .bak can be used: put a good copy in place of the first, or move both away to start without, by \"mv %s* %s\": %w",
+			f.Path, f.Path, filepath.Dir(filepath.Dir(f.Path)), damage)
 	}
 	return fmt.Errorf("%s: %w; %s", f.Path, damage, f.row.Text)
 }
 
-// Bytes returns the content as it is. It returns nil without an error if the file is missing.
-func (f *File) Bytes() ([]byte, error) { return f.bytesFrom(f.FS) }
+// Bytes returns the content that was given to Save. It returns nil without an error if the file is missing.
+func (f *File) Bytes() ([]byte, error) {
+	data, err := f.bytesFrom(f.FS)
+	if data == nil {
+		return nil, err
+	}
+	return f.verify(data)
+}
+
+// verify returns data without its checksum.
+func (f *File) verify(data []byte) ([]byte, error) {
+	if !f.row.Checksum {
+		return data, nil
+	}
+	content, _, err := javajson.Verify(data)
+	if err != nil {
+		return nil, base.Corruptf(f.Path, 0, "%v", err)
+	}
+	return content, nil
+}
 
 func (f *File) bytesFrom(fsys vfs.FS) ([]byte, error) {
 	data, err := vfs.ReadFile(fsys, f.Path, cmp.Or(f.row.MaxSize, 1<<20))
@@ -118,14 +140,14 @@ func (f *File) Exists() bool {
 
 // Save replaces the file durably by the row's Method. A crash leaves the old content or data.
 func (f *File) Save(data []byte) error {
-	fsys := f.FS
+	fsys := f.writingFS()
 	if !f.HasDir {
-		if err := fsys.MkdirAll(filepath.Dir(f.Path)); err != nil {
+		if err := f.FS.MkdirAll(filepath.Dir(f.Path)); err != nil {
 			return err
 		}
 	}
-	if f.row.Secret {
-		fsys = vfs.Private(fsys)
+	if f.row.Checksum {
+		data = javajson.AddChecksum(data)
 	}
 	if f.row.Method == Rotated {
 		return f.Saver.Save(fsys, f.Path, data)
@@ -134,6 +156,13 @@ func (f *File) Save(data []byte) error {
 		return err
 	}
 	return vfs.WriteFileAtomic(fsys, f.Path+".bak", data)
+}
+
+func (f *File) writingFS() vfs.FS {
+	if f.row.Secret {
+		return vfs.Private(f.FS)
+	}
+	return f.FS
 }
 
 // Remove deletes an Atomic file durably, which a full disk allows. The file may be missing.

@@ -18,8 +18,11 @@ type Row struct {
 	Opaque  bool   // it is no JSON
 	MaxSize int64  // of what Bytes and Read accept; 0 means 1 MiB
 	Secret  bool   // only its owner may read the file, also in a repaired store
-	By      Author
-	Method  Method // empty if File.Save does not write the file
+	// Checksum says that File.Save adds one; see javajson.AddChecksum. It is for every JSON file that decides
+	// about messages or access to them, unless the file has a checksum of its own.
+	Checksum bool
+	By       Author
+	Method   Method // empty if File.Save does not write the file
 
 	Slave       Slave
 	Compared    Compared
