@@ -202,6 +202,7 @@ func (s *survey) tryOpening(ctx context.Context, o store.Options) error {
 		s.add(Change, featureStore, p.Refused.Error())
 	case s.stopped && !p.Recovery.CleanStop:
 		s.add(Note, "crash", `the last stop was not clean; "gantry store recover --dry-run" shows what the first start will do`)
+		s.add(Note, "deletedTopics", "only a clean stop shows which topics the Java broker has deleted: without one, their messages that are still in the commit log come back")
 	}
 	return nil
 }

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
+	"github.com/gantrymq/gantry/internal/storage/removals"
+	"github.com/gantrymq/gantry/internal/storage/takeover"
 	"github.com/gantrymq/gantry/message"
 )
 
@@ -89,7 +92,13 @@ func (c *checker) judgeLost(s *sink) {
 	if len(keys) == 0 {
 		return
 	}
-	if len(cat.queues) == 0 {
+	// Reading the log again is worth it only for a queue that nothing else explains. After an error the queue counts as lost.
+	deleted := sync.OnceValue(func() removals.Table {
+		table, _ := takeover.Scan(c.ctx, c.fs, c.dir, c.commitLogDirs())
+		return table
+	})
+	isDeleted := func(g *ghost) bool { return deleted().Covers(g.topic, message.PhysicalOffset(g.phy.To-1)) }
+	if len(cat.queues) == 0 && slices.ContainsFunc(keys, func(k string) bool { return !isDeleted(cat.lost.list[k]) }) {
 		n := cat.lost.more + cat.lost.moreLight
 		for _, k := range keys {
 			n += cat.lost.list[k].n
@@ -115,6 +124,9 @@ func (c *checker) judgeLost(s *sink) {
 		case c.config.haveTopics && !known && !isSystemTopic(g.topic):
 			f.Severity, f.Repair = Info, repairNone
 			f.Meaning = "the topic was deleted"
+		case isDeleted(g):
+			f.Severity, f.Repair = Info, repairNone
+			f.Meaning = "the Java broker has deleted the topic, so these messages are not delivered; if somebody else has removed the queues, gantry store rebuild --topic brings them back"
 		case g.phy.From >= cat.end:
 			c.undispatched(&f)
 		case c.abort || c.live:

@@ -48,6 +48,9 @@ func (p *Plan) inspect(ctx context.Context) error {
 	if err := p.compareLiveMessages(ctx); err != nil {
 		return err
 	}
+	if err := p.findDeletedTopics(ctx); err != nil {
+		return err
+	}
 
 	if hasAbort {
 		p.planAbnormalRecovery()

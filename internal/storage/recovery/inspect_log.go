@@ -72,6 +72,9 @@ func (p *Plan) findTail(ctx context.Context) (err error) {
 	case p.checkFrom == p.env.Log.Min() && !d.QueueExt: // all of the log will be compared with the queues
 		p.tally = dispatch.NewTally(d.Delays, &opts)
 	}
+	if err := p.watchForDeletedTopics(&opts); err != nil {
+		return err
+	}
 	p.tail, err = p.env.Log.FindTail(ctx, p.checkFrom, opts)
 	if err == nil && p.env.IsBesideWriter {
 		err = p.settleTail(ctx)

@@ -75,9 +75,10 @@ func (p *Plan) keepLiteTopicsExpired() error {
 		topic, _, _ := message.ParseLiteQueue(queue)
 		parent := p.Queues.Get(topic, last.parentID)
 		dispatched := parent != nil && last.end <= min(parent.MaxPhysical(), p.tail.End)
+		parentWasDeleted := last.end <= p.Topics.Removals.Table()[topic]
 		// A queue that a power loss may have taken has not expired, and removing it would lose its messages.
 		wasOnDisk := !p.powerLossMayHaveTakenQueue(last.storeTime, v)
-		if dispatched && wasOnDisk {
+		if parentWasDeleted || (dispatched && wasOnDisk) {
 			expired[queue] = last.end
 		}
 	}

@@ -28,6 +28,8 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/dispatch"
 	"github.com/gantrymq/gantry/internal/storage/indexfile"
+	"github.com/gantrymq/gantry/internal/storage/removals"
+	"github.com/gantrymq/gantry/internal/storage/takeover"
 	"github.com/gantrymq/gantry/internal/storage/topics"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
@@ -130,6 +132,11 @@ type Plan struct {
 	notes *dispatch.Notes
 	tally *dispatch.Tally
 	lite  *lastLiteRecords
+
+	// These are set after the clean stop of a Java broker; see deleted.go.
+	javaDir       *takeover.Dir
+	javaRecords   *takeover.Records
+	deletedByJava removals.Table
 
 	// The steps that Repair and Replay take only if they are planned.
 	quarantinesTail  bool                  // copy what follows the log's end before it is zeroed

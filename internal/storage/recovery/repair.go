@@ -15,7 +15,10 @@ import (
 // neither queues nor index hold anything that it does not confirm. A write that fails leaves the
 // directory as a crash would.
 func (p *Plan) Repair(ctx context.Context) error {
-	// The abort file comes before every change, so that a crash from here on leads to abnormal recovery.
+	if err := p.saveDeletedTopics(); err != nil {
+		return err
+	}
+	// The abort file comes before every other change, so that a crash from here on leads to abnormal recovery.
 	if err := checkpoint.CreateAbort(p.env.FS, p.env.Dir, os.Getpid()); err != nil { // step: create-abort
 		return fmt.Errorf("create the abort file: %w", err)
 	}

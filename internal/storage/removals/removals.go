@@ -35,6 +35,18 @@ type Table map[string]message.PhysicalOffset
 // the topic's queues.
 func (t Table) Covers(topic string, at message.PhysicalOffset) bool { return at < t[topic] }
 
+// With returns t with the entries of more that are later than its own, and whether there are any.
+func (t Table) With(more Table) (_ Table, changed bool) {
+	all := make(Table, len(t)+len(more))
+	maps.Copy(all, t)
+	for topic, at := range more {
+		if at > all[topic] {
+			all[topic], changed = at, true
+		}
+	}
+	return all, changed
+}
+
 // Until returns t for a log that ends at end, and whether that changes an entry.
 func (t Table) Until(end message.PhysicalOffset) (_ Table, changed bool) {
 	cut := make(Table, len(t))

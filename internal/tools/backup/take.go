@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gantrymq/gantry/internal/base"
@@ -16,7 +18,10 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/storage/objects"
+	"github.com/gantrymq/gantry/internal/storage/removals"
+	"github.com/gantrymq/gantry/internal/storage/takeover"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/overlayfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/store"
 )
@@ -155,6 +160,9 @@ func (w *taker) draftFromFiles(ctx context.Context, dir string, o store.Options)
 	if err != nil {
 		return nil, err
 	}
+	if err := m.addJavasRemovals(ctx, cmp.Or(o.FS, vfs.OS()), dir); err != nil {
+		return nil, err
+	}
 	failures, err := w.uploader.updateCatalog(m, snapshot, m.LogStart)
 	for _, failure := range failures {
 		w.note(failure)
@@ -173,6 +181,28 @@ func (w *taker) draftFromFiles(ctx context.Context, dir string, o store.Options)
 		}
 	}
 	return m, nil
+}
+
+// addJavasRemovals records the topics that a Java broker has deleted. A restore builds the queues from the log, and
+// would bring them back.
+func (m *draft) addJavasRemovals(ctx context.Context, fsys vfs.FS, dir string) error {
+	deleted, err := takeover.Scan(ctx, fsys, dir, m.log.dirs)
+	if len(deleted) == 0 {
+		return err
+	}
+	known, _ := removals.Load(fsys, dir, m.log.dirs) // opening has reported a corrupt file
+	all, _ := known.Table.With(deleted)
+	overlay := overlayfs.New(fsys)
+	if err := removals.Save(overlay, dir, m.log.dirs, all); err != nil {
+		return err
+	}
+	content, err := vfs.ReadFile(overlay, statefile.Removals.PathIn(dir), maxTableSize)
+	if err != nil {
+		return err
+	}
+	m.Tables = slices.DeleteFunc(m.Tables, func(t Table) bool { return strings.TrimSuffix(t.Name, bakSuffix) == statefile.Removals.Name })
+	m.Tables = append(m.Tables, newTable(statefile.Removals.Name, content))
+	return nil
 }
 
 // logTail is the end of a log that another process writes, and the position of its last record.

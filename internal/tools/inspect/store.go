@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io/fs"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/migrate"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/storage/storetime"
+	"github.com/gantrymq/gantry/internal/storage/takeover"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -81,11 +83,13 @@ func Open(o Options) (*Store, error) {
 }
 
 // Removed returns the topics that were deleted or purged, as far as the store's lists can be read.
+// After the clean stop of a Java broker, which has no such lists, it reads the whole log.
 func (s *Store) Removed() removals.Table {
 	c, _ := removals.Load(s.fs, s.dir, s.logDirs) // verify reports a corrupt file
 	purged, _ := removals.LoadPurged(s.fs, s.dir, s.logDirs)
+	byJava, _ := takeover.Scan(context.Background(), s.fs, s.dir, s.logDirs) // the caller's reading meets the error again
 	all := make(removals.Table)
-	for _, t := range []removals.Table{c.Table, purged.Table} {
+	for _, t := range []removals.Table{c.Table, purged.Table, byJava} {
 		for topic, at := range t {
 			all[topic] = max(all[topic], at)
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -18,8 +19,10 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/consumequeue"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
+	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/storage/storetime"
 	"github.com/gantrymq/gantry/internal/vfs"
+	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/store"
 )
@@ -131,6 +134,9 @@ func (r *rebuilder) replay(ctx context.Context, dir string, log, source *commitl
 		return err
 	}
 	defer s.reader.Close()
+	if err := r.addJavasRemovals(ctx, s, r.o.Topic); err != nil {
+		return err
+	}
 	d := &derivation{job: r.job, shape: s, log: log, topic: r.o.Topic, drop: r.misplaced}
 	defer d.discard()
 	if err := d.run(ctx, dir, "reading the log", r.o.Queues, r.o.Index); err != nil {
@@ -150,6 +156,9 @@ func (r *rebuilder) replay(ctx context.Context, dir string, log, source *commitl
 	if r.values, r.ext, err = d.finish(ctx); err != nil {
 		return err
 	}
+	if err := r.saveNewRemovals(s); err != nil {
+		return err
+	}
 	r.result.Messages, r.result.Units, r.result.Queues = d.messages, d.units, int64(r.ext.QueueCount)
 	r.result.MinOffset, r.result.EndOffset = log.Min(), d.end
 	if r.o.Index {
@@ -159,6 +168,23 @@ func (r *rebuilder) replay(ctx context.Context, dir string, log, source *commitl
 		}
 	}
 	return nil
+}
+
+// saveNewRemovals records the topics that a Java broker has deleted. Once the store has a checkpoint of
+// Gantry's, the queues no longer tell them.
+func (r *rebuilder) saveNewRemovals(s *shape) error {
+	switch {
+	case !s.hasNewRemovals:
+		return nil
+	case r.out != nil:
+		return removals.Save(r.fs, r.out.path, r.newLogDirs(), s.removed)
+	}
+	if err := removals.Save(r.fs, r.dir, r.logDirs, s.removed); err != nil {
+		return err
+	}
+	// The operator may be root, and the broker's user must be able to replace the file.
+	file := statefile.Removals.PathIn(r.dir)
+	return vfs.ShareOwner(r.fs, filepath.Join(r.dir, checkpoint.FileName), filepath.Dir(file), file)
 }
 
 // misplaced reports a record that gets no unit.
@@ -278,7 +304,14 @@ func (r *rebuilder) writeCheckpoint(ctx context.Context, dir string) error {
 	case r.o.Queues && r.o.Index:
 		r.values.MasterFlushed = v.MasterFlushed
 		v, ext = r.values, r.ext
-	case ext == nil || abort || ext.DispatchedTo != r.ext.DispatchedTo:
+	case abort:
+		// The queues that were copied may be incomplete. Without the abort file they would look like those
+		// of a Java broker's clean stop, and a topic that has none yet like a deleted one.
+		ext = nil
+		if err := checkpoint.CreateAbort(r.fs, dir, os.Getpid()); err != nil {
+			return err
+		}
+	case ext == nil || ext.DispatchedTo != r.ext.DispatchedTo:
 		ext = nil
 	case r.o.Index:
 		ext.Index = r.ext.Index

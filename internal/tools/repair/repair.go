@@ -124,6 +124,9 @@ func (r *repairer) repair(ctx context.Context) (err error) {
 		return err
 	}
 	defer r.reader.Close()
+	if err := r.addJavasRemovals(ctx, r.shape, ""); err != nil {
+		return err
+	}
 	for round, done := 0, false; !done; round++ {
 		if round == maxRounds {
 			return errors.New("the records of the log contradict each other too often")

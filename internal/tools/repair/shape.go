@@ -13,6 +13,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/indexfile"
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/storage/removals"
+	"github.com/gantrymq/gantry/internal/storage/takeover"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/message"
 )
@@ -33,6 +34,8 @@ type shape struct {
 	isBatch  func(topic string) bool
 	removed  removals.Table
 	purged   removals.Table
+	// hasNewRemovals says that removed has topics which a Java broker has deleted, and which are in no file yet.
+	hasNewRemovals bool
 }
 
 // readShape reads the shape of the source; options that are set win. Files that
@@ -84,6 +87,17 @@ func (j *job) readShape(ctx context.Context, log *commitlog.Log) (s *shape, err 
 	s.tags = !o.NoTagIndex && (log == nil || indexedTags(j.fs, indexDir, s.geometry, log))
 	s.delays, err = message.ParseDelayLevels(cmp.Or(o.DelayLevels, message.DefaultDelayLevels))
 	return s, cmp.Or(err, ctx.Err())
+}
+
+// addJavasRemovals adds to s the topics that a Java broker has deleted. If wanted names a topic without queues,
+// the operator has said that those were lost, and not deleted.
+func (j *job) addJavasRemovals(ctx context.Context, s *shape, wanted string) error {
+	deleted, err := takeover.Scan(ctx, j.fs, j.dir, j.logDirs)
+	if !slices.ContainsFunc(s.oldNames, func(q queueName) bool { return q.Topic == wanted }) {
+		delete(deleted, wanted)
+	}
+	s.removed, s.hasNewRemovals = s.removed.With(deleted)
+	return err
 }
 
 // indexedTags reports whether the newest entries of the index in dir include
