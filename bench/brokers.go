@@ -125,7 +125,9 @@ func (r *runner) gantryServer(ctx context.Context, dir string, s setup, command 
 	if (s.profiles || s.http) && command[0] == "serve" {
 		args = append(args, "--pprof", "--http", profileAddr, fmt.Sprint("--http-messages=", s.http))
 	}
-	return exec.CommandContext(ctx, r.gantry, args...), writeFile(conf, []byte(s.conf()))
+	cmd := exec.CommandContext(ctx, r.gantry, args...)
+	cmd.Env = append(cmd.Environ(), "GOTRACEBACK=crash") // or only root could read its counters in /proc
+	return cmd, writeFile(conf, []byte(s.conf()))
 }
 
 func natsCommand(ctx context.Context, r *runner, dir string, s setup) (*exec.Cmd, error) {

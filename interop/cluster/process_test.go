@@ -46,7 +46,8 @@ func start(name, log string, argv, env []string, onLine func(line string) bool) 
 		return nil, nil, err
 	}
 	p := &process{name: name, cmd: exec.Command(argv[0], argv[1:]...), log: log, ready: make(chan string, 1), done: make(chan struct{})}
-	p.cmd.Env = append(os.Environ(), env...)
+	p.cmd.Env = append(os.Environ(), "GOTRACEBACK=crash") // or only root could look at a server in /proc
+	p.cmd.Env = append(p.cmd.Env, env...)
 	p.cmd.Stderr, p.cmd.SysProcAttr = out, childAttributes
 	stdin, err := p.cmd.StdinPipe()
 	if err != nil {
