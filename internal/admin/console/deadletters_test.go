@@ -2,6 +2,7 @@ package console
 
 import (
 	"encoding/csv"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/admin/deadletters"
 	"github.com/gantrymq/gantry/internal/tools/msgtext"
+	"github.com/gantrymq/gantry/remoting"
 )
 
 func TestExport(t *testing.T) {
@@ -23,6 +25,27 @@ func TestExport(t *testing.T) {
 		if m := must(msgtext.FromJSON(r.get("export?group=billing&format=ndjson").Body.Bytes())); string(m.Body) != "=1+1" {
 			t.Errorf("JSON: %+v", m)
 		}
+	})
+}
+
+func TestDeadLettersSayThatThoseOfADeniedTopicAreLeftOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newGuardedRig(t, Options{Users: Users{Name: "op", Password: "p", Login: func(string, string, netip.Addr) (Rights, error) {
+			return func(*remoting.Command) error { return nil }, nil
+		}}}).orders()
+		r.giveUp(r.send("a salary"))
+		r.login("op", "p")
+		r.post("user-settings", "new=1&name=ann&type=Normal&status=enable&password=password").confirmed(200)
+		for _, entry := range []string{"Cluster:*&action=Get", "Group:*&action=Sub&action=Get", "Topic:*&action=Sub&action=Get"} {
+			r.post("policy", "name=ann&type=Custom&decision=Allow&resource="+entry).confirmed(200)
+		}
+		r.login("ann", "password")
+		r.get("dead-letters?group=billing").want(200, "a salary", "!leaves out")
+
+		r.login("op", "p")
+		r.post("policy", "name=ann&type=Custom&decision=Deny&resource=Topic:Orders&action=Sub").confirmed(200)
+		r.login("ann", "password")
+		r.get("dead-letters?group=billing").want(200, "!a salary", "leaves out what your user has no permission for")
 	})
 }
 

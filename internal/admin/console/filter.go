@@ -139,6 +139,7 @@ func (v *visit) searchPage(s reading.NewestSearch) messagePage {
 	if !v.need(err) {
 		return messagePage{}
 	}
+	v.Withheld = v.Withheld || result.HasWithheld
 	page := messagePage{found: result.Messages, progress: &result.Progress}
 	if result.Progress.Cursor != "" {
 		page.older = v.With("cursor", result.Progress.Cursor)

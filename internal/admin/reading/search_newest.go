@@ -79,6 +79,8 @@ type NewestResult struct {
 	Messages []message.Ext // the newest first
 	Progress SearchProgress
 	Ends     SearchCursor // where the queues ended
+	// HasWithheld says that a broker has left out a copy of a message whose topic is denied to the user.
+	HasWithheld bool
 }
 
 // firstWindow is the number of messages that a backward search first reads of a queue.
@@ -108,6 +110,7 @@ type backwardSearcher struct {
 	deadline time.Time
 	read     SearchProgress // of the windows that were read whole
 	hits     []backwardHit  // the newest first
+	withheld int64          // see Filter.Withheld
 }
 
 // SearchNewest runs a search until one of its limits. It commits nothing. Following the cursors gives
@@ -180,7 +183,7 @@ func (s *backwardSearcher) readBack(ctx context.Context, q *backwardQueue) (fini
 		return false, nil
 	}
 	var hits []backwardHit
-	err = Scan(ctx, s.a, window, Filter{}, func(m message.Ext) bool {
+	err = Scan(ctx, s.a, window, Filter{Withheld: &s.withheld}, func(m message.Ext) bool {
 		oldest = min(oldest, m.StoreTimestamp)
 		if s.matches(&m, &read) && (s.Keep == nil || s.Keep(q.QueueRef, &m)) {
 			hits = append(hits, s.hitOf(m, q))
@@ -259,5 +262,5 @@ func (s *backwardSearcher) result(queues []*backwardQueue, brokerMissing bool) N
 		p.Reached = 0
 	}
 	found := admin.Map(s.hits, func(hit backwardHit) message.Ext { return hit.Ext })
-	return NewestResult{keepNewest(found, len(found)), p, ends}
+	return NewestResult{keepNewest(found, len(found)), p, ends, s.withheld > 0}
 }
