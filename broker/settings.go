@@ -136,8 +136,9 @@ func (b *Broker) UpdateSettings(ctx context.Context, request remoting.Fields) er
 }
 
 // ReloadSettings reads Options.ConfigFile again and applies the edited lines of
-// settings that change at run time; a removed line gives the default. Other edits
-// are logged. If a line is invalid, the error names it and nothing changes.
+// settings that change at run time; a removed line gives the default, unless the
+// setting was changed at run time. Other edits are logged.
+// If a line is invalid, the error names it and nothing changes.
 func (b *Broker) ReloadSettings(ctx context.Context) error {
 	b.configuring.Lock()
 	store, cfg, t := b.inForce()

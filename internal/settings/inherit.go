@@ -12,8 +12,11 @@ import (
 // After a failover it would bring the old values back, such as a shorter retention. So it inherits the changes of the
 // member from which it first copies the tables. Afterwards each replica has its own.
 
-// notInherited are the run-time settings that name or place one broker, and the one that a master lowers while it has no slave.
-var notInherited = append([]string{NameServers, "regionId", "inSyncReplicas"}, Addresses...)
+// notInherited are the run-time settings that name or place one broker, and those that can accept a loss,
+// which an operator changes to get one broker through an emergency.
+var notInherited = append([]string{
+	NameServers, "regionId", "inSyncReplicas", "minInSyncReplicas", "flushDiskType", "cleanFileForciblyEnable",
+}, Addresses...)
 
 // StoredChanges returns the entries of changedSettings.json, for Inherit at another replica.
 func (k *Keeper) StoredChanges() json.RawMessage {

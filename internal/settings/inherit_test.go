@@ -34,3 +34,17 @@ func TestInheritObeysTheReplicasOwnDecisions(t *testing.T) {
 		}
 	}
 }
+
+func TestInheritAcceptsNoLoss(t *testing.T) {
+	k, target := newKeeper(memfs.New()), Target{Store: new(store.Options)}
+	must(t, k.Restore(target))
+	theirs := `{"deleteWhen":{"value":"2"},"flushDiskType":{"value":"ASYNC_FLUSH"},"cleanFileForciblyEnable":{"value":"true"}}`
+	if got, err := k.Inherit(target, []byte(theirs)); err != nil || Join(got) != "deleteWhen=2" {
+		t.Errorf("got %q, %v", Join(got), err)
+	}
+	for _, name := range notInherited {
+		if !ChangesAtRunTime(name) {
+			t.Errorf("%s is no run-time setting", name)
+		}
+	}
+}
