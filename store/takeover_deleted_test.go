@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"path"
 	"strings"
 	"testing"
 
@@ -15,6 +16,7 @@ import (
 // step to that queue, and "-T" deletes a topic.
 func stoppedJavaBroker(t *testing.T, clock *testClock, steps string) *memfs.FS {
 	disk := memfs.NewCrashable(1)
+	disk.SetNow(clock.now)
 	s := mustOpen(t, smallOptions(disk, clock))
 	for i, step := range strings.Fields(steps) {
 		if topic, isDeletion := strings.CutPrefix(step, "-"); isDeletion {
@@ -65,6 +67,32 @@ func TestTopicsThatJavaDeletedStayDeleted(t *testing.T) {
 			must(t, vfs.WriteFileAtomic(disk, testDir+"/config/topics.json", text))
 		}
 	}
+	// mount puts a directory with some files in place of consumequeue, at a time that lies offset ms after the messages.
+	mount := func(offset int64, files ...string) func(*testing.T, vfs.FS) {
+		return func(t *testing.T, disk vfs.FS) {
+			listTopics(1<<50)(t, disk)
+			removeAll(t, disk, testDir+"/consumequeue")
+			disk.(*memfs.FS).SetNow(func() int64 { return testStart + offset })
+			must(t, disk.MkdirAll(testDir+"/consumequeue"))
+			for _, name := range files {
+				must(t, disk.MkdirAll(path.Dir(testDir+"/consumequeue/"+name)))
+				must(t, vfs.WriteFileAtomic(disk, testDir+"/consumequeue/"+name, nil))
+			}
+		}
+	}
+	besideBatchQueue := func(t *testing.T, disk vfs.FS) {
+		mount(-1)(t, disk)
+		must(t, disk.MkdirAll(testDir+"/batchconsumequeue/B/0"))
+		must(t, vfs.WriteFileAtomic(disk, testDir+"/batchconsumequeue/B/0/00000000000000000000", make([]byte, 460)))
+	}
+	leaveTopicDir := func(t *testing.T, disk vfs.FS) {
+		listTopics(1<<50)(t, disk)
+		must(t, disk.MkdirAll(testDir+"/consumequeue/T"))
+	}
+	afterGantry := func(t *testing.T, disk vfs.FS) {
+		listTopics(1<<50)(t, disk)
+		must(t, vfs.WriteFileAtomic(disk, testDir+"/config/format.json", []byte(`{"format":1}`)))
+	}
 	for name, c := range map[string]struct {
 		steps string
 		then  func(*testing.T, vfs.FS)
@@ -79,6 +107,11 @@ func TestTopicsThatJavaDeletedStayDeleted(t *testing.T) {
 		"the record may be unconfirmed":  {"K/0 T/0 -T", replicate, "K/0[0] T/0[1]"},
 		"the broker deleted every topic": {"T/0 G/0 -T -G", listTopics(1 << 50), ""},
 		"a person emptied the directory": {"T/0 G/0 -T -G", listTopics(1), "T/0[0]"},
+		"the topic's directory is left":  {"T/0 G/0 -T -G", leaveTopicDir, ""},
+		"a new volume":                   {"T/0 G/0 -G", mount(1, "lost+found/#12", ".keep"), "T/0[0]"},
+		"an old mount point":             {"T/0 G/0 -G", mount(-1), "T/0[0]"},
+		"only batch queues are left":     {"T/0 G/0 -G", besideBatchQueue, "T/0[0]"},
+		"the checkpoint may be Gantry's": {"K/0 T/0 G/0 -T -G", afterGantry, "K/0[0] T/0[1]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

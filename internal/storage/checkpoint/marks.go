@@ -23,6 +23,8 @@ const (
 	// UnfinishedName is the directory in which a tool builds the store inside a mount point. The store is
 	// not complete while it exists.
 	UnfinishedName = "store.partial"
+	// RebuildName is the directory of a rebuild in place. Queues may be missing while it exists.
+	RebuildName = "rebuild.partial"
 	// ReadLimitName says how far the log of a SYNC_MASTER, or of a member under a controller, is confirmed.
 	ReadLimitName = "confirmOffsetCheckpoint"
 	// A store that has EpochsName, or statefile.Replicas, is a replica.

@@ -90,3 +90,10 @@ func (t *topicRecords) end() (end message.PhysicalOffset) {
 	}
 	return end
 }
+
+func (t *topicRecords) lastTime() (last int64) {
+	for _, q := range t.queues {
+		last = max(last, q.lastTime)
+	}
+	return last
+}

@@ -8,7 +8,8 @@
 //   - A topic whose queues all begin again at offset 0 was deleted before their first message.
 //
 // Whatever fits neither rule is kept, such as one missing queue beside older ones. So is everything after a
-// crash, or if the directory of the queues is missing. The package changes no file.
+// crash, or if the directory of the queues is missing. Where the queues are in doubt, the table of topics
+// must confirm a deletion. The package changes no file.
 package takeover
 
 import (
@@ -41,6 +42,11 @@ type Dir struct {
 	mayHaveUnconfirmed bool
 	// folders has the names in the directories of simple and of batch queues, by kind. A missing directory has no entry.
 	folders map[consumequeue.Kind][]vfs.Entry
+	// hasQueues and hasLight say whether there is any queue of a kind, and any light queue.
+	hasQueues map[consumequeue.Kind]bool
+	hasLight  bool
+	// wasGantrys says that Gantry has written here, so the checkpoint may be a corrupt one of Gantry's.
+	wasGantrys bool
 }
 
 var queueDirs = map[consumequeue.Kind]string{consumequeue.Simple: derive.QueueDir, consumequeue.Batch: derive.BatchQueueDir}
@@ -48,7 +54,7 @@ var queueDirs = map[consumequeue.Kind]string{consumequeue.Simple: derive.QueueDi
 // Open returns nil without an error unless the queues of the store in dir say what exists.
 func Open(fsys vfs.FS, dir string) (*Dir, error) {
 	has := func(name string) bool { return !vfs.IsMissing(fsys, filepath.Join(dir, name)) }
-	if has(checkpoint.AbortName) || !has(checkpoint.FileName) {
+	if has(checkpoint.AbortName) || has(checkpoint.RebuildName) || !has(checkpoint.FileName) {
 		return nil, nil
 	}
 	file, err := checkpoint.Open(fsys, filepath.Join(dir, checkpoint.FileName), nil)
@@ -57,12 +63,14 @@ func Open(fsys vfs.FS, dir string) (*Dir, error) {
 	}
 	times, own := file.Load()
 	// A Java broker that has run for some seconds leaves no times. In a directory of Gantry's, that is a corrupt checkpoint.
-	isCorrupt := times.PhysicTime == 0 && times.LogicsTime == 0 && has(statefile.Format.Rel())
+	wasGantrys := has(statefile.Format.Rel())
+	isCorrupt := times.PhysicTime == 0 && times.LogicsTime == 0 && wasGantrys
 	if own != nil || isCorrupt {
 		return nil, nil
 	}
 	d := &Dir{
 		fs: fsys, path: dir, times: times, folders: make(map[consumequeue.Kind][]vfs.Entry),
+		hasQueues: make(map[consumequeue.Kind]bool), wasGantrys: wasGantrys,
 		mayHaveUnconfirmed: has(checkpoint.EpochsName) || has(checkpoint.ReadLimitName),
 	}
 	for kind, name := range queueDirs {
@@ -80,26 +88,45 @@ func Open(fsys vfs.FS, dir string) (*Dir, error) {
 	if len(d.folders) == 0 || hasRocksDB {
 		return nil, nil
 	}
+	for kind, entries := range d.folders {
+		hasQueue := func(e vfs.Entry) bool {
+			queues, _ := d.queuesOf(e.Name) // what cannot be listed, such as lost+found, is no queue
+			return slices.ContainsFunc(queues, func(q *consumequeue.RawQueue) bool { return q.Kind == kind && len(q.Files) > 0 })
+		}
+		d.hasQueues[kind] = slices.ContainsFunc(entries, hasQueue)
+		d.hasLight = d.hasLight || slices.ContainsFunc(entries, func(e vfs.Entry) bool { return message.IsLight(e.Name) && hasQueue(e) })
+	}
 	return d, nil
+}
+
+// HasQueuesLike reports whether the store has any queue of a kind, and for a light topic any light queue.
+// Otherwise a missing queue proves nothing: a volume may be missing, or light queues may have been switched off.
+func (d *Dir) HasQueuesLike(kind consumequeue.Kind, topic string) bool {
+	return d.hasQueues[kind] && (d.hasLight || !message.IsLight(topic))
 }
 
 func isAbsent(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, vfs.ErrNotDir) }
 
-// Scan is Open and Dir.Deleted for a tool. It reads the whole log, and skips what is corrupt there.
+// Scan returns the deleted topics of the store in dir, or none unless its queues say what exists.
 func Scan(ctx context.Context, fsys vfs.FS, dir string, logDirs []string) (removals.Table, error) {
 	d, err := Open(fsys, dir)
 	if d == nil {
 		return nil, err
 	}
+	return d.Scan(ctx, logDirs)
+}
+
+// Scan returns the deleted topics for a tool. It reads the whole log, and skips what is corrupt there.
+func (d *Dir) Scan(ctx context.Context, logDirs []string) (removals.Table, error) {
 	files := logwalk.List(logDirs, func(dir string) []vfs.Entry {
-		entries, _ := fsys.List(dir) // the tool reports what it cannot read of the log
+		entries, _ := d.fs.List(dir) // the tool reports what it cannot read of the log
 		return entries
 	}, nil)
 	if len(files) == 0 {
 		return nil, nil
 	}
 	log := logwalk.Reader{Files: files, Open: func(g logwalk.Segment) (*logwalk.File, error) {
-		return logwalk.Open(fsys, g.Path(logDirs...), func(int64, int64, error) {})
+		return logwalk.Open(d.fs, g.Path(logDirs...), func(int64, int64, error) {})
 	}}
 	defer log.Close()
 	records := NewRecords()
@@ -118,7 +145,7 @@ func Scan(ctx context.Context, fsys vfs.FS, dir string, logDirs []string) (remov
 // Deleted returns for each deleted topic the position before which its records are deleted. records
 // must reach to the end of the log. They may leave out its beginning, of which the result then says nothing.
 func (d *Dir) Deleted(records *Records) (removals.Table, error) {
-	mayJudge := d.judgedTopics()
+	table := d.readTopics()
 	escaped := d.escapedTopics()
 	isBatch, err := derive.BatchTopics(d.fs, d.path, func(string, ...any) {}) // opening reports a corrupt table
 	if err != nil && !isAbsent(err) {
@@ -131,7 +158,7 @@ func (d *Dir) Deleted(records *Records) (removals.Table, error) {
 			kind = consumequeue.Batch
 		}
 		_, hasDirectory := d.folders[kind]
-		if !hasDirectory || !canBeDeleted(name) || escaped[name] || !mayJudge(name) {
+		if !hasDirectory || !canBeDeleted(name) || escaped[name] || !d.mayJudge(kind, name, t, table) {
 			continue
 		}
 		at, err := d.deletedAt(name, t)
@@ -164,32 +191,54 @@ func (d *Dir) escapedTopics() map[string]bool {
 	return escaped
 }
 
-// judgedTopics returns a func that reports whether the queues tell the truth about a topic.
-func (d *Dir) judgedTopics() func(topic string) bool {
-	if len(d.folders[consumequeue.Simple])+len(d.folders[consumequeue.Batch]) > 0 {
-		// Without any light queue, the broker may have had them switched off.
-		hasLight := slices.ContainsFunc(d.folders[consumequeue.Simple], func(e vfs.Entry) bool { return message.IsLight(e.Name) })
-		return func(topic string) bool { return hasLight || !message.IsLight(topic) }
-	}
-	// No topic has a queue. The broker has deleted them all, or somebody has emptied the directory to have it rebuilt.
-	// The broker changes its table of topics with each deletion, so a later change of the directory is not its own.
-	var table struct {
-		Version struct {
-			Timestamp int64 `json:"timestamp"`
-		} `json:"dataVersion"`
-		Topics map[string]struct{} `json:"topicConfigTable"`
-	}
+// topicTable is the content of topics.json.
+type topicTable struct {
+	Version struct {
+		Timestamp int64 `json:"timestamp"`
+	} `json:"dataVersion"`
+	Topics map[string]struct{} `json:"topicConfigTable"`
+}
+
+// readTopics returns nil if the table of topics is missing or corrupt.
+func (d *Dir) readTopics() *topicTable {
+	var table topicTable
 	data, err := vfs.ReadFile(d.fs, statefile.Topics.PathIn(d.path), javajson.MaxSize)
-	if err != nil || javajson.Unmarshal(javajson.Text(data), &table) != nil {
-		return func(string) bool { return false }
+	if err != nil || javajson.Unmarshal(javajson.Text(data), &table) != nil || table.Topics == nil {
+		return nil
 	}
+	return &table
+}
+
+// mayJudge reports whether the queues tell the truth about a topic.
+func (d *Dir) mayJudge(kind consumequeue.Kind, topic string, t *topicRecords, table *topicTable) bool {
+	if !d.wasGantrys && d.HasQueuesLike(kind, topic) {
+		return true
+	}
+	if table == nil || message.IsLight(topic) { // the table lists no light queue
+		return false
+	}
+	if _, isListed := table.Topics[topic]; !isListed {
+		return true
+	}
+	// The broker may have deleted its last topic and created that topic again. Then it has emptied a directory after the
+	// topic's last message, and no later than the last change of its table. An old mount point or a new volume has another time.
 	const deletionTakes = 1000 // ms
-	dir, err := d.fs.Stat(filepath.Join(d.path, derive.QueueDir))
-	brokerHasEmptied := err == nil && 0 < dir.ModTime && dir.ModTime <= table.Version.Timestamp+deletionTakes
-	return func(topic string) bool {
-		_, isListed := table.Topics[topic]
-		return !message.IsLight(topic) && (brokerHasEmptied || !isListed)
+	at := d.emptiedAt(kind, topic)
+	return !d.wasGantrys && at > 0 && t.lastTime() <= at && at <= table.Version.Timestamp+deletionTakes
+}
+
+// emptiedAt returns the time of the last change of a topic's directory, or of the directory above if the topic has none.
+// It returns 0 unless that directory is empty.
+func (d *Dir) emptiedAt(kind consumequeue.Kind, topic string) int64 {
+	path := filepath.Join(d.path, queueDirs[kind], topic)
+	if vfs.IsMissing(d.fs, path) {
+		path = filepath.Dir(path)
 	}
+	dir, statErr := d.fs.Stat(path)
+	if entries, err := d.fs.List(path); statErr != nil || err != nil || len(entries) > 0 {
+		return 0
+	}
+	return dir.ModTime
 }
 
 // deletedAt returns the position before which the records of a topic are deleted, or 0.

@@ -21,6 +21,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/logwalk"
 	"github.com/gantrymq/gantry/internal/storage/removals"
 	"github.com/gantrymq/gantry/internal/storage/storetime"
+	"github.com/gantrymq/gantry/internal/storage/takeover"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
 	"github.com/gantrymq/gantry/message"
@@ -57,7 +58,7 @@ type RebuildSummary struct {
 
 // Names of a rebuild in place, below the store.
 const (
-	stagingDir = "rebuild.partial"
+	stagingDir = checkpoint.RebuildName
 	stagedNew  = "new"
 	stagedOld  = "old"
 )
@@ -97,6 +98,8 @@ type rebuilder struct {
 	*job
 	o      RebuildOptions
 	result RebuildSummary
+	// java is the source as it was before the rebuild, or nil unless a Java broker has stopped cleanly there.
+	java *takeover.Dir
 	// values and ext are the checkpoint of what was made.
 	values checkpoint.Values
 	ext    *checkpoint.Ext
@@ -134,7 +137,7 @@ func (r *rebuilder) replay(ctx context.Context, dir string, log, source *commitl
 		return err
 	}
 	defer s.reader.Close()
-	if err := r.addJavasRemovals(ctx, s, r.o.Topic); err != nil {
+	if err := r.addJavasRemovals(ctx, r.java, s, r.o.Topic); err != nil {
 		return err
 	}
 	d := &derivation{job: r.job, shape: s, log: log, topic: r.o.Topic, drop: r.misplaced}
@@ -171,10 +174,11 @@ func (r *rebuilder) replay(ctx context.Context, dir string, log, source *commitl
 }
 
 // saveNewRemovals records the topics that a Java broker has deleted. Once the store has a checkpoint of
-// Gantry's, the queues no longer tell them.
+// Gantry's, the queues no longer tell them. A rebuild of one topic leaves that to the next opening, because
+// the operator may yet rebuild other topics whose queues were lost.
 func (r *rebuilder) saveNewRemovals(s *shape) error {
 	switch {
-	case !s.hasNewRemovals:
+	case !s.hasNewRemovals || r.o.Topic != "":
 		return nil
 	case r.out != nil:
 		return removals.Save(r.fs, r.out.path, r.newLogDirs(), s.removed)
@@ -185,6 +189,29 @@ func (r *rebuilder) saveNewRemovals(s *shape) error {
 	// The operator may be root, and the broker's user must be able to replace the file.
 	file := statefile.Removals.PathIn(r.dir)
 	return vfs.ShareOwner(r.fs, filepath.Join(r.dir, checkpoint.FileName), filepath.Dir(file), file)
+}
+
+// markIncomplete creates the abort file in dir if the next opening would otherwise take incomplete queues for those
+// of a Java broker's clean stop, and a topic that has none for a deleted one. The new queues are below fresh.
+func (r *rebuilder) markIncomplete(dir, fresh string) error {
+	_, ext, err := r.oldCheckpoint()
+	if err != nil {
+		return err
+	}
+	kind := consumequeue.Batch
+	if vfs.IsMissing(r.fs, filepath.Join(fresh, derive.BatchQueueDir, r.o.Topic)) {
+		kind = consumequeue.Simple
+	}
+	makesAllQueues := r.o.Queues && r.o.Topic == ""
+	keepsExt := ext != nil && ext.DispatchedTo == r.ext.DispatchedTo
+	wasJudged := r.java != nil && (!r.o.Queues || r.java.HasQueuesLike(kind, r.o.Topic))
+	if makesAllQueues || keepsExt || wasJudged {
+		return nil
+	}
+	if err := checkpoint.CreateAbort(r.fs, dir, os.Getpid()); err != nil {
+		return err
+	}
+	return vfs.ShareOwner(r.fs, dir, filepath.Join(dir, checkpoint.AbortName))
 }
 
 // misplaced reports a record that gets no unit.
@@ -242,6 +269,9 @@ func (r *rebuilder) intoCopy(ctx context.Context) error {
 		return err
 	}
 	defer source.Close()
+	if r.java, err = takeover.Open(r.fs, r.dir); err != nil {
+		return err
+	}
 	return r.makeStore(ctx, r.o.Out, func(ctx context.Context) error {
 		progress := r.step("copying the log", int64(source.End()-source.Min()))
 		for _, f := range source.Files() {
@@ -263,6 +293,9 @@ func (r *rebuilder) intoCopy(ctx context.Context) error {
 			return err
 		}
 		if err := log.TruncateTo(r.result.EndOffset); err != nil {
+			return err
+		}
+		if err := r.markIncomplete(r.out.path, r.out.path); err != nil {
 			return err
 		}
 		return r.writeCheckpoint(ctx, r.out.path)
@@ -305,8 +338,7 @@ func (r *rebuilder) writeCheckpoint(ctx context.Context, dir string) error {
 		r.values.MasterFlushed = v.MasterFlushed
 		v, ext = r.values, r.ext
 	case abort:
-		// The queues that were copied may be incomplete. Without the abort file they would look like those
-		// of a Java broker's clean stop, and a topic that has none yet like a deleted one.
+		// The queues that were copied may be incomplete, whatever the checkpoint says.
 		ext = nil
 		if err := checkpoint.CreateAbort(r.fs, dir, os.Getpid()); err != nil {
 			return err
@@ -346,13 +378,22 @@ func (r *rebuilder) inPlace(ctx context.Context) (err error) {
 	if err := r.bringBack(); err != nil {
 		return err
 	}
+	if r.java, err = takeover.Open(r.fs, r.dir); err != nil { // the staging directory would rule that out
+		return err
+	}
 	staging := filepath.Join(r.dir, stagingDir)
 	fresh := filepath.Join(staging, stagedNew)
 	if err := r.fs.MkdirAll(fresh); err != nil {
 		return err
 	}
+	if err := r.fs.SyncDir(r.dir); err != nil {
+		return err
+	}
 	if err := r.replay(ctx, fresh, log, log); err != nil {
 		return errors.Join(err, vfs.RemoveAll(r.fs, staging))
+	}
+	if err := r.markIncomplete(r.dir, fresh); err != nil {
+		return err
 	}
 	if err := r.swap(staging); err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"github.com/gantrymq/gantry/internal/storage/commitlog"
 	"github.com/gantrymq/gantry/internal/storage/derive"
 	"github.com/gantrymq/gantry/internal/storage/removals"
+	"github.com/gantrymq/gantry/internal/storage/takeover"
 	"github.com/gantrymq/gantry/internal/storage/timer"
 	"github.com/gantrymq/gantry/internal/vfs"
 	"github.com/gantrymq/gantry/internal/vfs/statefile"
@@ -124,7 +125,11 @@ func (r *repairer) repair(ctx context.Context) (err error) {
 		return err
 	}
 	defer r.reader.Close()
-	if err := r.addJavasRemovals(ctx, r.shape, ""); err != nil {
+	java, err := takeover.Open(r.fs, r.dir)
+	if err != nil {
+		return err
+	}
+	if err := r.addJavasRemovals(ctx, java, r.shape, ""); err != nil {
 		return err
 	}
 	for round, done := 0, false; !done; round++ {

@@ -91,8 +91,11 @@ func (j *job) readShape(ctx context.Context, log *commitlog.Log) (s *shape, err 
 
 // addJavasRemovals adds to s the topics that a Java broker has deleted. If wanted names a topic without queues,
 // the operator has said that those were lost, and not deleted.
-func (j *job) addJavasRemovals(ctx context.Context, s *shape, wanted string) error {
-	deleted, err := takeover.Scan(ctx, j.fs, j.dir, j.logDirs)
+func (j *job) addJavasRemovals(ctx context.Context, java *takeover.Dir, s *shape, wanted string) error {
+	if java == nil {
+		return nil
+	}
+	deleted, err := java.Scan(ctx, j.logDirs)
 	if !slices.ContainsFunc(s.oldNames, func(q queueName) bool { return q.Topic == wanted }) {
 		delete(deleted, wanted)
 	}
