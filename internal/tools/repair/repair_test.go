@@ -55,6 +55,7 @@ func TestRepairGolden(t *testing.T) {
 				t.Errorf("copy: %s %s", sev, r)
 			}
 		}
+		repaired := d.tree("/n") // closing a store adds checksums to its state files
 		d.readAll(b, d.intact(b), false)
 		damaged := strings.HasSuffix(name, "crash-torn") || strings.HasSuffix(name, "crash-middle") || name == "5.4.0-badtopic"
 		if sum.Kept() == damaged || damaged == (len(events) == 0) {
@@ -68,7 +69,7 @@ func TestRepairGolden(t *testing.T) {
 			d.sameIndex()
 		}
 		copied := map[string]golden.File{}
-		for _, f := range d.tree("/n") {
+		for _, f := range repaired {
 			copied[f.Path] = f
 		}
 		for _, f := range before {
