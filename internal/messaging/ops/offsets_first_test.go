@@ -202,3 +202,4 @@ func (*catchingUp) Admit() (*replica.Quorum, error)        { return nil, nil }
 func (*catchingUp) IsStandby(int64) bool                   { return false }
 func (c *catchingUp) Readable() bool                       { return !c.isOn.Load() }
 func (*catchingUp) ReadableBefore() message.PhysicalOffset { return 0 }
+func (*catchingUp) Status() replica.Status                 { return replica.Status{} }

@@ -26,6 +26,7 @@ var (
 // Replicas is the part of replica.Node that operations use.
 type Replicas interface {
 	Role() replica.Role
+	Status() replica.Status
 	Admit() (*replica.Quorum, error)
 	Readable() bool
 	IsStandby(id int64) bool

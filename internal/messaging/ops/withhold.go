@@ -86,6 +86,8 @@ func (b *Broker) withholdPulled(ctx context.Context, req *PullRequest, res PullR
 	switch {
 	case !consumes || !KeepsWithheld(req.Group, req.Topic):
 		res.Withheld = len(withheld)
+	case !b.IsMaster() && b.env.Replicas.Status().Stopped: // a consumer waits after an error, and else repeats the pull at once
+		err = ErrNotMaster
 	case !b.IsMaster(): // only the master can store them, so the consumer repeats the pull there
 		kept, res.Next, res.SuggestedBroker = nil, req.Offset, 0
 	default:
