@@ -21,7 +21,7 @@ import (
 // of such a name begins. If one name is rejected, nothing is deleted.
 func (e *Editor) DeleteTopic(ctx context.Context, topics ...string) error {
 	e.env.Archive.CopyBeforeDeletion(ctx, topics)
-	return e.deleteMakingRoom(ctx, topics, false)
+	return e.deleteMakingRoom(ctx, topics, false, func() {})
 }
 
 // EraseTopic is DeleteTopic that RestoreTopic cannot undo, and after which no message is found by id or key.
@@ -39,15 +39,18 @@ func (e *Editor) EraseTopic(ctx context.Context, topic string) error {
 	if err := e.env.CheckCopiesErasable(ctx, topic, math.MaxInt64); err != nil {
 		return err
 	}
-	return e.eraseWithCopies(ctx, topic, math.MaxInt64, func() error { return e.deleteMakingRoom(ctx, []string{topic}, true) })
+	return e.eraseWithCopies(ctx, topic, math.MaxInt64, func(noteEnded func()) error {
+		return e.deleteMakingRoom(ctx, []string{topic}, true, noteEnded)
+	})
 }
 
 // deleteMakingRoom deletes topics, also if their archives have left no room for the tables that
 // record a deletion. It then purges those archives first, which needs no room. That takes nothing
 // from the operator, because a full disk erases the archive of a deleted topic at once anyway.
-func (e *Editor) deleteMakingRoom(ctx context.Context, topics []string, erase bool) error {
+// noteEnded is called while the deleted topics cannot be created again.
+func (e *Editor) deleteMakingRoom(ctx context.Context, topics []string, erase bool, noteEnded func()) error {
 	attempt := func() error {
-		return e.administerClaimed(ctx, topics, func() error { return e.deleteTopics(topics, erase) })
+		return e.administerClaimed(ctx, topics, func() error { return e.deleteTopics(topics, erase, noteEnded) })
 	}
 	err := attempt()
 	if !errors.Is(err, base.ErrDiskFull) || e.env.IsArchiveShared || !slices.ContainsFunc(topics, e.env.Archive.Covers) {
@@ -75,7 +78,7 @@ func (e *Editor) checkDeletable(topics []string) error {
 	return nil
 }
 
-func (e *Editor) deleteTopics(topics []string, erase bool) error {
+func (e *Editor) deleteTopics(topics []string, erase bool, noteEnded func()) error {
 	if err := e.checkDeletable(topics); err != nil {
 		return err
 	}
@@ -83,6 +86,7 @@ func (e *Editor) deleteTopics(topics []string, erase bool) error {
 		return err
 	}
 	defer e.deleted.beginDeletion(topics)()
+	defer noteEnded()
 	err := e.env.Archive.NoteDeletion(topics, erase)
 	if err != nil {
 		return err

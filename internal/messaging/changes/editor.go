@@ -77,9 +77,12 @@ type Env struct {
 	WatchPurge func(topic *remoting.TopicConfig) (end func())
 	// PurgeByDeath makes a purge of dead letters go by the time at which they died, also if they were copied since.
 	PurgeByDeath func(store.Purge) (store.Purge, error)
-	// EraseCopies erases the waiting messages, retries and dead letters of a topic that are from before a time.
+	// BeginErasure erases the waiting messages, retries and dead letters of a topic that are from before a time.
+	// finish does so again, and reports a failure of either. It gets the LogEnd of the topic's purge or removal.
+	BeginErasure func(ctx context.Context, topic string, before int64) (finish func(logEnd message.PhysicalOffset) error)
+	LogEnd       func() message.PhysicalOffset
 	// CheckCopiesErasable fails if some of them would remain.
-	EraseCopies, CheckCopiesErasable func(ctx context.Context, topic string, before int64) error
+	CheckCopiesErasable func(ctx context.Context, topic string, before int64) error
 }
 
 // Store has the methods of store.Store that list and remove queues.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gantrymq/gantry/internal/messaging/metadata"
 	"github.com/gantrymq/gantry/internal/messaging/partstest"
+	"github.com/gantrymq/gantry/message"
 	"github.com/gantrymq/gantry/remoting"
 	"github.com/gantrymq/gantry/store"
 )
@@ -61,8 +62,15 @@ func withRig(t *testing.T, test func(r *rig)) {
 			DropLiteClients:  func(map[string]bool) {},
 			DropReaders:      func(func(group, topic string) bool) {},
 			PurgeByDeath:     func(p store.Purge) (store.Purge, error) { return p, nil },
-			EraseCopies:      hasNoCopies, CheckCopiesErasable: hasNoCopies,
-			WatchPurge: func(*remoting.TopicConfig) func() { return func() {} },
+			BeginErasure: func(context.Context, string, int64) func(message.PhysicalOffset) error {
+				return func(message.PhysicalOffset) error { return nil }
+			},
+			LogEnd: func() message.PhysicalOffset {
+				_, end := b.Store.Range()
+				return end
+			},
+			CheckCopiesErasable: hasNoCopies,
+			WatchPurge:          func(*remoting.TopicConfig) func() { return func() {} },
 			QueuesRemoved: func(topics []string) {
 				r.removed = append(r.removed, topics...)
 				if r.onRemoval != nil {

@@ -96,7 +96,12 @@ func (e *Editor) Purge(ctx context.Context, p archived.Purge) (messages int64, e
 		return err
 	}
 	if p.Erase && e.env.IsMaster() {
-		err = e.eraseWithCopies(ctx, topic, before, func() error { return e.env.Publisher.Administer(ctx, purgeLog) })
+		err = e.eraseWithCopies(ctx, topic, before, func(noteEnded func()) error {
+			return e.env.Publisher.Administer(ctx, func() error {
+				defer noteEnded()
+				return purgeLog()
+			})
+		})
 	} else {
 		err = e.env.Publisher.Administer(ctx, purgeLog)
 	}

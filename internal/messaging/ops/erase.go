@@ -15,13 +15,53 @@ import (
 	"github.com/gantrymq/gantry/store"
 )
 
-// eraseCopies implements changes.Env.EraseCopies.
-func (b *Broker) eraseCopies(ctx context.Context, topic string, before int64) error {
-	mark, err := b.erasureMark(topic, before)
-	if err != nil {
-		return err
+// beginErasure implements changes.Env.BeginErasure.
+func (b *Broker) beginErasure(ctx context.Context, topic string, before int64) (finish func(logEnd message.PhysicalOffset) error) {
+	first, err := b.erasureMark(topic, before)
+	if err == nil {
+		_ = b.storeErasure(ctx, first) // the purge may be what frees the disk, and the second mark makes up for this one
 	}
-	_, err = b.replicate(ctx, func() (store.PutResult, error) {
+	return func(logEnd message.PhysicalOffset) error {
+		second, err := b.markAfterErasure(ctx, topic, before, logEnd)
+		if err != nil {
+			return err
+		}
+		second.To = max(second.To, first.To) // the purge has hidden the messages that tell that position
+		return b.storeErasure(ctx, second)
+	}
+}
+
+// markAfterErasure returns the mark for a topic that was purged or removed when the log ended at a position.
+// Every message that the topic has now stays.
+func (b *Broker) markAfterErasure(ctx context.Context, topic string, before int64, logEnd message.PhysicalOffset) (erasure.Mark, error) {
+	if err := b.awaitDispatched(ctx); err != nil {
+		return erasure.Mark{}, err
+	}
+	isPast := before <= b.env.Now()
+	for _, q := range b.env.Store.TopicQueues(topic) {
+		staying, _, err := b.readForErasure(topic, q, q.MinOffset, 1)
+		if err != nil {
+			return erasure.Mark{}, err
+		}
+		for _, m := range staying {
+			before, logEnd = min(before, m.StoreTimestamp), min(logEnd, m.PhysicalOffset)
+		}
+	}
+	if isPast {
+		return b.erasureMark(topic, before)
+	}
+	return erasure.Mark{Topic: topic, To: logEnd}, nil
+}
+
+func (b *Broker) awaitDispatched(ctx context.Context) error {
+	waiting, cancel := context.WithTimeout(ctx, lookup.PositionWait)
+	defer cancel()
+	return b.env.Store.WaitDispatched(waiting)
+}
+
+// storeErasure puts a mark into effect.
+func (b *Broker) storeErasure(ctx context.Context, mark erasure.Mark) error {
+	_, err := b.replicate(ctx, func() (store.PutResult, error) {
 		m := mark.Message()
 		m.BornTimestamp, m.BornHost = b.env.Now(), b.env.StoreHost
 		res, err := b.env.Store.PutAside(m)
@@ -33,9 +73,7 @@ func (b *Broker) eraseCopies(ctx context.Context, topic string, before int64) er
 	if err != nil {
 		return err
 	}
-	waiting, cancel := context.WithTimeout(ctx, lookup.PositionWait)
-	defer cancel()
-	if err := b.env.Store.WaitDispatched(waiting); err != nil {
+	if err := b.awaitDispatched(ctx); err != nil {
 		return err
 	}
 	for _, letters := range b.env.Topics.DLQTopics() {
@@ -43,36 +81,67 @@ func (b *Broker) eraseCopies(ctx context.Context, topic string, before int64) er
 			return err
 		}
 	}
-	return b.transactions.EndErased(ctx, topic)
+	return b.transactions.EndErased(ctx, mark.Topic)
 }
 
 // erasureMark returns the mark for the messages that a topic has got before a time.
-//
-// A copy tells the age of its message only by the born time, which comes from the producer's clock. So that
-// a slow clock costs no retry of a message that stays, the mark spares all that was born since the first such message.
 func (b *Broker) erasureMark(topic string, before int64) (erasure.Mark, error) {
 	mark := erasure.Mark{Topic: topic, StoredBefore: before, BornBefore: before}
 	if before == math.MaxInt64 {
 		return mark, nil
 	}
+	keptFrom, left := message.PhysicalOffset(math.MaxInt64), maxBornTimesRead
 	for _, q := range b.env.Store.TopicQueues(topic) {
-		if q.MinOffset >= q.MaxOffset {
-			continue
-		}
 		first, _, err := b.env.Store.OffsetByTime(topic, q.QueueID, before, store.Lower)
 		if err != nil {
-			return mark, fmt.Errorf("find the first message that stays in queue %d: %w", q.QueueID, err)
+			return erasure.Mark{}, fmt.Errorf("find the first message that stays in queue %d: %w", q.QueueID, err)
 		}
-		got, err := b.env.Store.Get(topic, q.QueueID, first, store.GetOptions{Max: 1})
-		staying, decodeErr := got.Messages()
-		if err := errors.Join(err, decodeErr); err != nil {
-			return mark, fmt.Errorf("read the first message that stays in queue %d: %w", q.QueueID, err)
+		lastOld, _, err := b.readForErasure(topic, q, first-1, 1)
+		if err != nil {
+			return erasure.Mark{}, err
 		}
-		if len(staying) > 0 && staying[0].StoreTimestamp >= before {
-			mark.BornBefore = min(mark.BornBefore, staying[0].BornTimestamp)
+		if len(lastOld) > 0 && lastOld[0].StoreTimestamp < before {
+			mark.To = max(mark.To, lastOld[0].PhysicalOffset+1)
+		} else if start, _ := b.lookup.QueueRange(topic, q.QueueID); start < first { // messages may stay in the archive
+			mark.BornBefore = 0
+		}
+		next := first
+		for next < q.MaxOffset && (next == first || left > 0) {
+			staying, after, err := b.readForErasure(topic, q, next, min(max(left, 1), 32))
+			if err != nil {
+				return erasure.Mark{}, err
+			}
+			if after <= next {
+				break
+			}
+			for _, m := range staying {
+				keptFrom, mark.BornBefore = min(keptFrom, m.PhysicalOffset), min(mark.BornBefore, m.BornTimestamp)
+			}
+			next, left = after, left-len(staying)
+		}
+		if next < q.MaxOffset {
+			mark.BornBefore = 0
 		}
 	}
+	mark.To = min(mark.To, keptFrom)
 	return mark, nil
+}
+
+// maxBornTimesRead limits the messages that an erasure reads. Any message that stays may have been born early: a timer,
+// a late commit, or one from a producer with a slow clock. So if more of them stay, no copy is erased for its born time.
+const maxBornTimesRead = 1000
+
+// readForErasure returns up to n messages of a queue from an offset on, and the offset after them.
+func (b *Broker) readForErasure(topic string, q store.QueueInfo, from message.QueueOffset, n int) ([]message.Ext, message.QueueOffset, error) {
+	if from < q.MinOffset || from >= q.MaxOffset {
+		return nil, from, nil
+	}
+	got, err := b.env.Store.Get(topic, q.QueueID, from, store.GetOptions{Max: n})
+	messages, decodeErr := got.Messages()
+	if err := errors.Join(err, decodeErr); err != nil {
+		return nil, from, fmt.Errorf("read offset %d of queue %d: %w", from, q.QueueID, err)
+	}
+	return messages, got.NextOffset, nil
 }
 
 // checkCopiesErasable implements changes.Env.CheckCopiesErasable. An archive outlasts the marks in the log, and

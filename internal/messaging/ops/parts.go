@@ -76,7 +76,7 @@ func newEditor(b *Broker) *changes.Editor {
 		Archive: b.queues, IsArchiveShared: env.Archive != nil, CheckArchiveIsShared: b.checkArchiveIsShared, Undo: b.undo,
 		Publisher: b.publisher, IsMaster: b.IsMaster, CheckMaster: b.checkMaster, Register: env.Register,
 		GroupCreated: b.offsets.NoteNewGroup, DropReaders: b.dropReaders, WatchPurge: b.watchPurge,
-		PurgeByDeath: b.purgeByDeath, EraseCopies: b.eraseCopies, CheckCopiesErasable: b.checkCopiesErasable,
+		PurgeByDeath: b.purgeByDeath, BeginErasure: b.beginErasure, LogEnd: b.logEnd, CheckCopiesErasable: b.checkCopiesErasable,
 		IsLiteGroup: func(group string) bool {
 			_, err := b.lites.Group(group)
 			return err == nil

@@ -187,15 +187,18 @@ func nearestLevel(levels message.DelayLevels, ms int64) (nearest int, isExact bo
 // which a copy of a copy keeps.
 func withOrigin(m *message.Ext) message.Properties {
 	p := m.Properties
-	named, ok := p.Get(propRetryTopic)
+	_, hasTopic := p.Get(propRetryTopic)
+	_, hasID := p.Get(propOriginID)
 	isCopy := isOfConsumer(m.Topic) || metadata.IsSystemTopic(m.Topic)
-	switch {
-	case !ok:
-		p = p.Set(propRetryTopic, m.Topic)
-	case !isCopy && named != m.Topic:
+	if !isCopy && (hasTopic || hasID) { // the message has inherited them, so they tell of an earlier message
 		p = p.Set(letterwire.PropForwardedTo, m.Topic)
+	} else if !isCopy {
+		p = p.Delete(letterwire.PropForwardedTo)
 	}
-	if _, ok := p.Get(propOriginID); !ok {
+	if !hasTopic {
+		p = p.Set(propRetryTopic, m.Topic)
+	}
+	if !hasID {
 		p = p.Set(propOriginID, m.MsgID())
 	}
 	return p

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base/copyprops"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
 )
@@ -24,9 +25,9 @@ const (
 	PropResentFrom = "RESENT_FROM"
 	// PropRetryTopic names the topic from which a message went to a retry topic or to the dead letters.
 	PropRetryTopic = "RETRY_TOPIC"
-	// PropForwardedTo names that topic if PropRetryTopic names an earlier one, because a consumer has sent a retry
-	// on with its properties. A denial of either topic covers the copy.
-	PropForwardedTo = "GANTRY_FORWARDED_TO"
+	// PropForwardedTo names that topic if the message has inherited PropRetryTopic or ORIGIN_MESSAGE_ID, because a copy
+	// was sent on with its properties. A denial of either topic covers the copy.
+	PropForwardedTo = copyprops.ForwardedTo
 	// PropOriginGroup names the group that a message in a POP retry topic is for.
 	PropOriginGroup = "ORIGIN_GROUP"
 )

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gantrymq/gantry/internal/base/copyprops"
 	"github.com/gantrymq/gantry/internal/base/malformed"
 	"github.com/gantrymq/gantry/internal/rpc/popwire"
 	"github.com/gantrymq/gantry/message"
@@ -14,7 +15,7 @@ import (
 )
 
 // PropFailure is the property in which the retry of a group that pulls says when its message has first failed.
-const PropFailure = "GANTRY_FAILURE"
+const PropFailure = copyprops.Failure
 
 var (
 	deliveryPrefixes   = []string{"TIMER_", "INNER_", "DEAD_LETTER_"}

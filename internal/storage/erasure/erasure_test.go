@@ -2,6 +2,7 @@ package erasure
 
 import (
 	"math"
+	"net/netip"
 	"testing"
 
 	"github.com/gantrymq/gantry/internal/storage/timer"
@@ -34,6 +35,8 @@ func TestWhichRecordsBelongToATopic(t *testing.T) {
 		"dead letter":            {stored("%DLQ%G", "RETRY_TOPIC", "T"), true},
 		"dead letter of a proxy": {stored("%DLQ%G", "RETRY_TOPIC", "%RETRY%G_T"), true},
 		"dead letter of U":       {stored("%DLQ%G", "RETRY_TOPIC", "U", "REAL_TOPIC", "T"), false},
+		"letter forwarded to T":  {stored("%DLQ%G", "RETRY_TOPIC", "U", "GANTRY_FORWARDED_TO", "T"), true},
+		"letter forwarded to U":  {stored("%DLQ%G", "RETRY_TOPIC", "T", "GANTRY_FORWARDED_TO", "U"), false},
 		"forwarded message":      {stored("U", "RETRY_TOPIC", "T", "REAL_TOPIC", "T"), false},
 	} {
 		if got := table.Covers(c.m); got != c.want {
@@ -55,6 +58,33 @@ func TestMarksCoverOnlyEarlierRecordsAndTheirTimes(t *testing.T) {
 		m.PhysicalOffset, m.StoreTimestamp, m.BornTimestamp = c.at, c.stored, c.born
 		if got := table.Covers(m); got != c.want {
 			t.Errorf("%+v: erased is %t", c, got)
+		}
+	}
+}
+
+func TestCopyIsJudgedByItsOriginal(t *testing.T) {
+	var table Table
+	table.Add(Mark{Topic: "T", StoredBefore: 50, To: 5, BornBefore: 40, At: 100})
+	host := netip.MustParseAddrPort("127.0.0.1:10911")
+	old, young, foreign := message.OffsetID(host, 4), message.OffsetID(host, 5), message.OffsetID(netip.MustParseAddrPort("127.0.0.1:10921"), 4)
+	for name, c := range map[string]struct {
+		m    *message.Ext
+		born int64
+		want bool
+	}{
+		"old retry":         {stored("%RETRY%G", "RETRY_TOPIC", "T", "GANTRY_FAILURE", "9 49 T"), 70, true},
+		"young retry":       {stored("%RETRY%G", "RETRY_TOPIC", "T", "GANTRY_FAILURE", "9 50 T"), 1, false},
+		"old letter":        {stored("%DLQ%G", "RETRY_TOPIC", "T", propOriginID, old), 70, true},
+		"young letter":      {stored("%DLQ%G", "RETRY_TOPIC", "T", propOriginID, young), 70, false},
+		"id of another log": {stored("%DLQ%G", "RETRY_TOPIC", "T", propOriginID, foreign), 70, false},
+		"inherited id":      {stored("%DLQ%G", "RETRY_TOPIC", "T", "GANTRY_FORWARDED_TO", "T", propOriginID, old), 70, false},
+		"inherited by POP":  {stored("%RETRY%G+T", propOriginID, old, "GANTRY_FAILURE", "9 49 T"), 70, false},
+		"old POP retry":     {stored("%RETRY%G+T"), 39, true},
+		"slow clock":        {stored(message.TimerTopic, "REAL_TOPIC", "T"), 1, false},
+	} {
+		c.m.StoreHost, c.m.StoreTimestamp, c.m.BornTimestamp = host, 70, c.born
+		if got := table.Covers(c.m); got != c.want {
+			t.Errorf("%s: erased is %t", name, got)
 		}
 	}
 }
