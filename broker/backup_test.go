@@ -290,18 +290,16 @@ func TestGroupHasOneBackup(t *testing.T) {
 		stopBroker(t, a.b)
 		stopBroker(t, b.b)
 
-		// The restored master continues that backup, and so does a slave that has copied it.
+		// The group has stopped cleanly, so neither the restored master nor a slave that has copied it writes to that backup.
 		restoreTo(t, disk, "/c", 0)
 		c, d := g.startOnSharedDisk(disk, "/c"), g.startOnSharedDisk(disk, "/d")
 		c.lead(3, 3)
 		c.awaitBodies("confirmed", "after the fail-over")
-		first := c.awaitBackup()
+		c.awaitLogged("this store was restored")
 		d.follow(4, c)
 		c.agree(3, 4)
 		d.lead(4, 4)
-		if later := d.awaitBackup(); first.Since == 1 || later.Since != first.Since {
-			t.Errorf("the restored group has written %+v and %+v, which are not of one new series", first, later)
-		}
+		d.awaitLogged("name a new place in backupLocation")
 	})
 }
 

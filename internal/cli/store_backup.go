@@ -178,10 +178,10 @@ and the topics, groups, offsets and users of the last restore point before then.
 
 The store gets its name when it is complete; after an interruption, run the
 command again, and it continues. Its broker continues the backup at TARGET, unless
-the original has written there since; then it needs a new backupLocation. Archived
-messages are written to the store's archive/, or to the archiveLocation of --config
-or --set, beside what is there. Of a corrupt backup it restores what is left, and
-names the holes.
+the original was stopped cleanly or has written there since; then it needs a new
+backupLocation. Archived messages are written to the store's archive/, or to the
+archiveLocation of --config or --set, beside what is there. Of a corrupt backup it
+restores what is left, and names the holes.
 
 Exits with 1 when the backup does not cover the moment, and when the store was
 made but has holes or corrupt records, or is missing archived messages.`,

@@ -12,7 +12,7 @@ import (
 // This file decides whether a store may add to a backup. Two logs that have the same record are
 // the same up to its end, because a record contains its position, store time and host.
 
-var errRestored = errors.New("this store was restored, and the backup may still be its original's; name a new place")
+var errRestored = errors.New("this store was restored, and the backup may still be its original's, which has run since or was stopped cleanly; name a new place in backupLocation, and restart the broker")
 
 // follow makes a draft the successor of head. It returns the position up to which the two share their log.
 func (w *writer) follow(ctx context.Context, m *draft) (shared int64, err error) {
@@ -28,9 +28,9 @@ func (w *writer) follow(ctx context.Context, m *draft) (shared int64, err error)
 	takesOver := m.Restored != h.Restored && h.LogEnd == 0 && m.mark.LogEnd > 0
 	// A restored broker continues the backup from which it comes, if nobody has written there since the restore
 	// began. An original that still runs adds a restore point every few seconds, so a test does not take its backup.
-	// The silence of a backup that a command writes says nothing about the original.
+	// An original that has stopped cleanly was not lost, and the silence of a backup that a command writes says nothing.
 	isAmongBrokers := h.Writer != "" && w.admit != nil
-	succeeds := isAmongBrokers && m.Restored != h.Restored && m.mark.Newest == h.ID
+	succeeds := isAmongBrokers && m.Restored != h.Restored && m.mark.Newest == h.ID && !h.Final
 	switch {
 	case m.Restored != "" && m.Restored != h.Restored && !takesOver && !succeeds:
 		return 0, fmt.Errorf("%s: %w", w, errRestored)

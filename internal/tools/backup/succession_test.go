@@ -47,3 +47,19 @@ func TestRestoredBrokerLeavesTheBackupOfOneThatHasRunSince(t *testing.T) {
 		b.wantPoint(0, s.contents())
 	})
 }
+
+func TestRestoredBrokerLeavesTheBackupOfOneThatHasStoppedCleanly(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *source, b *target) {
+		original := startMember(s, b, "C/a", 0)
+		s.put("T", 5)
+		intervals(1)
+		original.stop()
+		restored := startMember(openSource(t, b.restore(RestoreOptions{}), s.clock.Load()), b, "C/a", 0)
+		restored.put("U", 5)
+		intervals(stalledToFork + 2)
+		if st := restored.Status(); !strings.Contains(st.Error, "name a new place in backupLocation") || st.Failures == 0 || st.Age == 0 {
+			t.Errorf("the status is %+v", st)
+		}
+		b.wantPoint(0, s.contents())
+	})
+}
