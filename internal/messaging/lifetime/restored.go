@@ -13,7 +13,13 @@ func PausesExpiry(restoredAt, now, hours int64, reserved time.Duration) bool {
 	if reserved >= 0 {
 		pause = min(pause, reserved.Milliseconds())
 	}
-	return restoredAt != 0 && now-restoredAt < pause
+	return isWithinPause(restoredAt, now, pause)
+}
+
+// isWithinPause reports whether a pause that begins with a restore lasts at now. All values are ms.
+// A restore that is ahead by more than the pause was dated by a wrong clock, and pauses nothing.
+func isWithinPause(restoredAt, now, pause int64) bool {
+	return restoredAt != 0 && pause > 0 && now-restoredAt < pause && restoredAt-now <= pause
 }
 
 // restoreHolds returns the hold of a store that was restored within the retention.
@@ -23,7 +29,7 @@ func (k *Keeper) restoreHolds() []Hold {
 	switch {
 	case err != nil:
 		return []Hold{{Kind: Restored, From: Unknown, Why: err.Error()}}
-	case restoredAt != 0 && reserved >= 0 && k.env.Now()-restoredAt < reserved.Milliseconds():
+	case isWithinPause(restoredAt, k.env.Now(), reserved.Milliseconds()):
 		first, _ := k.env.Store.Range()
 		return []Hold{{Kind: Restored, From: first}}
 	}
