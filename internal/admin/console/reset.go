@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"errors"
+	"net/http"
 	"net/url"
 	"slices"
 	"time"
@@ -46,6 +47,7 @@ func (v *visit) askReset() {
 	reach := admin.Reach{Topic: r.Topic}
 	var moves []moveRow
 	var previewed []seeking.Move
+	previewedAt := time.Now()
 	var stakes harms.Stakes
 	if v.OK() {
 		planned, err := seeking.PreviewReset(v.ctx(), v.admin, r)
@@ -68,9 +70,12 @@ func (v *visit) askReset() {
 			if err := v.admin.RequireAll(v.ctx(), reach); err != nil { // a broker may have left since the preview
 				return phrase.Phrase{}, err
 			}
-			made, err := seeking.ConfirmReset(v.ctx(), v.admin, r, previewed)
-			if errors.Is(err, seeking.ErrOutdated) {
+			made, err := seeking.ConfirmReset(v.ctx(), v.admin, r, previewed, previewedAt)
+			switch {
+			case errors.Is(err, seeking.ErrOutdated):
 				err = outdatedPreview()
+			case errors.Is(err, seeking.ErrOvertaken):
+				err = refusef(http.StatusConflict, "The group has got newer messages since the preview, so nothing was changed. Stop its consumers and preview the change again, or seek on the command line.")
 			}
 			return resetDone(moveRows(made, err))
 		},

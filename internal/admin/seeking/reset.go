@@ -30,8 +30,9 @@ type Reset struct {
 	// Cluster restricts the reset to the brokers of a cluster, unless it is "".
 	Cluster string
 
-	// limits, unless it is nil, has for each queue the offset beyond which the group must not move.
-	limits map[remoting.MessageQueue]int64
+	// previewed, unless it is nil, has the moves that a user saw at previewedAt. The group must not move beyond their targets.
+	previewed   map[remoting.MessageQueue]Move
+	previewedAt time.Time
 }
 
 // A Move is what a reset does in one queue.
@@ -49,7 +50,7 @@ type Move struct {
 	ended int64
 	// goesBack says that To is before the group's offset.
 	goesBack bool
-	// isLimited says that To is from Reset.limits, so a broker would find another offset by the time.
+	// isLimited says that To is from Reset.previewed, so a broker would find another offset by the time.
 	isLimited bool
 }
 
@@ -164,9 +165,10 @@ func planReset(ctx context.Context, a *admin.Admin, b admin.Broker, queues int32
 		if err != nil {
 			return nil, err
 		}
-		limit, isLimited := r.limits[q.MessageQueue()]
-		if isLimited = isLimited && limit < to; isLimited {
-			to = limit
+		shown, isListed := r.previewed[q.MessageQueue()]
+		isLimited := isListed && shown.To < to
+		if isLimited {
+			to = shown.To
 		}
 		m := positions[q.QueueID].moveTo(q, to, r.BackOnly)
 		m.isLimited = isLimited
@@ -259,7 +261,7 @@ func seekToTime(ctx context.Context, a *admin.Admin, r Reset, planned []Move) ([
 }
 
 func applyMoves(ctx context.Context, a *admin.Admin, r Reset, moves []Move) ([]Move, error) {
-	if slices.ContainsFunc(moves, func(m Move) bool { return m.isLimited }) {
+	if anyLimited(moves) {
 		return admin.Gather(moves, func(m Move) ([]Move, error) { return applyByOffset(ctx, a, r, m) })
 	}
 	// Brokers of 5.x ignore isForce, so BackOnly takes one request for each queue.
@@ -337,12 +339,11 @@ func ResetQueue(ctx context.Context, a *admin.Admin, r Reset, q admin.Queue, off
 	case preview, r.BackOnly && m.To == m.From:
 		return m, nil
 	}
-	// Without this setting Java's brokers ignore the queue id and reset all queues.
-	config, err := a.Config(ctx, q.Addr, remoting.ReqGetBrokerConfig)
+	onServer, err := resetsOnServer(ctx, a, q.Addr)
 	if err != nil {
 		return m, err
 	}
-	if config["useServerSideResetOffset"] == "true" {
+	if onServer {
 		return m, a.Do(ctx, q.Addr, remoting.ReqInvokeBrokerToResetOffset,
 			&remoting.ResetOffsetRequest{Topic: q.Topic, Group: r.Group, IsForce: true, QueueID: q.QueueID, Offset: m.To}, nil)
 	}
@@ -350,6 +351,12 @@ func ResetQueue(ctx context.Context, a *admin.Admin, r Reset, q admin.Queue, off
 		return m, cmp.Or(err, fmt.Errorf("%s cannot seek in a single queue of a group that is online; stop group %q first", q.Addr, r.Group))
 	}
 	return m, a.Commit(ctx, r.Group, q.QueueRef, m.To)
+}
+
+// resetsOnServer reports whether a broker moves a group itself. Otherwise Java's brokers ignore the queue id and reset all queues.
+func resetsOnServer(ctx context.Context, a *admin.Admin, addr string) (bool, error) {
+	config, err := a.Config(ctx, addr, remoting.ReqGetBrokerConfig)
+	return config["useServerSideResetOffset"] == "true", err
 }
 
 // CloneOffsets copies the offsets of a group in a topic to another group. It changes

@@ -51,7 +51,7 @@ func endRetries(ctx context.Context, a *admin.Admin, r Reset, moves []Move, dryR
 func endPullRetries(ctx context.Context, a *admin.Admin, r Reset, moves []Move, dryRun bool) (_ []Move, areEnded bool, _ error) {
 	req := waitwire.RetryEnd{Group: r.Group, Topic: r.Topic, DryRun: dryRun, Next: make(map[int32]int64)}
 	if !r.To.IsZero() {
-		req.Before = r.To.UnixMilli()
+		req.Before = r.latestTime().UnixMilli()
 	}
 	for _, m := range moves {
 		req.Next[m.QueueID] = m.To
