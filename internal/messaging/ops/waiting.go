@@ -78,6 +78,19 @@ func (l *listing) coversTimersOf(topic string) bool {
 	return l.query.CoversDelayed(topic) && !metadata.IsReviveTopic(topic)
 }
 
+// upcomingTimers visits up to n of the timers that the query covers.
+func (l *listing) upcomingTimers(n int, visit func(at message.PhysicalOffset, due int64)) (complete bool, err error) {
+	if l.namesTopic() {
+		return l.b.env.Store.UpcomingTimersOf(l.ctx, n, l.query.Topic, visit)
+	}
+	return l.b.env.Store.UpcomingTimers(l.ctx, n, l.coversTimersOf, visit)
+}
+
+// namesTopic reports whether the query asks for the timers of exactly one topic.
+func (l *listing) namesTopic() bool {
+	return l.query.Topic != "" && l.coversTimersOf(l.query.Topic)
+}
+
 func (l *listing) delays() (waitwire.Delays, error) {
 	var all waitwire.Delays
 	st, n := l.b.env.Store, l.query.Limit()
@@ -121,7 +134,7 @@ func (l *listing) delays() (waitwire.Delays, error) {
 func (l *listing) timers(all *waitwire.Delays, count func(waitwire.DelayCount), add func(waitwire.Delayed)) (complete bool, err error) {
 	st, found, seen := l.b.env.Store, make(map[string]int64), 0
 	isScheduled := l.awaitTimers()
-	complete, err = st.UpcomingTimers(l.ctx, waitwire.MaxMax+1, l.coversTimersOf, func(at message.PhysicalOffset, due int64) {
+	complete, err = l.upcomingTimers(waitwire.MaxMax+1, func(at message.PhysicalOffset, due int64) {
 		seen++
 		if m := l.read(at); m != nil && !l.b.endings.Covers(m) {
 			if d, ok := l.query.Delayed(l.broker, m, due); ok {
@@ -131,10 +144,18 @@ func (l *listing) timers(all *waitwire.Delays, count func(waitwire.DelayCount), 
 		}
 	})
 	if !complete || seen > waitwire.MaxMax || l.isSpent() {
+		var underSameHash int64
 		for _, t := range st.Timers().Topics {
 			if t.Pending > 0 && l.coversTimersOf(t.Topic) {
-				found[t.Topic], all.AtMost = t.Pending, true
+				found[t.Topic], all.AtMost = max(t.Pending, found[t.Topic]), true
 			}
+			if l.namesTopic() && message.JavaHash(t.Topic) == message.JavaHash(l.query.Topic) {
+				underSameHash += t.Pending
+			}
+		}
+		// The timers of an earlier release may be counted under another name, so an unfinished search does not show that there are none.
+		if len(found) == 0 && underSameHash > 0 {
+			found[l.query.Topic], all.AtMost = underSameHash, true
 		}
 	}
 	for topic, n := range found {

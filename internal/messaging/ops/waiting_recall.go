@@ -15,7 +15,7 @@ import (
 func (l *listing) recallableTimers() (waitwire.Delays, error) {
 	var timers []waitwire.Delayed
 	listed, allRead := make(map[waitwire.RecallTarget]bool), true
-	complete, err := l.b.env.Store.UpcomingTimers(l.ctx, math.MaxInt, l.coversTimersOf, func(at message.PhysicalOffset, due int64) {
+	complete, err := l.upcomingTimers(math.MaxInt, func(at message.PhysicalOffset, due int64) {
 		isFull := len(timers) >= l.query.Limit()
 		if isFull && waitwire.RecallSecond(due) > waitwire.RecallSecond(timers[len(timers)-1].Due) {
 			return

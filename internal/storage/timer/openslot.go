@@ -192,6 +192,9 @@ func (s *schedule) makeEntry(o *openSlot, u Unit) error {
 		s.uncount(e)
 		return err
 	}
+	if !e.cancels {
+		e.topic = s.wheel.recount(e.topic, r.topic)
+	}
 	e.due, e.id, e.target = r.due(s.env.Precision), r.digest(), r.target(r.key)
 	// A roll has no due time of its own. Spread the rolls over the slot by their store
 	// times.

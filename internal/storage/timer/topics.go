@@ -27,6 +27,17 @@ func (w *wheel) idOf(topic string) topicID {
 	return id
 }
 
+// recount counts a pending timer under the topic that its record names, and returns that topic's id.
+// A unit that was written before the topics of one hash were numbered has the id of the first of them.
+func (w *wheel) recount(counted topicID, topic string) topicID {
+	id := w.idOf(topic)
+	if id != counted {
+		w.count(id, TopicStats{Pending: 1})
+		w.count(counted, TopicStats{Pending: -1})
+	}
+	return id
+}
+
 // count adds to the statistics of a topic. d.Topic may be empty.
 func (w *wheel) count(id topicID, d TopicStats) {
 	w.mu.Lock()

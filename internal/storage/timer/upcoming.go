@@ -31,18 +31,38 @@ type Upcoming struct {
 // their time. Unlike Pending it reads a bounded amount, and timers are delivered meanwhile.
 // complete is false if it stopped early, so that earlier timers may be missing.
 func (e *Engine) Upcoming(ctx context.Context, n int, match func(topic string) bool) (_ []Upcoming, complete bool, err error) {
+	return e.upcoming(ctx, n, selection{match, func(_ topicID, t *TopicStats) bool { return match(t.Topic) }})
+}
+
+// UpcomingOf is Upcoming for one topic. It searches by the topic's hash, so it also finds the
+// timers that are counted under another name because their units have no number of a topic.
+func (e *Engine) UpcomingOf(ctx context.Context, n int, topic string) (_ []Upcoming, complete bool, err error) {
+	hash := message.JavaHash(topic)
+	return e.upcoming(ctx, n, selection{
+		match:   func(name string) bool { return name == topic },
+		mayHave: func(id topicID, _ *TopicStats) bool { return id.hash == hash },
+	})
+}
+
+// A selection says which timers a search wants.
+type selection struct {
+	match   func(topic string) bool         // by the name in the record
+	mayHave func(topicID, *TopicStats) bool // whether such timers may be counted under an id
+}
+
+func (e *Engine) upcoming(ctx context.Context, n int, wanted selection) (_ []Upcoming, complete bool, err error) {
 	e.work.Lock()
 	defer e.work.Unlock()
 	if e.schedule == nil { // loading takes long, and Run does it
 		return nil, e.env.Log.Bounds().QueueEnd == 0, nil
 	}
 	deadline := e.env.Now() + upcomingTime
-	l, err := e.lookOut(ctx, n, n, match, deadline)
+	l, err := e.lookOut(ctx, n, n, wanted, deadline)
 	list := l.result()
 	// The far timers that were read may have turned out to be cancelled. The others would then never
 	// be found, and a topic whose timers are all cancelled would seem to have some until they are due.
 	if len(list) < n && l.far > n && err == nil && !l.stopped {
-		l, err = e.lookOut(ctx, n, math.MaxInt, match, deadline)
+		l, err = e.lookOut(ctx, n, math.MaxInt, wanted, deadline)
 		list = l.result()
 	}
 	hasReadAllFar := l.far <= l.maxFar && !l.leftOut
@@ -50,13 +70,12 @@ func (e *Engine) Upcoming(ctx context.Context, n int, match func(topic string) b
 }
 
 // lookOut walks the slots until it has n near timers. It reads at most maxFar far ones.
-func (e *Engine) lookOut(ctx context.Context, n, maxFar int, match func(topic string) bool, deadline int64) (_ *lookout, err error) {
-	l := &lookout{e: e, s: e.schedule, n: n, maxFar: maxFar, match: match, cancelled: make(cancellations)}
-	l.topics, l.hashes = make(map[topicID]bool), make(map[int32]bool)
+func (e *Engine) lookOut(ctx context.Context, n, maxFar int, wanted selection, deadline int64) (_ *lookout, err error) {
+	l := &lookout{e: e, s: e.schedule, n: n, maxFar: maxFar, match: wanted.match, hashes: make(map[int32]bool), cancelled: make(cancellations)}
 	l.turnEnd, l.deadline = turnBytes, deadline
 	for id, t := range l.s.wheel.topics {
-		if t.Pending > 0 && match(t.Topic) {
-			l.topics[id], l.hashes[id.hash] = true, true
+		if t.Pending > 0 && wanted.mayHave(id, t) {
+			l.hashes[id.hash] = true
 		}
 	}
 	if len(l.hashes) == 0 {
@@ -82,8 +101,7 @@ type lookout struct {
 	n      int
 	maxFar int
 	match  func(topic string) bool
-	topics map[topicID]bool // those that match
-	hashes map[int32]bool   // of those topics
+	hashes map[int32]bool // of the topics that may match
 
 	found     []entry
 	near, far int // the numbers of timers seen in their final slot, and before it
@@ -185,8 +203,8 @@ func (l *lookout) takeRest(o *openSlot) {
 	l.near = 0 // all earlier slots are delivered
 	l.leftOut = len(o.runs) > 0
 	for _, e := range o.entries {
-		switch {
-		case l.near >= l.n || !l.topics[e.topic] || o.cancelled.has(e.target):
+		switch t := l.s.wheel.topics[e.topic]; {
+		case l.near >= l.n || t == nil || !l.match(t.Topic) || o.cancelled.has(e.target):
 		case e.rolls: // the entry has the time of its roll, and not the timer's
 			l.leftOut = true
 		default:
