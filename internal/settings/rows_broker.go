@@ -146,7 +146,7 @@ var (
 	AllAckInSyncStateSet = ofBroker("allAckInSyncStateSet", boolean, true, atStart,
 		"A message is acknowledged only when the whole in-sync set has it (RocketMQ: false).")
 	SlaveTimeout = ofBroker("slaveTimeout", millis(0).orDefault(), 3*time.Second, live,
-		"The longest time that a send waits for slaves.")
+		"The longest time that a send waits for slaves. A remoting send waits 2.25 s at most for the flush and the slaves together, unless this setting or `syncFlushTimeout` is above its default.")
 	SlaveReadEnable = ofBroker("slaveReadEnable", boolean, false, live,
 		"Consumers that are far behind are told to pull from a slave.")
 	AsyncLearner = ofBroker("asyncLearner", boolean, false, atStart,

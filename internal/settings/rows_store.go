@@ -96,7 +96,7 @@ func storeFields(o *store.Options) []Field {
 		option("flushDiskType", flushMode, live,
 			"With `SYNC_FLUSH`, a send is acknowledged only when the message is on stable storage. With `ASYNC_FLUSH`, RocketMQ's default, a power loss can lose acknowledged messages.").At(&o.Flush),
 		option("syncFlushTimeout", millis(0), live,
-			"Under `SYNC_FLUSH`, the longest time that a send waits for the flush.").At(&o.SyncFlushTimeout),
+			"Under `SYNC_FLUSH`, the longest time that a send waits for the flush. A remoting send waits 2.25 s at most for the flush and the slaves together, unless this setting or `slaveTimeout` is above its default.").At(&o.SyncFlushTimeout),
 		option("flushIntervalCommitLog", millis(0), atStart,
 			"Interval between flushes of the commit log. A flush also starts every 32 MiB.").At(&o.FlushInterval),
 		option("flushCommitLogThoroughInterval", millis(0), atStart,
