@@ -123,7 +123,7 @@ func checkTags(field string, tags []string) error {
 // allocation classes included. TestCosts measures them.
 const (
 	connCost         = 512
-	memberCost       = 832 // with its group, which may be its own
+	memberCost       = 848 // with its group, which may be its own
 	subscriptionCost = 384
 	tagCost          = 32
 	lockCost         = 256
