@@ -23,8 +23,8 @@ func (s *Store) UpcomingTimers(ctx context.Context, n int, match func(topic stri
 	return complete, err
 }
 
-// UpcomingTimersOf is UpcomingTimers for one topic. It also finds the timers that an earlier release
-// has scheduled, and that are counted under another topic whose name has the same hash.
+// UpcomingTimersOf is UpcomingTimers for one topic. It also finds the timers whose units do not number
+// their topic, and that are therefore counted under another topic whose name has the same hash.
 func (s *Store) UpcomingTimersOf(ctx context.Context, n int, topic string, visit func(at message.PhysicalOffset, due int64)) (complete bool, err error) {
 	if s.closed.Load() {
 		return false, ErrClosed

@@ -153,7 +153,7 @@ func (l *listing) timers(all *waitwire.Delays, count func(waitwire.DelayCount), 
 				underSameHash += t.Pending
 			}
 		}
-		// The timers of an earlier release may be counted under another name, so an unfinished search does not show that there are none.
+		// Timers whose units do not number their topic may be counted under another name, so an unfinished search does not show that there are none.
 		if len(found) == 0 && underSameHash > 0 {
 			found[l.query.Topic], all.AtMost = underSameHash, true
 		}
