@@ -129,7 +129,10 @@ func (t *Table) Covers(m *message.Ext) bool {
 
 func (t *Table) covers(r record) bool {
 	isCoveredCopyIn := func(topic string) bool {
-		return slices.ContainsFunc(t.byTopic[r.originIn(topic)], func(m Mark) bool { return m.coversCopy(r, topic) })
+		covers := func(m Mark) bool { return m.coversCopy(r, topic) }
+		origin := r.originIn(topic)
+		// A group that reads dead letters makes retries of them, so the original may be a copy too.
+		return slices.ContainsFunc(t.byTopic[origin], covers) || slices.ContainsFunc(t.byTopic[r.originIn(origin)], covers)
 	}
 	if !hasWaitingMessages(r.topic) {
 		return isCoveredCopyIn(r.topic)

@@ -32,6 +32,8 @@ func TestWhichRecordsBelongToATopic(t *testing.T) {
 		"POP retry":              {stored("%RETRY%G_T", "ORIGIN_GROUP", "G"), true},
 		"POP retry of U_T":       {stored("%RETRY%G_U_T", "ORIGIN_GROUP", "G"), false},
 		"POP retry, version 2":   {stored("%RETRY%G+T"), true},
+		"POP retry of a letter":  {stored("%RETRY%H_%DLQ%G", "ORIGIN_GROUP", "H", "RETRY_TOPIC", "T"), true},
+		"the same of U":          {stored("%RETRY%H_%DLQ%G", "ORIGIN_GROUP", "H", "RETRY_TOPIC", "U"), false},
 		"dead letter":            {stored("%DLQ%G", "RETRY_TOPIC", "T"), true},
 		"dead letter of a proxy": {stored("%DLQ%G", "RETRY_TOPIC", "%RETRY%G_T"), true},
 		"dead letter of U":       {stored("%DLQ%G", "RETRY_TOPIC", "U", "REAL_TOPIC", "T"), false},
