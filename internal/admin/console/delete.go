@@ -124,12 +124,12 @@ func (v *visit) askDeleteTopic() {
 	c := deletionAt(name, name, brokers, func(v *visit, cluster []admin.Broker) error { return v.admin.DeleteTopic(v.ctx(), cluster, name) })
 	c.Question, c.Back, c.cancel = phrase.Of("Delete the topic %s?", name), "topics", "topic?name="+url.QueryEscape(name)
 	c.subject = topicKind.asSubject(brokers, name)
-	stakes := deletion.WeighTopicDeletion(v.ctx(), v.admin, brokers, name)
+	stakes := deletion.WeighTopicDeletion(v.ctx(), v.admin, brokers, name, false)
 	c.check = func(v *visit) error {
 		if err := v.checkNoArrivals(name, ends); err != nil {
 			return err
 		}
-		for _, stake := range deletion.WeighTopicDeletion(v.ctx(), v.admin, brokers, name) {
+		for _, stake := range deletion.WeighTopicDeletion(v.ctx(), v.admin, brokers, name, false) {
 			if i := stakes.Index(stake.Harm); i < 0 || stake.Messages > stakes[i].Messages {
 				return unwarned(stake)
 			}

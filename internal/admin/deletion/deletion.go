@@ -24,7 +24,7 @@ import (
 
 // WeighTopicDeletion returns the stakes of deleting a topic from some masters. As for the other
 // changes whose purpose is to end or skip messages, only those count that somebody has yet to read.
-func WeighTopicDeletion(ctx context.Context, a *admin.Admin, brokers []admin.Broker, topic string) (stakes harms.Stakes) {
+func WeighTopicDeletion(ctx context.Context, a *admin.Admin, brokers []admin.Broker, topic string, erase bool) (stakes harms.Stakes) {
 	for _, b := range brokers {
 		stakes.AddUnread(b, phrase.Of("deleting topic %s would delete %s", topic), harms.StockAt(ctx, a, b, topic).Tally())
 		groups, _ := a.GroupsAt(ctx, b.Addr, topic) // StockAt has reported an error
@@ -47,12 +47,18 @@ func WeighTopicDeletion(ctx context.Context, a *admin.Admin, brokers []admin.Bro
 			continue
 		}
 		harm := phrase.Of("deleting topic %s would leave %s with a delay and no topic", topic)
-		if c.Level == 0 && delayed.AtMost {
+		if erase {
+			harm = erasesDelayed()
+		} else if c.Level == 0 && delayed.AtMost {
 			harm = phrase.Of(`deleting topic %[1]s would leave %[3]s with a delay and no topic; the count includes recalled ones, and "gantry admin delayed -t %[2]s" lists those that still wait`, topic, admin.ShellWord(topic))
 		}
 		stakes.Add(brokers[i], harm, harms.Tally{Messages: c.Count, Unread: c.Count, Err: nil})
 	}
 	return stakes
+}
+
+func erasesDelayed() phrase.Phrase {
+	return phrase.Of("the erasure would also delete up to %s with a delay")
 }
 
 // RemoveTopic is DeleteTopic for some masters of one cluster. A name server can only forget a topic
@@ -106,7 +112,7 @@ func WeighPurge(ctx context.Context, a *admin.Admin, brokers []admin.Broker, req
 		for _, c := range delayed.Counts {
 			i := slices.IndexFunc(brokers, func(b admin.Broker) bool { return b.Name == c.BrokerName })
 			if i >= 0 && c.Topic == req.Topic { // with a time, the count includes the later ones
-				stakes.Add(brokers[i], phrase.Of("the erasure would also delete up to %s with a delay"), harms.Tally{Messages: c.Count, Unread: c.Count})
+				stakes.Add(brokers[i], erasesDelayed(), harms.Tally{Messages: c.Count, Unread: c.Count})
 			}
 		}
 	}

@@ -48,7 +48,7 @@ func topicDelete(f flags) action {
 		if isSystem, err := a.SystemTopics(ctx, brokers[0].Addr); err == nil && isSystem(topic) { // else the broker rejects
 			return nil, fmt.Errorf("%s is a system topic and cannot be deleted", topic)
 		}
-		return deletion.WeighTopicDeletion(ctx, weighing, brokers, topic), nil
+		return deletion.WeighTopicDeletion(ctx, weighing, brokers, topic, *erase), nil
 	}, func(ctx context.Context, a *admin.Admin, brokers []admin.Broker, names []string) ([]string, error) {
 		if *erase {
 			return deletion.OneByOne(names, func(topic string) error {

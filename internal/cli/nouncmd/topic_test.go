@@ -371,6 +371,7 @@ func TestTopicDeleteIgnoresTimersOnceAllAreRecalled(t *testing.T) {
 			r.PutDelayed(r.B, "third", "TIMER_DELIVER_MS", due)
 			r.PutDelayed(r.A, "recall", "TIMER_DELIVER_MS", due, "TIMER_DEL_UNIQKEY", "T+first")
 			r.refuses("topic delete T", "2 messages with a delay and no topic (on")
+			r.refuses("topic delete T --erase", "would also delete up to 2 messages with a delay")
 			r.PutDelayed(r.A, "recall", "TIMER_DELIVER_MS", due, "TIMER_DEL_UNIQKEY", "T+second")
 			r.refuses("topic delete T", "1 message with a delay")
 			r.PutDelayed(r.B, "recall", "TIMER_DELIVER_MS", due, "TIMER_DEL_UNIQKEY", "T+third")
