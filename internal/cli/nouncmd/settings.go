@@ -226,7 +226,7 @@ func (s *session) printSettingChanges(changes []admin.SettingChange) {
 	}
 	out.Print()
 	if len(java) < len(changes) {
-		s.Wrapped("The change is in force on Gantry's brokers, and survives a restart. A new or wiped replica does not get it, so put it into that replica's configuration too.")
+		s.Wrapped("The change is in force on Gantry's brokers, and survives a restart. A new or wiped replica inherits only some changes, so put it into that replica's configuration too.")
 	}
 	if len(java) > 0 {
 		s.Wrapped("The Java brokers of %s apply some settings only after a restart. "+
