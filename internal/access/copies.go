@@ -13,8 +13,8 @@ import (
 	"github.com/gantrymq/gantry/remoting"
 )
 
-// This file keeps a denied topic from being read elsewhere. Retries, dead letters, delayed messages and half
-// messages lie in topics that mix the messages of many. The permission for such a topic is enough for each
+// This file keeps a denied topic from being read elsewhere. Retries, dead letters, delayed messages, half messages
+// and those of an LMQ lie in topics that mix the messages of many. The permission for such a topic is enough for each
 // message in it, unless an entry denies Sub on the topic that the message was sent to.
 
 // A Screen reports whether a stored message must be withheld from a caller.
@@ -27,6 +27,8 @@ func (c Caller) Screen(topic string) Screen {
 		return c.isTraceOfDenied
 	case holdsCopies(topic) && c.isDeniedSomeTopic():
 		return c.isCopyOfDenied
+	case isSharedLMQ(topic) && c.isDeniedSomeTopic():
+		return func(m *message.Message) bool { return c.isDenied(Topic(m.Topic, Sub)) }
 	}
 	return nil
 }
@@ -42,7 +44,7 @@ func (c Caller) KeyScreen(topic string) Screen {
 
 // Screen is Caller.Screen for the sender of an admitted request.
 func (c *Control) Screen(conn *remoting.Conn, cmd *remoting.Command, topic string) (Screen, error) {
-	if !holdsCopies(topic) && topic != traceTopic { // an ordinary read is not authenticated twice
+	if !holdsCopies(topic) && !isSharedLMQ(topic) && topic != traceTopic { // an ordinary read is not authenticated twice
 		return nil, nil
 	}
 	caller, err := c.checkedCaller(conn, cmd)
@@ -78,6 +80,12 @@ func (c Caller) isCopyOfDenied(m *message.Message) bool {
 }
 
 func holdsCopies(topic string) bool { return isOfGroup(topic) || holdsOtherTopics(topic) }
+
+// isSharedLMQ reports whether a topic is an LMQ that the messages of any topic can enter. A lite topic has only those of its parent.
+func isSharedLMQ(topic string) bool {
+	_, _, isLite := message.ParseLiteQueue(topic)
+	return message.IsLight(topic) && !isLite
+}
 
 func isOfGroup(topic string) bool {
 	return strings.HasPrefix(topic, message.RetryPrefix) || strings.HasPrefix(topic, message.DLQPrefix)

@@ -46,6 +46,13 @@ func TestCopyHasTheDenialOfItsTopic(t *testing.T) {
 	}
 }
 
+func TestLMQHasTheDenialsOfItsMessages(t *testing.T) {
+	isWithheld := callerWith(t, withoutSalaries...).Screen("%LMQ%inbox")
+	if isWithheld == nil || !isWithheld(&message.Message{Topic: "Salaries"}) || isWithheld(&message.Message{Topic: "Orders"}) {
+		t.Error("the LMQ does not withhold exactly the messages of the denied topic")
+	}
+}
+
 func TestOnlyADenialScreens(t *testing.T) {
 	for _, line := range []string{"Custom Topic:%DLQ%g Sub Allow", "Custom Topic:Salaries Pub Deny", "Custom Group:Salaries Sub Deny", "Custom Topic:Salaries Sub Deny 10.0.0.1"} {
 		if callerWith(t, line).Screen("%DLQ%g") != nil {
