@@ -199,11 +199,11 @@ type topicTable struct {
 	Topics map[string]struct{} `json:"topicConfigTable"`
 }
 
-// readTopics returns nil if the table of topics is missing or corrupt.
+// readTopics returns nil if the table of topics is missing or corrupt. Its .bak may lack a topic, and so proves no deletion.
 func (d *Dir) readTopics() *topicTable {
 	var table topicTable
-	data, err := vfs.ReadFile(d.fs, statefile.Topics.PathIn(d.path), javajson.MaxSize)
-	if err != nil || javajson.Unmarshal(javajson.Text(data), &table) != nil || table.Topics == nil {
+	path := statefile.Topics.PathIn(d.path)
+	if used, _, _ := javajson.Load(d.fs, path, func(t topicTable) { table = t }); used != path || table.Topics == nil {
 		return nil
 	}
 	return &table
