@@ -48,7 +48,7 @@ func (a *app) missingFromExport(ctx context.Context, s *inspect.Store, scope exp
 	return missing
 }
 
-// missingArchived is missingFromExport for the messages before the start of the log.
+// missingArchived describes the archived messages before the start of the log, which the export lacks.
 func (a *app) missingArchived(ctx context.Context, logStart int64, scope exportScope) (missing []string) {
 	if scope.from >= logStart {
 		return nil
