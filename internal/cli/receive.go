@@ -43,8 +43,8 @@ topic is ordered by queue, as after an application's first receive.
 
 A group that an application uses is only inspected, as with --peek: the command prints what
 the group has yet to consume, and takes nothing from it. That is a group with another kind of
-member, with subscription.conflict=wait, or which an application has read last since the
-broker has started. --join consumes in such a group all the same.
+member, with subscription.conflict=wait, or which an application has read last.
+--join consumes in such a group all the same.
 
 With --pop any number of members share all queues, in no order (RocketMQ 5). A message
 is acknowledged when it is printed; otherwise it is delivered again after --invisible.

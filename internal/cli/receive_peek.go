@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -30,11 +29,8 @@ const (
 
 // receiveSuffix ends the client id of a receive. It is equal for those that can share a group.
 func receiveSuffix(topic string, expr client.Expression, pops bool) string {
-	return fmt.Sprintf("#receive-%08x", crc32.ChecksumIEEE(fmt.Appendln(nil, topic, expr.Type, expr.Text, pops)))
+	return fmt.Sprintf("%s%08x", waitwire.CommandMark, crc32.ChecksumIEEE(fmt.Appendln(nil, topic, expr.Type, expr.Text, pops)))
 }
-
-// receiveID matches the client id of any receive.
-var receiveID = regexp.MustCompile(`#[0-9a-f]{8}#receive-[0-9a-f]{8}$`)
 
 // A groupProbe finds out whether a group is somebody else's.
 //
@@ -96,7 +92,7 @@ func (p groupProbe) waitsAt(ctx context.Context, addr string) bool {
 	return list.WaitMs > 0 && !list.IsDefault
 }
 
-// lastReader finds an application that is stopped. A broker remembers its pulls and pops until it restarts.
+// lastReader finds an application that is stopped. A broker knows the client id only until it restarts.
 func (p groupProbe) lastReader(ctx context.Context) string {
 	route, err := p.c.Route(ctx, p.topic)
 	if err != nil {
@@ -113,14 +109,15 @@ func (p groupProbe) lastReader(ctx context.Context) string {
 		if err != nil {
 			return ""
 		}
-		if len(reads.Events) == 0 {
-			continue
+		var last waitwire.Read
+		if len(reads.Events) > 0 {
+			last = reads.Events[0]
 		}
-		switch last := reads.Events[0]; {
-		case last.ClientID != "" && !receiveID.MatchString(last.ClientID):
+		switch isApplication, _ := last.Reader(); {
+		case isApplication && last.ClientID != "":
 			return fmt.Sprintf("was last read by %q", last.ClientID)
-		case last.Kind == waitwire.Popped && !last.ByCommand:
-			return "was last read by an application that pops"
+		case isApplication || reads.ByApplication:
+			return "was last read by an application"
 		}
 	}
 	return ""

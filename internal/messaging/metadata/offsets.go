@@ -90,6 +90,8 @@ type groupOffsets struct {
 	// These need the lock only for reading; see Use.
 	readAt  atomic.Int64 // Offsets.Served at the last read; negative if that was before the start
 	wasSeen atomic.Bool
+
+	isOfApplication atomic.Bool // see NoteReader
 }
 
 type queueOffset struct {

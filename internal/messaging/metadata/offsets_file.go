@@ -31,6 +31,8 @@ type offsetsContent struct {
 	size     int64
 	kept     offsetsKept
 	absences Absences
+	// applications is what Offsets.ReadByApplications has returned.
+	applications []string
 	// negative are the keys with an offset below -1, which no broker writes.
 	negative []string
 }
@@ -61,6 +63,8 @@ func (c *offsetsContent) UnmarshalJSON(data []byte) error {
 			if json.Unmarshal(v, &c.absences) != nil {
 				c.absences = nil // all groups then count as just read
 			}
+		case applicationsMember:
+			err = json.Unmarshal(v, &c.applications)
 		case "groupTopicMap":
 		default:
 			return c.kept.unknown.keep(name, v)
@@ -182,7 +186,7 @@ func (o *Offsets) encode() []byte {
 	if o.light || len(o.kept.unservedLight) > 0 {
 		dst = append(appendName(dst, "lmqOffsetTable"), o.kept.unservedLight.appendTo(append(w.light, '}'))...)
 	}
-	dst = o.appendAbsences(dst)
+	dst = o.appendApplications(o.appendAbsences(dst))
 	return o.kept.unknown.appendTo(append(dst, '}'))
 }
 

@@ -134,6 +134,7 @@ func (o *Offsets) use(c offsetsContent) {
 	if len(c.absences) > 0 {
 		o.SetAbsences(c.absences)
 	}
+	o.SetReadByApplications(c.applications)
 	o.version, o.kept = c.version, c.kept
 	for _, key := range c.negative {
 		o.file.warn("negative offset is ignored, the group begins with the oldest message of that queue", "key", key)

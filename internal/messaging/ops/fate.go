@@ -38,7 +38,9 @@ func (b *Broker) noteRead(q metadata.GroupQueue, s reads.Entry, filter store.Fil
 	case sqlFilter:
 		s.Expression, s.ExpressionType = f.sub.Data().SubString, f.sub.Data().ExpressionType
 	}
-	b.reads.Add(q, s)
+	if isApplication, isKnown := b.reads.Add(q, s).Reader(); isKnown {
+		b.env.Offsets.NoteReader(q.Group, q.Topic, isApplication)
+	}
 }
 
 // notePopped implements pop.Env.Popped.
@@ -96,6 +98,7 @@ func (b *Broker) BeginReset(group, topic string, queueID int32) (done func(to in
 func (b *Broker) Reads(ctx context.Context, group, topic string, queueID int32, offset message.QueueOffset, s waitwire.Standing) waitwire.Reads {
 	q := metadata.GroupQueueOf(group, topic, queueID)
 	known := b.reads.Of(q, offset)
+	known.ByApplication = b.env.Offsets.WasReadByApplication(group, topic)
 	known.InFlight = b.pops.StandingOf(group, topic, queueID, offset).State != ""
 	if b.IsMaster() { // a slave does not know what is in flight
 		known.Standing = s

@@ -81,16 +81,16 @@ func New(now func() int64, identify func(q metadata.GroupQueue, consumer netip.A
 	return &History{now: now, identify: identify, since: now(), queues: make(map[metadata.GroupQueue]*queue)}
 }
 
-// Add records an entry. Its ClientID and OwnTags are filled in here, and only for a new entry.
-func (h *History) Add(key metadata.GroupQueue, e Entry) {
+// Add records an entry, and returns its Read with ClientID and OwnTags. Those are looked up only for a new entry.
+func (h *History) Add(key metadata.GroupQueue, e Entry) waitwire.Read {
 	if e.To <= e.From {
-		return
+		return waitwire.Read{}
 	}
 	if len(e.Expression) > maxText {
 		e = Entry{Range: e.Range, Read: waitwire.Read{Kind: waitwire.Unsure}}
 	}
 	if h.extend(key, &e) {
-		return
+		return e.Read
 	}
 	if e.Consumer.IsValid() {
 		e.ClientID, e.OwnTags = h.identify(key, e.Consumer)
@@ -120,6 +120,7 @@ func (h *History) Add(key metadata.GroupQueue, e Entry) {
 		h.bytes -= dropped.bytes
 		h.since = h.now()
 	}
+	return e.Read
 }
 
 // Overrule is Add for an entry that only takes back what earlier reads would prove. It adds nothing
@@ -153,7 +154,7 @@ func (h *History) charge(q *queue, n int) {
 	h.bytes += n
 }
 
-// extend merges e into the last entry of its queue, if it can.
+// extend merges e into the last entry of its queue if it can, and then gives e the member of that entry.
 func (h *History) extend(key metadata.GroupQueue, e *Entry) bool {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -167,7 +168,7 @@ func (h *History) extend(key metadata.GroupQueue, e *Entry) bool {
 	if !e.continues(last) {
 		return false
 	}
-	last.To = max(last.To, e.To)
+	last.To, e.Read = max(last.To, e.To), last.Read
 	return true
 }
 

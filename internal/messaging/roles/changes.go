@@ -54,7 +54,7 @@ type ChangesRequest struct {
 	Disk    *lifetime.SlaveDisk    `json:"disk,omitempty"`
 	SlaveID int64                  `json:"slaveId,omitempty"`
 	LogEnd  message.PhysicalOffset `json:"logEnd,omitempty"`
-	// Absences asks for Changes.Absences.
+	// Absences asks for Changes.Absences and Changes.ReadByApplications.
 	Absences bool `json:"absences,omitempty"`
 	// Site is the siteName of the slave that asks.
 	Site string `json:"site,omitempty"`
@@ -106,6 +106,8 @@ type Changes struct {
 	KeepFrom *message.PhysicalOffset `json:"keepFrom,omitempty"`
 	// Absences is in the response to a request for them even if it is empty.
 	Absences metadata.Absences `json:"absences,omitzero"`
+	// ReadByApplications comes with Absences.
+	ReadByApplications []string `json:"readByApplications,omitempty"`
 	// RetriesFrom is the master's lifetime.Keeper.RetriesForSlaves.
 	RetriesFrom *message.PhysicalOffset `json:"retriesFrom,omitempty"`
 	// LogStart is where the master's log begins. It comes in the response to CopyTimers, and to Undo once a topic was restored.

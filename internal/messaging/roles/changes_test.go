@@ -50,7 +50,7 @@ func TestFieldsOnTheWire(t *testing.T) {
 		"site":"w","copyTimers":{"from":6,"to":7},"adoptTimers":{"readTo":1,"records":null},"leftOut":{"from":8,"to":9},"waiting":true,"settings":true}`, `{}`)
 	wantFields[Changes](t, `{"topics":1,"groups":2,"static":3,"offsetChanges":4,"versionChanges":5,"added":{},"changedGroups":{"table":{},"deleted":["G"]},"resets":{"T@G":{"0":6}},
 		"removals":{"R":7},"users":"dQ==","versions":{},"formerChanges":8,"formers":{"R":{"at":7,"time":1}},"nextRemoval":{"at":9,"topic":"S"},
-		"purges":{},"nextPurge":{"at":10,"topic":"P"},"kept":{"wanted":1,"needed":2,"unexpired":3,"deleted":0},"keepFrom":0,"absences":{},
+		"purges":{},"nextPurge":{"at":10,"topic":"P"},"kept":{"wanted":1,"needed":2,"unexpired":3,"deleted":0},"keepFrom":0,"absences":{},"readByApplications":["T@G"],
 		"retriesFrom":0,"logStart":11,"waitingFrom":0,"leftOut":{"from":0,"to":1,"storedTimestamp":2,"queues":null},
 		"restored":"cg==","archiveDigest":"d","archive":{},"undoDigest":"u","undo":{},"settings":{},"handover":{},"offsets":{"T@G":{"0":12}},"nextOffsets":13,"onlyChanged":true}`,
 		`{"topics":0,"groups":0,"static":0}`)

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/gantrymq/gantry/internal/cluster/replica"
 	"github.com/gantrymq/gantry/internal/messaging/archived"
@@ -169,5 +170,21 @@ func TestSlaveRepeatsAPurgeOfDeadLettersOnlyWhenItsLogHasCaughtUp(t *testing.T) 
 		slave.copyLog(master)
 		slave.copyAll(mirror)
 		slave.wantTopic(letters, true, 2)
+	})
+}
+
+func TestSlaveLearnsWhichGroupsApplicationsHaveRead(t *testing.T) {
+	withGroup(t, func(master, slave *member) {
+		master.Offsets.Commit("G", "T", 0, 2)
+		mirror := slave.ExactMirror(master.peer())
+		slave.copyAll(mirror)
+		for _, isApplication := range []bool{true, false} {
+			master.Offsets.NoteReader("G", "T", isApplication)
+			time.Sleep(absencesInterval)
+			slave.copyAll(mirror)
+			if got := slave.Offsets.WasReadByApplication("G", "T"); got != isApplication {
+				t.Errorf("the slave has %t, and the master %t", got, isApplication)
+			}
+		}
 	})
 }

@@ -95,16 +95,17 @@ var kinds = []kind{{
 		return nil
 	},
 }, {
-	// For how long groups have not read their topics.
+	// For how long groups have not read their topics, and whether applications have read them last.
 	ask: func(x *taking) { x.req.Absences = time.Since(x.absencesAt) >= absencesInterval },
 	give: func(_ context.Context, x *giving) {
 		if x.req.Absences {
-			x.c.Absences = x.Offsets.Absences()
+			x.c.Absences, x.c.ReadByApplications = x.Offsets.Absences(), x.Offsets.ReadByApplications()
 		}
 	},
 	take: func(_ context.Context, x *taking) error {
 		if x.c.Absences != nil {
 			x.Offsets.SetAbsences(x.c.Absences)
+			x.Offsets.SetReadByApplications(x.c.ReadByApplications)
 			x.absencesAt = time.Now()
 		}
 		return nil

@@ -1,6 +1,10 @@
 package waitwire
 
-import "github.com/gantrymq/gantry/remoting"
+import (
+	"strings"
+
+	"github.com/gantrymq/gantry/remoting"
+)
 
 // Reads says what a broker remembers of one offset of a queue and one group.
 type Reads struct {
@@ -17,6 +21,8 @@ type Reads struct {
 	HasEnded bool `json:"ended,omitempty"`
 	// IsLast says that the broker is sure to have made no later copy of the message for the group.
 	IsLast bool `json:"last,omitempty"`
+	// ByApplication says that the group's last reader in the topic was an application. A restart does not forget that.
+	ByApplication bool `json:"byApplication,omitempty"`
 }
 
 // A Read is an occasion on which a group has passed an offset.
@@ -31,6 +37,17 @@ type Read struct {
 	OwnTags  string `json:"ownTags,omitempty"`
 	// ByCommand says that "gantry receive" has popped, and no application.
 	ByCommand bool `json:"byCommand,omitempty"`
+}
+
+// CommandMark is part of the client id of "gantry receive".
+const CommandMark = "#receive-"
+
+// Reader reports whether an application has read, or else "gantry receive". isKnown is false for a pull by no member.
+func (r Read) Reader() (isApplication, isKnown bool) {
+	if r.Kind == Popped {
+		return !r.ByCommand, true
+	}
+	return r.ClientID != "" && !strings.Contains(r.ClientID, CommandMark), r.ClientID != ""
 }
 
 // Kinds of a Read.
