@@ -199,7 +199,7 @@ func (l *life) addSecondGroup() {
 	for _, s := range l.load.streams {
 		await(l.t, flowLimit, "messages of "+s.name+" at the second group", func() (bool, error) {
 			time.Sleep(time.Second) // each look starts a process
-			return len(l.exported("%s --topic %s", exportAt(master), s.name)) > 0, nil
+			return len(l.exportedSoFar(master, s.name)) > 0, nil
 		})
 	}
 	l.adapt = strings.NewReplacer(

@@ -49,6 +49,12 @@ func (s *twoSites) exported(format string, args ...any) (all []storedMessage) {
 	return all
 }
 
+// exportedSoFar returns the messages of a topic on a machine. The export exits with 1 while a timer or a transaction of the topic waits.
+func (s *twoSites) exportedSoFar(host, topic string) []storedMessage {
+	s.t.Helper()
+	return s.exported("%s --topic %s || [ $? = 1 ]", exportAt(host), topic)
+}
+
 // newLoad starts no client. Clients log in as the user shop, with the password that the workstation has.
 func (s *twoSites) newLoad() *siteLoad {
 	l := &siteLoad{sites: s, active: make(map[string]span), fleetLoad: &fleetLoad{

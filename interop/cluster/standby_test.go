@@ -178,7 +178,7 @@ func (s *twoSites) awaitOrders(sorted ...string) {
 	await(s.t, flowLimit, fmt.Sprint("the orders ", sorted), func() (bool, error) {
 		time.Sleep(time.Second) // each look starts a process
 		var bodies []string
-		for _, m := range s.exported("%s --topic Orders", exportAt(master)) {
+		for _, m := range s.exportedSoFar(master, "Orders") {
 			bodies = append(bodies, m.Body)
 		}
 		slices.Sort(bodies)
