@@ -86,7 +86,9 @@ func readByBoth(t *testing.T, version, dir string, h *history) int64 {
 	repaired := slices.ContainsFunc(r.Repaired, func(what string) bool {
 		return before.CleanStop || !strings.HasPrefix(what, "index file ")
 	})
-	if !r.CleanStop || r.Truncated > before.Truncated || repaired != kept || (len(r.Quarantined) > 0) != kept {
+	// After a clean stop, a torn record cannot be told from a corrupt one that was acknowledged.
+	isQuarantined := len(r.Quarantined) > 0
+	if !r.CleanStop || r.Truncated > before.Truncated || repaired != isQuarantined || kept && !isQuarantined || isQuarantined && before.Truncated == 0 {
 		t.Fatalf("before Java: %+v\nafter its clean stop: %+v", before, r)
 	}
 	if !kept {
