@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -95,14 +96,16 @@ func same(t *testing.T, want *golden.Message, got printed) {
 		t.Errorf("message at %d: compressed body differs", want.PhysicalOffset)
 	}
 	got.Body, got.BodyBase64 = nil, nil
-	if len(got.Properties) == 0 {
-		got.Properties = want.Properties // none may be null or {}
+	properties := maps.Clone(want.Properties)
+	delete(properties, message.PropCRC32) // the record's checksum is not printed
+	if len(got.Properties) == 0 && len(properties) == 0 {
+		got.Properties = properties // none may be null or {}
 	}
 	expected := printed{
 		Topic: want.Topic, QueueID: want.QueueID, QueueOffset: want.QueueOffset, CommitLogOffset: want.PhysicalOffset, StoreSize: want.Size,
 		SysFlag: want.SysFlag, Flag: want.Flag, BodyCRC: want.BodyCRC, BornTimestamp: want.BornTimestamp, BornHost: want.BornHost.String(),
 		StoreTimestamp: want.StoreTimestamp, StoreHost: want.StoreHost.String(), ReconsumeTimes: want.ReconsumeTimes,
-		PreparedTransactionOffset: want.PreparedTransactionOffset, MsgID: want.ID, Properties: want.Properties,
+		PreparedTransactionOffset: want.PreparedTransactionOffset, MsgID: want.ID, Properties: properties,
 	}
 	if d := cmp.Diff(expected, got); d != "" {
 		t.Errorf("message at %d (-Java +printed):\n%s", want.PhysicalOffset, d)
