@@ -202,6 +202,9 @@ func TestImageTimeUntilReady(t *testing.T) {
 				}
 			}
 			times = append(times, time.Since(began))
+			if command[0] == "true" { // podman fails to remove a container that ends meanwhile
+				must(t, "podman", "wait", id)
+			}
 			must(t, "podman", "rm", "--force", "--volumes", "--time=0", id)
 		}
 		slices.Sort(times)
