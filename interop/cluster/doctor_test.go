@@ -43,7 +43,7 @@ func sharedCauses() []doctor.Cause {
 		doctor.GroupPaused, doctor.RateLimited, doctor.SendsLimited, doctor.SubscriptionSkips, doctor.PullAndPop, doctor.StrandedRetries, doctor.FIFOUnordered,
 		doctor.ConsumerDenied, doctor.SharedNamespaces, doctor.UnreadQueues, doctor.StandbyBehind, doctor.StandbyLearners, doctor.SiteMajority, doctor.SiteMissing, doctor.DivergedMessages,
 		doctor.DuplicateBroker, doctor.BrokerRestarts, doctor.ServerDown, doctor.ClientsRefused, doctor.NoCommits, doctor.LagGrows, doctor.FormerMaster, doctor.KeyBlocked, doctor.KeySplit}
-	own = append(own, doctor.ListDiffers, doctor.PasswordDiffers, doctor.CertificateRejected, doctor.ClosedPort, doctor.MachineWaits, doctor.OneCopy, doctor.SlowDisk, doctor.AsyncFlush)
+	own = append(own, doctor.ListDiffers, doctor.PasswordDiffers, doctor.CertificateRejected, doctor.ClosedPort, doctor.MachineWaits, doctor.OneCopy, doctor.SlowDisk, doctor.AsyncFlush, doctor.IdleGroups)
 	return slices.DeleteFunc(doctor.Causes(), func(c doctor.Cause) bool { return slices.Contains(own, c) })
 }
 
